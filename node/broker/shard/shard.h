@@ -15,6 +15,7 @@
 #include "lib/base/random.h"
 #include "lib/base/table.h"
 #include "lib/base/timers.h"
+#include "lib/nats/loss.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/usage.h"
 #include "node/broker/options.h"
@@ -90,6 +91,7 @@ struct shard {
     bool has_new_interest; /* a client has subscribed or unsubscribed in this turn */
     /* the same in the system account, or a client has joined or left an account: see system_account/system_account.h */
     bool has_system_changes;
+    enum loss last_loss; /* why this shard last lost a message: a message trace reports it */
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */
     uint64_t now_ns;                /* current time, set by the runtime */
