@@ -36,9 +36,8 @@ if(NATTER_SANITIZE)
         target_link_options(natter_flags INTERFACE -fuse-ld=lld)
     endif()
 elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
-    target_compile_options(natter_flags INTERFACE
-        -fPIE -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE
-        -D_FORTIFY_SOURCE=2)
+    string(APPEND CMAKE_C_FLAGS_RELEASE " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2") # works only with -O
+    target_compile_options(natter_flags INTERFACE -fPIE -fstack-protector-strong -fstack-clash-protection)
     target_link_options(natter_flags INTERFACE -pie -Wl,-z,relro,-z,now,-z,noexecstack)
 endif()
 

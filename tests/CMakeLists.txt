@@ -28,8 +28,10 @@ if(NATTER_SANITIZE)
 endif()
 
 if(NATTER_TESTS AND NOT NATTER_FUZZ)
-    # With sanitizers, hundreds of test programs take longer to optimise than to run. Not so the simulator.
-    set(optimised ${CMAKE_C_FLAGS_DEBUG})
+    # Hundreds of test programs take longer to optimise than to run. Not so the simulator.
+    set(debug_flags ${CMAKE_C_FLAGS_DEBUG})
+    set(release_flags ${CMAKE_C_FLAGS_RELEASE})
+    set(CMAKE_C_FLAGS_RELEASE -g1)
     if(NATTER_SANITIZE)
         set(CMAKE_C_FLAGS_DEBUG -g1)
     endif()
@@ -37,7 +39,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
     add_subdirectory(system)
     add_subdirectory(interop)
     add_subdirectory(unit)
-    set(CMAKE_C_FLAGS_DEBUG ${optimised})
+    set(CMAKE_C_FLAGS_DEBUG ${debug_flags})
+    set(CMAKE_C_FLAGS_RELEASE ${release_flags})
     add_subdirectory(sim)
     if(NOT NATTER_SANITIZE) # it checks sources, so one build is enough
         add_subdirectory(deploy)
