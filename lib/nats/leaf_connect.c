@@ -3,6 +3,7 @@
 #include "lib/base/buffer.h"
 #include "lib/nats/json_line.h"
 #include "lib/nats/subject.h"
+#include "lib/nats/trace_headers.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -201,12 +202,13 @@ char *leaf_permissions_write(const struct leaf_permissions *permissions)
 
 size_t leaf_connect_write(const struct leaf_connect_fields *fields, char *out, size_t cap)
 {
-    json_t *object = json_pack(
-        "{ss ss ss ss sb si ss* ss* ss* ss* ss* ss* ss sb so*}", "version", fields->version,
-        "server_id", fields->server_id, "name", fields->name, "cluster", fields->cluster, "headers",
-        1, "protocol", 1, "user", fields->user, "pass", fields->pass, "auth_token", fields->token,
-        "jwt", fields->jwt, "nkey", fields->nkey, "sig", fields->signature, "remote_account",
-        fields->account, "is_hub", (int)fields->is_hub, "deny_pub", list_of(fields->denied));
+    json_t *object =
+        json_pack("{ss ss ss ss sb si ss* ss* ss* ss* ss* ss* ss sb so*}", "version",
+                  fields->version, "server_id", fields->server_id, "name", fields->name, "cluster",
+                  fields->cluster, "headers", 1, "protocol", TRACE_PROTOCOL, "user", fields->user,
+                  "pass", fields->pass, "auth_token", fields->token, "jwt", fields->jwt, "nkey",
+                  fields->nkey, "sig", fields->signature, "remote_account", fields->account,
+                  "is_hub", (int)fields->is_hub, "deny_pub", list_of(fields->denied));
 
     return json_line_write(bytes_of_str("CONNECT "), object, bytes_of_str("\r\n"), out, cap);
 }

@@ -118,9 +118,11 @@ OUTLINED static enum status read_general(const struct parser_limits *limits, str
 
     line_clear(event, EVENT_IGNORED);
     st = line_next(&dialect, limits, in, event, &kind);
-    if (st == STATUS_OK)
-        event->kind = (enum event_kind)kind;
-    return st;
+    if (st != STATUS_OK)
+        return st;
+    event->kind = (enum event_kind)kind;
+    line_find_trace(event);
+    return STATUS_OK;
 }
 
 /* ---- the fast path: a complete publish in the form that clients normally use ---- */
@@ -154,6 +156,8 @@ FAST bool read_canonical_publish(const struct parser_limits *limits, const char 
         return false;
     event->tail = bytes_of(tail, (size_t)(p - tail));
     *in = bytes_of(p, (size_t)(end - p));
+    if (has_headers)
+        line_find_trace(event);
     return true;
 }
 

@@ -12,7 +12,7 @@
  *
  * Cost       About 110 instructions (9 ns) for a short message in the form that clients normally
  *            use ("PUB subject 16\r\n"). Everything else takes the general path, which is several
- *            times slower and gives the same results. Payload bytes are never read.
+ *            times slower and gives the same results. Headers are read once, other payload bytes never.
  * Threads    Any. Allocates nothing. */
 #ifndef NATTER_LIB_NATS_PARSER_H
 #define NATTER_LIB_NATS_PARSER_H
@@ -25,6 +25,7 @@
 enum event_kind {
     EVENT_CONNECT, /* args: the JSON */
     EVENT_PUBLISH, /* PUB or HPUB */
+    EVENT_TRACED,  /* an HPUB that asks for a trace (trace_headers.h); it has no <tail> */
     EVENT_SUBSCRIBE,
     EVENT_UNSUBSCRIBE,
     EVENT_PING,

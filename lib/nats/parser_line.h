@@ -9,6 +9,7 @@
 #define NATTER_LIB_NATS_PARSER_LINE_H
 
 #include "lib/nats/parser.h"
+#include "lib/nats/trace_headers.h"
 
 /* ---- the general path ---- */
 
@@ -198,6 +199,15 @@ FAST bool line_fast_is_allowed(const struct parser_limits *limits, const char *a
         (size_t)(event->payload.data - args) > limits->control_line_max + 2)
         return false;
     return !has_headers || (event->header_len > 0 && event->header_len <= event->payload.len);
+}
+
+/* Marks a complete message that asks for a trace. So only messages with headers pay for the search. */
+FAST void line_find_trace(struct event *event)
+{
+    if (!trace_headers_are_in(bytes_of(event->payload.data, event->header_len)))
+        return;
+    event->kind = EVENT_TRACED;
+    event->tail = bytes_of(NULL, 0);
 }
 
 #endif

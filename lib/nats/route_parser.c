@@ -280,9 +280,11 @@ OUTLINED static enum status read_general(const struct line_dialect *of,
 
     clear_event(event, ROUTE_IGNORED, EVENT_IGNORED);
     st = line_next(of, limits, in, event, &kind);
-    if (st == STATUS_OK)
-        event->kind = (enum route_event_kind)kind;
-    return st;
+    if (st != STATUS_OK)
+        return st;
+    event->kind = (enum route_event_kind)kind;
+    line_find_trace(&event->message);
+    return STATUS_OK;
 }
 
 /* ---- the fast path: a complete message in the form that nodes normally use ---- */
@@ -366,6 +368,8 @@ FAST bool read_canonical_message(const struct parser_limits *limits, const char 
     if (p == NULL || !line_fast_is_allowed(limits, args, has_headers, &event->message))
         return false;
     *in = bytes_of(p, (size_t)(end - p));
+    if (has_headers)
+        line_find_trace(&event->message);
     return true;
 }
 

@@ -22,7 +22,7 @@
  *
  * Cost       About 170 instructions (11 ns) for a short message in the form that nodes normally use;
  *            60 more with a reply, 75 more with a queue group. Everything else takes the general path,
- *            which is several times slower and gives the same results. Payload bytes are never read.
+ *            which is several times slower and gives the same results. Headers are read once, other payload bytes never.
  * Threads    Any. Allocates nothing. */
 #ifndef NATTER_LIB_NATS_ROUTE_PARSER_H
 #define NATTER_LIB_NATS_ROUTE_PARSER_H
@@ -60,7 +60,7 @@ struct route_event {
 
     /* Subject, reply, queue (of RS+ and RS-), args, payload, headers and tail are as in parser.h.
      * The tail is also empty if there are queue groups between the reply and the sizes. The kind
-     * is EVENT_PUBLISH for a ROUTE_MESSAGE, else EVENT_IGNORED. */
+     * is EVENT_PUBLISH or EVENT_TRACED for a ROUTE_MESSAGE, else EVENT_IGNORED. */
     struct event message;
 };
 

@@ -45,6 +45,8 @@ struct import {
     struct subject_transform *outward; /* from the importing account's subjects to the exporter's */
     struct subject_transform *inward;  /* the reverse */
     bool shares; /* service: the request's Nats-Request-Info header names the client */
+    /* allow_trace of a service's export, or of a stream's import: message traces show what happens there */
+    bool allows_trace;
     enum response_kind response;
     int64_t threshold_ns; /* service: how long to wait for a response */
     bool is_from_system;  /* <account> is the system account */

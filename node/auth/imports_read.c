@@ -19,6 +19,7 @@ struct export
     const struct conf_value *response; /* NULL: not specified */
     enum response_kind response_kind;
     int64_t threshold_ns;
+    bool allows_trace;
 };
 
 struct reading {
@@ -141,6 +142,14 @@ static void read_allowed_accounts(struct reading *reading, const struct conf_val
     }
 }
 
+static void read_switch(struct reading *reading, const struct conf_value *value, bool *is_on)
+{
+    if (value->kind != CONF_BOOL)
+        auth_error(reading->r, value, value->key, "true or false");
+    else
+        *is_on = value->boolean;
+}
+
 static bool read_export_field(struct reading *reading, const struct conf_value *value,
                               struct export *export)
 {
@@ -154,7 +163,9 @@ static bool read_export_field(struct reading *reading, const struct conf_value *
         auth_error_missing(
             reading->r, value,
             "export a separate subject to each account, and name the account in \"accounts\"");
-    } else if (auth_is_key(value, "latency allow_trace")) {
+    } else if (auth_is_key(value, "allow_trace")) {
+        read_switch(reading, value, &export->allows_trace);
+    } else if (auth_is_key(value, "latency")) {
         auth_ignore(reading->r, value);
     } else {
         return false;
@@ -196,6 +207,8 @@ static void read_export(struct reading *reading, const char *account, const stru
     } else if (export.kind == IMPORT_STREAM && export.response != NULL) {
         auth_report(reading->r, export.response->place,
                     "Detected response directive on non-service");
+    } else if (export.kind == IMPORT_STREAM && export.allows_trace) {
+        auth_report(reading->r, map->place, "Detected allow_trace directive on non-service");
     } else if (export.subject != NULL) {
         add_export(reading, &export);
     }
@@ -212,6 +225,7 @@ struct entry {
     const char *prefix;
     const char *to;
     bool shares;
+    bool allows_trace;
 };
 
 static void read_source(struct reading *reading, const struct conf_value *map, struct entry *entry)
@@ -234,17 +248,11 @@ static void read_source(struct reading *reading, const struct conf_value *map, s
         auth_report(reading->r, map->place, "Expect an account name and a subject");
 }
 
-static void read_share(struct reading *reading, const struct conf_value *value, struct entry *entry)
-{
-    if (value->kind != CONF_BOOL)
-        auth_error(reading->r, value, "share", "true or false");
-    else
-        entry->shares = value->boolean;
-}
-
 /* Returns an error text if the entry's fields contradict each other, or NULL. */
 static const char *find_contradiction(const struct entry *entry)
 {
+    if (entry->kind == IMPORT_SERVICE && entry->allows_trace)
+        return "Detected allow_trace directive on a non-stream";
     if (entry->prefix == NULL)
         return NULL;
     if (entry->kind == IMPORT_SERVICE)
@@ -271,9 +279,9 @@ static void read_entry(struct reading *reading, struct entry *entry)
         } else if (auth_is_key(value, "to")) {
             entry->to = read_subject(reading, value);
         } else if (auth_is_key(value, "share")) {
-            read_share(reading, value, entry);
+            read_switch(reading, value, &entry->shares);
         } else if (auth_is_key(value, "allow_trace")) {
-            auth_ignore(reading->r, value);
+            read_switch(reading, value, &entry->allows_trace);
         } else {
             auth_error_at_key(reading->r, value);
         }
@@ -378,6 +386,7 @@ static void add_import(struct reading *reading, const struct entry *entry, struc
         return;
     }
     assert(list->items != NULL); /* has room for all entries */
+    import.allows_trace = entry->allows_trace || export->allows_trace;
     import.response = export->response_kind;
     import.threshold_ns = export->threshold_ns;
     if (make_transforms(reading, entry, &import) && !is_duplicate(list, &import, entry->kind)) {

@@ -4,22 +4,29 @@
 
 #include <stdlib.h>
 
-static bool list_matches(const struct permission_list *list, struct bytes subject)
+static const struct permission_entry *find_match(const struct permission_list *list,
+                                                 struct bytes subject)
 {
     for (size_t i = 0; i < list->count; i++) {
         if (subject_matches(list->entries[i].subject, subject))
-            return true;
+            return &list->entries[i];
     }
-    return false;
+    return NULL;
+}
+
+const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,
+                                                               struct bytes subject)
+{
+    return find_match(&p->publish_deny, subject);
 }
 
 bool permissions_may_publish(const struct permissions *p, struct bytes subject)
 {
-    if (list_matches(&p->publish_deny, subject))
+    if (permissions_find_publish_denial(p, subject) != NULL)
         return false;
     if (p->answers_only)
         return false;
-    return p->publish_allow.count == 0 || list_matches(&p->publish_allow, subject);
+    return p->publish_allow.count == 0 || find_match(&p->publish_allow, subject) != NULL;
 }
 
 bool permissions_deny_by_name(const struct permissions *p, struct bytes subject)
@@ -114,17 +121,22 @@ enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, st
     return check_denied(&p->subscribe_deny, pattern, queue);
 }
 
-bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
+const struct permission_entry *permissions_find_receive_denial(const struct permissions *p,
+                                                               struct bytes subject,
+                                                               struct bytes queue)
 {
     for (size_t i = 0; i < p->subscribe_deny.count; i++) {
         const struct permission_entry *entry = &p->subscribe_deny.entries[i];
 
-        if (!denial_applies_to(entry, queue))
-            continue;
-        if (subject_matches(entry->subject, subject))
-            return false;
+        if (denial_applies_to(entry, queue) && subject_matches(entry->subject, subject))
+            return entry;
     }
-    return true;
+    return NULL;
+}
+
+bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
+{
+    return permissions_find_receive_denial(p, subject, queue) == NULL;
 }
 
 void permissions_free(struct permissions *p)

@@ -72,6 +72,13 @@ enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, st
 /* Whether a message to <subject> may be delivered to an allowed subscription in <queue>. */
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue);
 
+/* Return the entry of "deny" that forbids publishing or receiving the message, or NULL. */
+const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,
+                                                               struct bytes subject);
+const struct permission_entry *permissions_find_receive_denial(const struct permissions *p,
+                                                               struct bytes subject,
+                                                               struct bytes queue);
+
 void permissions_free(struct permissions *p);
 
 #endif

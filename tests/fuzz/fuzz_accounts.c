@@ -23,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define SHOP                                                                                       \
     "SHOP { users: [ {user: ali, password: x} ], mappings: { \"q.a\": \"q.b\" }, exports: [ "      \
-    "{stream: \"s.>\"}, {service: \"q.*\"}, {service: l, response: stream, threshold: 3s} ] }\n"
+    "{stream: \"s.>\"}, {service: \"q.*\", allow_trace: true}, {service: l, response: stream, threshold: 3s} ] }\n"
 #define FAR                                                                                        \
     "FAR { users: [ {user: tom, password: x} ], imports: [ {stream: {account: WEB, subject: "      \
     "\"s.>\"}, prefix: w}, {service: {account: WEB, subject: \"q.>\"}} ] }\n"
@@ -34,7 +34,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const char *const configurations[] = {
     "accounts { " SHOP WEB("{stream: {account: SHOP, subject: \"s.>\"}}\n"
-                           "{stream: {account: SHOP, subject: \"s.*\"}, prefix: s}\n"
+                           "{stream: {account: SHOP, subject: \"s.*\"}, prefix: s, allow_trace: true}\n"
                            "{service: {account: SHOP, subject: \"q.*\"}, to: \"q.x.*\"}\n"
                            "{service: {account: SHOP, subject: l}, share: true}") FAR "}",
     "accounts { " SHOP WEB("{stream: {account: SHOP, subject: \"s.*.*\"}, to: \"s.$2.$1\"}\n"

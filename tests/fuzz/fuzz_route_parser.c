@@ -29,7 +29,8 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
     pieces_check(limits, message, block);
     assert(pieces_within(event->account, block) && pieces_within(event->queues, block));
     check_queues(event->queues);
-    assert(message->kind == (is_message ? EVENT_PUBLISH : EVENT_IGNORED));
+    assert(is_message ? message->kind == EVENT_PUBLISH || message->kind == EVENT_TRACED
+                      : message->kind == EVENT_IGNORED);
     assert((event->account.len > 0) ==
            (next == route_parser_next &&
             (is_interest || is_message || event->kind == ROUTE_THROTTLE)));

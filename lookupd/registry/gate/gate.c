@@ -226,6 +226,7 @@ static enum status handle_operation(struct gate *gate, const struct event *event
     case EVENT_IGNORED:
         return STATUS_OK;
     case EVENT_PUBLISH:
+    case EVENT_TRACED:
     case EVENT_SUBSCRIBE:
     case EVENT_UNSUBSCRIBE:
         break; /* the gate does not accept messages or subscriptions */

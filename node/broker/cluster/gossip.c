@@ -1,4 +1,5 @@
 #include "node/broker/cluster/gossip.h"
+#include "lib/nats/trace_headers.h"
 
 #include "lib/base/log.h"
 #include "node/auth/auth.h"
@@ -87,7 +88,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .server_id = broker->server_id,
         .server_name = broker->server_name,
         .version = NATTER_VERSION,
-        .proto = 2,
+        .proto = TRACE_PROTOCOL,
         .go = NATTER_LANGUAGE,
         .host = options->cluster_host,
         .port = cluster->port,

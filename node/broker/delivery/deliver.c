@@ -8,6 +8,7 @@
 #include "node/broker/delivery/forward.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
@@ -102,6 +103,16 @@ static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
         peer_close(to, STATUS_SLOW_PENDING);
 }
 
+/* The same for a traced message, which the subscriber knows by <name>. */
+__attribute__((noinline)) static void deliver_traced(struct shard *shard, struct subscription *sub,
+                                                     struct plan_name name,
+                                                     const struct selection *what)
+{
+    if (!tracing_is_only(shard))
+        deliver_to_subscriber(shard, sub, what);
+    tracing_note_subscriber(shard, sub, plan_subject_for(shard->delivery->plan, name));
+}
+
 /* Returns the first member from <i> on that can receive the batch. */
 static uint32_t next_accepting_member(const struct delivery *d, const struct plan_group *g,
                                       uint32_t i)
@@ -141,7 +152,10 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
         !batch_render(&d->batch, &shard->writer, &form, &all))
         return g->member_count; /* the messages are lost, but there are subscribers */
     for (; i < g->member_count; i = next_accepting_member(d, g, i + 1)) {
-        deliver_to_subscriber(shard, p->members[g->member_at + i], &all);
+        if (shard->trace == NULL)
+            deliver_to_subscriber(shard, p->members[g->member_at + i], &all);
+        else
+            deliver_traced(shard, p->members[g->member_at + i], g->name, &all);
         reached++;
     }
     batch_drop_pieces(&d->batch);
@@ -309,7 +323,10 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
     if (!write_prefix(d, member->sub, member->name, &form) ||
         !batch_render(&d->batch, &shard->writer, &form, &chain))
         return;
-    deliver_to_subscriber(shard, member->sub, &chain);
+    if (shard->trace == NULL)
+        deliver_to_subscriber(shard, member->sub, &chain);
+    else
+        deliver_traced(shard, member->sub, member->name, &chain);
     batch_drop_pieces(&d->batch);
 }
 
@@ -522,8 +539,9 @@ uint32_t deliver_batch(struct shard *shard)
                         (goes_to_shards ? p->copies : reached) * WORK_NS_A_DELIVERY);
     d->reached += reached;
     d->asked_shards += asked;
-    /* For messages that reach several accounts publish_across_accounts() does this. */
-    if (reached == 0 && asked > 0 && !p->crosses_accounts && !d->is_from_other_account)
+    /* For messages that reach several accounts, and traced ones, delivery_publish_alone() does this. */
+    if (reached == 0 && asked > 0 && !p->crosses_accounts && !d->is_from_other_account &&
+        shard->trace == NULL)
         expect_no_responders(d, asked, copies_before);
     return reached + asked;
 }

@@ -14,6 +14,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -302,8 +303,8 @@ static bool may_ask_twice(const struct shard *shard, const struct account *accou
            service_import_matches(account, subject);
 }
 
-uint32_t delivery_publish_at_once(struct shard *shard, const struct publisher *from,
-                                  const struct event *event, struct block *holder)
+static uint32_t publish_at_once(struct shard *shard, const struct publisher *from,
+                                const struct event *event, struct block *holder)
 {
     struct delivery *d = shard->delivery;
     struct bytes tail = event->tail;
@@ -333,10 +334,31 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct publisher *f
     return reached + reached_there;
 }
 
-/* Delivers a message that also reaches other accounts. Not inlined, to keep delivery_publish()
- * small. */
-__attribute__((noinline)) static bool
-publish_across_accounts(struct client *c, const struct event *event, struct block *holder)
+uint32_t delivery_publish_at_once(struct shard *shard, const struct publisher *from,
+                                  const struct event *event, struct block *holder)
+{
+    struct message_trace *trace = shard->trace;
+    enum loss last_loss = shard->last_loss;
+    uint32_t reached;
+
+    if (trace == NULL)
+        return publish_at_once(shard, from, event, holder);
+    if (event->kind == EVENT_TRACED) {
+        reached = publish_at_once(shard, from, event, holder);
+        if (from->peer != NULL) /* otherwise the first shard has done it */
+            tracing_note_others(shard, from, event->subject);
+        return reached;
+    }
+    shard->trace = NULL; /* the traced message has caused another one */
+    reached = publish_at_once(shard, from, event, holder);
+    shard->trace = trace;
+    shard->last_loss = last_loss;
+    return reached;
+}
+
+/* Not inlined, to keep delivery_publish() small. */
+__attribute__((noinline)) bool delivery_publish_alone(struct client *c, const struct event *event,
+                                                      struct block *holder)
 {
     struct publisher from = {.peer = &c->peer, .account = c->account, .scope = DELIVER_TO_ALL};
     struct delivery *d = c->peer.shard->delivery;
@@ -362,7 +384,7 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
 
     if (d->plan->bypasses_batch) {
         if (d->plan->crosses_accounts)
-            return publish_across_accounts(c, event, holder);
+            return delivery_publish_alone(c, event, holder);
         /* There are no subscribers. */
         if (c->no_responders && event->reply.len > 0) {
             d->plan = NULL;
@@ -445,6 +467,7 @@ begin_routed_batch(const struct publisher *from, const struct event *m, struct b
         return true;
     if (!shard->delivery->plan->is_empty || from->queues.len > 0)
         publish_normalized(shard, m);
+    tracing_note_others(shard, from, m->subject);
     return false;
 }
 
@@ -467,11 +490,24 @@ __attribute__((noinline)) static bool publish_mapped(const struct publisher *fro
         return true;
     if (trace_is_on())
         trace_mapping(from->peer, m->subject, mapped->subject);
+    tracing_note_mapping(shard, mapped->subject);
     event.subject = mapped->subject;
     sender.is_mapped = from->queues.len == 0;
     note_account(shard, from->account);
     delivery_publish_at_once(shard, &sender, &event, holder);
     return true;
+}
+
+/* Delivers a message from another server that asks for a trace. It has no tail, so it does not stay in the batch. */
+__attribute__((noinline)) static void
+publish_traced(const struct publisher *from, const struct mappings *mappings, const struct event *m)
+{
+    struct event event = *m;
+
+    if (tracing_begin(from->peer, from->account, &event) &&
+        (mappings == NULL || !publish_mapped(from, mappings, &event, NULL)))
+        begin_routed_batch(from, &event, NULL);
+    tracing_end(from->peer->shard);
 }
 
 void delivery_publish_routed(struct peer *peer, struct account *account, enum delivery_scope scope,
@@ -503,6 +539,10 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum de
                                  .leaf_cluster = leaf_cluster,
                                  .origins = origins};
 
+        if (m->kind == EVENT_TRACED) {
+            publish_traced(&from, is_rerouted ? NULL : mappings, m);
+            return;
+        }
         if ((mappings != NULL && !is_rerouted && publish_mapped(&from, mappings, m, holder)) ||
             !begin_routed_batch(&from, m, holder))
             return;
@@ -514,9 +554,9 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum de
         delivery_flush(d->shard);
 }
 
-void delivery_publish_system(struct shard *shard, const struct event *event)
+void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event)
 {
-    struct publisher nobody = {.account = &shard->broker->system, .scope = DELIVER_TO_ALL};
+    struct publisher nobody = {.account = account, .scope = DELIVER_TO_ALL, .is_response = true};
     struct delivery *d = shard->delivery;
     uint64_t receiver_shards;
     size_t least_pending;
@@ -537,7 +577,7 @@ static void receive_across_accounts(struct shard *shard, const struct publisher 
                                     struct bytes subject, const struct message *m,
                                     struct block *block)
 {
-    struct event event = {.kind = EVENT_PUBLISH,
+    struct event event = {.kind = shard->trace == NULL ? EVENT_PUBLISH : EVENT_TRACED,
                           .subject = subject,
                           .reply = bytes_of(m->tail, m->reply_len),
                           .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
@@ -632,7 +672,11 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     switch (record.kind) {
     case SHARD_MESSAGES_MESSAGES:
         shard->is_bulk = record.is_bulk;
+        shard->trace = record.trace;
+        shard->last_loss = LOSS_NONE;
         receive_messages(shard, &record);
+        if (record.trace != NULL)
+            tracing_end(shard);
         shard->is_bulk = false;
         break;
     case SHARD_MESSAGES_BEHIND:

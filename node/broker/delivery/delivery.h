@@ -107,6 +107,10 @@ struct delivery {
 
     uint64_t work_ns; /* estimated work since the last turn_input() began: see work_budget.h */
 
+    /* see tracing.h */
+    uint64_t trace_work_ns; /* not charged yet */
+    char *trace_copy;       /* the current message with other headers, or NULL */
+
     /* for pacing, since the last delivery_note_receivers() */
     size_t least_pending;     /* bytes in the shortest outbox reached; SIZE_MAX: none was reached */
     uint64_t receiver_shards; /* bit set of other shards that received messages */
@@ -218,8 +222,11 @@ bool delivery_publish(struct client *from, const struct event *event, struct blo
 void delivery_publish_routed(struct peer *from, struct account *account, enum delivery_scope scope,
                              const struct route_event *event, struct block *holder);
 
-/* Delivers a message of the node itself, in the system account. It does not slow down any publisher. */
-void delivery_publish_system(struct shard *shard, const struct event *event);
+/* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it. Returns true. */
+bool delivery_publish_alone(struct client *from, const struct event *event, struct block *holder);
+
+/* Delivers a message of the node itself. It does not slow down any publisher, and is no request to another account. */
+void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event);
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */

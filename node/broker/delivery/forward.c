@@ -8,6 +8,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/service_import.h"
+#include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/mutation.h"
@@ -89,6 +90,12 @@ static void append_to_leaf(struct shard *shard, struct leaf *leaf, const struct 
         leaf_count_dropped(leaf, what->count);
 }
 
+static bool may_go_to_leaf(const struct delivery *d, const struct route_targets *targets,
+                           struct peer *to)
+{
+    return targets->is_chosen || leaf_may_receive(leaf_of(to), d->from, d->leaf_origin);
+}
+
 /* Whether this connection receives the batch in this form. */
 static bool receives(const struct delivery *d, const struct route_targets *targets, struct peer *to,
                      const struct form *form)
@@ -98,7 +105,7 @@ static bool receives(const struct delivery *d, const struct route_targets *targe
     if (to->is_closing || to->headers != form->headers || (to->type == PEER_LEAF) != is_for_leafs)
         return false;
     if (is_for_leafs)
-        return targets->is_chosen || leaf_may_receive(leaf_of(to), d->from, d->leaf_origin);
+        return may_go_to_leaf(d, targets, to);
     return form->has_origin == (d->leaf_cluster.len > 0 && route_reads_origins(route_of(to)));
 }
 
@@ -231,8 +238,8 @@ static void append_short_lines(struct shard *shard, const struct route_targets *
 }
 
 /* Sends pending RS+ lines before the messages: replies to them may come back immediately. */
-static void append_to_routes(struct shard *shard, const struct route_targets *targets,
-                             const struct selection *chain)
+static void append_to_servers(struct shard *shard, const struct route_targets *targets,
+                              const struct selection *chain)
 {
     const struct delivery *d = shard->delivery;
     size_t others = d->plan->route_prefix_len + targets->queues.len + d->origins.len +
@@ -247,6 +254,30 @@ static void append_to_routes(struct shard *shard, const struct route_targets *ta
         append_short_lines(shard, targets, chain, others);
     else
         append_to_nodes(shard, targets, chain);
+}
+
+static void append_traced(struct shard *shard, const void *target)
+{
+    append_to_servers(shard, target, &(struct selection){.count = 1});
+}
+
+/* Each server gets a copy of its own if the message is traced. */
+static void append_to_routes(struct shard *shard, const struct route_targets *targets,
+                             const struct selection *chain)
+{
+    if (shard->trace == NULL) {
+        append_to_servers(shard, targets, chain);
+        return;
+    }
+    for (uint32_t i = 0; i < targets->count; i++) {
+        struct peer *to = shard_find(shard, targets->cids[i]);
+        struct route_targets one = *targets;
+
+        one.cids += i;
+        one.count = 1;
+        if (to != NULL && (to->type != PEER_LEAF || may_go_to_leaf(shard->delivery, targets, to)))
+            tracing_send_to_server(shard, to, targets->queues, append_traced, &one);
+    }
 }
 
 /* --- on any shard ----------------------------------------------------------------------------- */

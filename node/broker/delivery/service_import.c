@@ -13,6 +13,7 @@
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/system_service.h"
+#include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -145,20 +146,6 @@ static char *write_request_info(struct shard *shard, const struct publisher *fro
     return request_info_write(&info);
 }
 
-/* Takes the next line from the front of a header block, without CR LF. False after the last one. */
-static bool take_line(struct bytes *block, struct bytes *line)
-{
-    const char *end = block->len == 0 ? NULL : memchr(block->data, '\n', block->len);
-
-    if (end == NULL)
-        return false;
-    *line = bytes_of(block->data, (size_t)(end - block->data));
-    *block = bytes_after(*block, line->len + 1);
-    if (line->len > 0 && line->data[line->len - 1] == '\r')
-        line->len--;
-    return line->len > 0;
-}
-
 /* Whether this line continues the header before it. */
 static bool is_folded(struct bytes line)
 {
@@ -177,14 +164,15 @@ static char *append_headers(char *at, const struct event *e, const char *info)
     bool is_kept = false;
 
     /* The Python client also looks for headers in the first line. */
-    if (!take_line(&block, &line) || !bytes_start_with(line, bytes_of_str(HEADERS_VERSION)) ||
+    if (!headers_take_line(&block, &line) ||
+        !bytes_start_with(line, bytes_of_str(HEADERS_VERSION)) ||
         memchr(line.data, ':', line.len) != NULL)
         line = bytes_of_str(HEADERS_VERSION);
     at = append_text(at, line);
     if (info != NULL)
         at = append_text(append_text(at, bytes_of_str("\r\n" REQUEST_INFO_HEADER ": ")),
                          bytes_of_str(info));
-    while (take_line(&block, &line)) {
+    while (headers_take_line(&block, &line)) {
         if (request_info_is_named(line))
             is_kept = false;
         else if (!is_folded(line))
@@ -204,6 +192,7 @@ struct service_target {
     struct account *account;
     struct bytes subject; /* in that account */
     struct bytes reply;   /* in that account; empty: the client expects no response */
+    bool allows_trace;
 };
 
 /* Writes the request as the exporting account sees it. *held refers to the block that contains
@@ -257,6 +246,8 @@ static uint32_t send_request(struct shard *shard, const struct publisher *from,
                               .is_shared = from->is_shared,
                               .leaf_cluster = from->leaf_cluster,
                               .origins = add_origin(from, origins)};
+    struct trace_crossing crossing = {
+        .from = from->account, .subject = e->subject, .allows_trace = target->allows_trace};
     struct event request;
     struct block *held;
     uint32_t reached;
@@ -267,7 +258,7 @@ static uint32_t send_request(struct shard *shard, const struct publisher *from,
                         "out of memory, or the name of its user is not valid UTF-8");
         return 0;
     }
-    reached = delivery_publish_at_once(shard, &there, &request, held);
+    reached = tracing_publish_across(shard, &crossing, &there, &request, held);
     block_unref(held);
     return reached;
 }
@@ -286,6 +277,7 @@ static uint32_t request_service(struct shard *shard, const struct publisher *fro
                                         .threshold_ns = import->threshold_ns};
     uint32_t reached;
 
+    target.allows_trace = import->allows_trace;
     if (e->reply.len > 0) {
         if (!service_reply_add(shard, &return_path, reply))
             return 0;
@@ -374,6 +366,7 @@ static bool reject_reply(const struct publisher *from, struct bytes reply)
                is_denied_to_leaf(leaf, reply);
     if (c == NULL || service_import_may_respond(c, reply))
         return false;
+    tracing_note_denial(c, "Publish with Reply of", reply);
     client_deny(c, &(struct denial){.what = "Publish with Reply of", .name = reply});
     return true;
 }
@@ -442,7 +435,7 @@ static uint32_t forward_request(struct shard *shard, const struct publisher *fro
         if (from->hops == 0)
             asking.is_shared = import->shares;
         reached_there = request_service(shard, &asking, e, import, &target);
-        if (reached_there == 0 && import->is_from_system)
+        if (reached_there == 0 && import->is_from_system && !tracing_is_only(shard))
             note_lack_of_jetstream(shard, from, target.subject);
         reached += reached_there;
     }
@@ -472,16 +465,17 @@ static uint32_t publish_response(struct shard *shard, const struct publisher *fr
                               .leaf_cluster = from->leaf_cluster,
                               .origins = add_origin(from, origins)};
     char reply[SERVICE_REPLY_SUBJECT_LEN];
+    struct trace_crossing crossing = {.from = from->account, .subject = e->subject};
     struct event response = *e;
 
     response.subject = return_path->reply;
-    if (e->reply.len > 0 && !jetstream_is_ack(e->reply)) {
+    if (e->reply.len > 0 && !jetstream_is_ack(e->reply) && !tracing_is_only(shard)) {
         if (!service_reply_add(shard, &reply_path, reply))
             return 0;
         response.reply = bytes_of(reply, sizeof reply);
         response.tail = bytes_of("", 0);
     }
-    return delivery_publish_at_once(shard, &there, &response, NULL);
+    return tracing_publish_across(shard, &crossing, &there, &response, NULL);
 }
 
 static uint32_t forward_response(struct shard *shard, const struct publisher *from,
@@ -493,6 +487,8 @@ static uint32_t forward_response(struct shard *shard, const struct publisher *fr
 
     if (!service_reply_find(shard, from->account, e->subject, &return_path))
         return 0;
+    if (tracing_is_only(shard)) /* the request goes on waiting for its response */
+        return publish_response(shard, from, e, &return_path);
     reply = bytes_dup(return_path.reply); /* the pending request may be freed during delivery */
     if (reply == NULL)
         return 0;

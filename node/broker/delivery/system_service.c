@@ -2,6 +2,7 @@
 
 #include "node/broker/client/client.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
@@ -61,7 +62,7 @@ uint32_t system_service_receive(struct shard *shard, const struct publisher *fro
     return shard->index == SHARD_HOME &&
            system_service_find(shard->broker, from->account, event->subject) ==
                SYSTEM_SERVICE_NODE &&
-           hooks->receive(hooks->arg, event);
+           (!tracing_note_node(shard) || hooks->receive(hooks->arg, event));
 }
 
 uint32_t system_service_describe_user(struct shard *shard, const struct publisher *from,
@@ -76,7 +77,8 @@ uint32_t system_service_describe_user(struct shard *shard, const struct publishe
 
     if (client == NULL || from->hops > 0)
         return 0;
-    text = event->reply.len == 0 ? NULL : hooks->describe_client(client);
+    text =
+        !tracing_note_node(shard) || event->reply.len == 0 ? NULL : hooks->describe_client(client);
     if (text != NULL) {
         answer.payload = bytes_of_str(text);
         delivery_publish_at_once(shard, &node, &answer, NULL);

@@ -61,6 +61,7 @@ struct leaf {
     uint64_t paused_until_ns;   /* by the rate limit of its account */
     bool is_hub;                /* the other side is the hub */
     bool is_natter;             /* the other side is natter, by its version */
+    int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
     bool has_connected;         /* CONNECT was sent, or accepted */
     char name[SERVER_INFO_NAME_MAX + 1];
     char cluster[SERVER_INFO_NAME_MAX +

@@ -3,6 +3,7 @@
 #include "lib/base/log.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
+#include "lib/nats/trace_headers.h"
 #include "node/auth/permissions.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -15,6 +16,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -118,6 +120,7 @@ static bool may_be_reserved(struct bytes subject)
 static void deny_publish(struct client *c, const char *what, struct bytes name)
 {
     delivery_flush(c->peer.shard);
+    tracing_note_denial(c, what, name);
     client_deny(c, &(struct denial){.what = what, .name = name});
 }
 
@@ -152,6 +155,8 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
     if (trace_is_on())
         trace_mapping(&c->peer, original, e->subject);
     if (mapped->outcome == MAPPING_CHANGED) {
+        if (shard->trace != NULL)
+            tracing_note_mapping(shard, e->subject);
         if (shard->delivery->subject_len >
             0) /* the batch continues with the subjects as published */
             delivery_flush(shard);
@@ -226,6 +231,39 @@ on_publish(struct client *c, const struct delivery *d, struct event *e, struct b
            (!is_new_subject || !delivery_is_over_budget(d));
 }
 
+/* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server does. */
+static bool may_trace(struct client *c, const struct event *e)
+{
+    struct bytes dest = trace_headers_read(bytes_of(e->payload.data, e->header_len)).dest;
+
+    if (subject_check_publish(dest) != STATUS_OK ||
+        (!is_reserved_subject(dest) &&
+         (c->permissions == NULL || permissions_may_publish(c->permissions, dest))))
+        return true;
+    deny_publish(c, "Publish to", dest);
+    return false;
+}
+
+/* Handles an HPUB that asks for a trace. */
+static enum status on_traced(struct client *c, const struct event *e, struct block *holder)
+{
+    struct event event = *e;
+
+    (void)holder;
+    c->peer.in_msgs++;
+    c->peer.in_bytes += e->payload.len;
+    if (!may_trace(c, e))
+        return STATUS_OK;
+    if (!tracing_begin(&c->peer, c->account, &event)) {
+        client_send_ok(c);
+    } else if (check_publish(c, &event)) {
+        client_send_ok(c);
+        delivery_publish_alone(c, &event, NULL);
+    }
+    tracing_end(c->peer.shard);
+    return STATUS_OK;
+}
+
 /* --- the other operations --------------------------------------------------------------------- */
 
 /* Applies the options in CONNECT, except the credentials. */
@@ -257,9 +295,23 @@ static void estimate_rtt(struct peer *p)
         p->rtt_ns = p->shard->now_ns - p->started_ns;
 }
 
+/* Traces on other shards read the name of a client with subscriptions, while they have locked the accounts. */
+static enum status read_connect(struct client *c, struct bytes json)
+{
+    bool is_shared = client_subscription_count(c) > 0;
+    enum status st;
+
+    if (is_shared)
+        account_write(c->account);
+    st = connect_read(json, &c->connect);
+    if (is_shared)
+        account_write_end(c->account);
+    return st;
+}
+
 static enum status on_connect(struct client *c, const struct event *e, struct block *holder)
 {
-    enum status st = connect_read(e->args, &c->connect);
+    enum status st = read_connect(c, e->args);
 
     (void)holder;
     estimate_rtt(&c->peer);
@@ -310,11 +362,9 @@ typedef enum status handler(struct client *c, const struct event *e, struct bloc
 
 /* Handlers for all events except EVENT_PUBLISH. */
 static handler *const handlers[] = {
-    [EVENT_CONNECT] = on_connect,
-    [EVENT_SUBSCRIBE] = on_subscribe,
-    [EVENT_UNSUBSCRIBE] = on_unsubscribe,
-    [EVENT_PING] = on_ping,
-    [EVENT_PONG] = on_pong,
+    [EVENT_CONNECT] = on_connect,     [EVENT_TRACED] = on_traced,
+    [EVENT_SUBSCRIBE] = on_subscribe, [EVENT_UNSUBSCRIBE] = on_unsubscribe,
+    [EVENT_PING] = on_ping,           [EVENT_PONG] = on_pong,
     [EVENT_IGNORED] = on_ignored,
 };
 
@@ -390,7 +440,8 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
     while (!p->is_closing && (st = parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
         bool publishes = st == STATUS_OK && event.kind == EVENT_PUBLISH;
 
-        if (has_delaying_limit && publishes && !client_rate_limit_allows(c, event.payload.len))
+        if (has_delaying_limit && (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) &&
+            !client_rate_limit_allows(c, event.payload.len))
             return left;
         left = in;
         if (st == STATUS_OK && traces)

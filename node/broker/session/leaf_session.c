@@ -5,6 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/nats/route_parser.h"
 #include "lib/nats/subject.h"
+#include "lib/nats/trace_headers.h"
 #include "lib/nats/user_key.h"
 #include "lib/nats/version.h"
 #include "node/auth/credentials.h"
@@ -69,7 +70,7 @@ static void send_info(struct leaf *leaf)
     struct server_info info = {.server_id = broker->server_id,
                                .server_name = broker->server_name,
                                .version = NATTER_VERSION,
-                               .proto = 1,
+                               .proto = TRACE_PROTOCOL,
                                .go = NATTER_LANGUAGE,
                                .host = options->leafnode_host,
                                .port = leaf->leafnodes->port,
@@ -220,6 +221,7 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->peer.headers = connect->common.headers && !shard->options->no_header_support;
     leaf->has_connected = true;
     leaf->is_natter = strstr(text_or_empty(connect->common.version), "natter") != NULL;
+    leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
     st = enter_account(leaf, account, cluster);
     if (st != STATUS_OK)
@@ -313,6 +315,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     explicit_bzero(line, sizeof line);
     snprintf(leaf->name, sizeof leaf->name, "%s", text_or_empty(info->server_name));
     leaf->is_natter = strstr(text_or_empty(info->version), "natter") != NULL;
+    leaf->proto = info->proto;
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->has_connected = true;
     return STATUS_OK;

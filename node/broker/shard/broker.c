@@ -4,6 +4,7 @@
 #include "node/auth/auth.h"
 #include "node/broker/shard/shard.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 bool broker_init(struct broker *broker, const struct options *options, struct account_lock *lock)
@@ -108,4 +109,31 @@ bool broker_is_full(const struct broker *broker, const struct options *options)
     int64_t max = options->max_connections;
 
     return max >= 0 && (int64_t)atomic_load(&broker->connections) > max;
+}
+
+uint64_t broker_wall_ns(const struct shard *shard)
+{
+    const struct broker *broker = shard->broker;
+
+    return broker->system_hooks.wall_ns != NULL ? broker->system_hooks.wall_ns()
+                                                : shard->now_ns + broker->wall_offset_ns;
+}
+
+struct event_source broker_event_source(const struct shard *shard,
+                                        char cluster[SERVER_INFO_NAME_MAX + 1])
+{
+    struct broker *broker = shard->broker;
+
+    broker_read(broker);
+    snprintf(cluster, SERVER_INFO_NAME_MAX + 1, "%s",
+             broker->cluster_name == NULL ? "" : broker->cluster_name);
+    broker_read_end(broker);
+    return (struct event_source){.name = broker->server_name,
+                                 .host = shard->options->host,
+                                 .id = broker->server_id,
+                                 .cluster = cluster,
+                                 .version = NATTER_VERSION,
+                                 .tags = shard->options->server_tags,
+                                 .seq = atomic_fetch_add(&broker->event_seq, 1) + 1,
+                                 .wall_ns = broker_wall_ns(shard)};
 }

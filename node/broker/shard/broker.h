@@ -10,6 +10,7 @@
 #define NATTER_NODE_BROKER_SHARD_BROKER_H
 
 #include "lib/nats/nkey.h"
+#include "lib/nats/server_event.h"
 #include "lib/nats/server_info.h"
 #include "lib/nats/version.h"
 #include "node/broker/account/accounts.h"
@@ -27,6 +28,7 @@ struct client;
 struct cluster;
 struct event;
 struct leafnodes;
+struct shard;
 
 /* The node's part in the system account, for the folders below session. Set before the shards run. */
 struct system_hooks {
@@ -146,5 +148,13 @@ bool broker_has_urls(const struct client_urls *urls, const char *const *items, s
 /* Returns the URLs to send to a peer at <ip>: none if they are loopback addresses and the peer is
  * on another machine. The strings belong to <urls>. */
 struct server_urls broker_urls_for(const struct client_urls *urls, const char *ip);
+
+/* Any shard: the time since 1970. */
+uint64_t broker_wall_ns(const struct shard *shard);
+
+/* Any shard: describes this node, with the next number and the current time. The name of the cluster is copied to <cluster>, because it can
+ * change. */
+struct event_source broker_event_source(const struct shard *shard,
+                                        char cluster[SERVER_INFO_NAME_MAX + 1]);
 
 #endif

@@ -33,6 +33,7 @@
 struct broker;
 struct closed_clients;
 struct delivery;
+struct message_trace;
 struct peer;
 
 /* How a shard sends records to other shards. Provided by the runtime or by tests. Unused with one shard. */
@@ -91,6 +92,7 @@ struct shard {
     bool has_new_interest; /* a client has subscribed or unsubscribed in this turn */
     /* the same in the system account, or a client has joined or left an account: see system_account/system_account.h */
     bool has_system_changes;
+    struct message_trace *trace; /* of the current message, or NULL: see delivery/tracing.h */
     enum loss last_loss; /* why this shard last lost a message: a message trace reports it */
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */

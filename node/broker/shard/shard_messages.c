@@ -1,5 +1,6 @@
 #include "node/broker/shard/shard_messages.h"
 
+#include "lib/nats/message_trace.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
@@ -10,6 +11,7 @@
  * messages. Each part begins at a multiple of eight bytes. */
 struct record_head {
     struct account *account;
+    struct message_trace *trace;
     struct client_ref client_ref;
     uint32_t kind;
     uint32_t count; /* messages */
@@ -67,6 +69,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
         .is_bulk = head.is_bulk,
         .refused_by = head.refused_by,
         .account = head.account,
+        .trace = head.trace,
         .routes = bytes_of(record.data + sizeof head, routes_len),
         .subject = bytes_of(names, head.subject_len),
         .queues = bytes_of(names + head.subject_len, head.queues_len),
@@ -103,6 +106,8 @@ static void drop_record(struct bytes bytes)
     shard_messages_read(bytes, &record);
     for (uint32_t i = 0; i < record.count; i++)
         free(shard_messages_take_message(&record, &m));
+    if (record.trace != NULL && message_trace_unref(record.trace))
+        message_trace_free(record.trace);
 }
 
 void shard_messages_fini(struct shard_messages *shard_messages)
@@ -212,12 +217,14 @@ static char *put_name(char *at, struct bytes name)
 }
 
 /* Writes the head, routes and names. Returns where the messages begin. */
-static char *put_names(char *at, const struct shard_batch *batch, uint32_t count, bool is_bulk)
+static char *put_names(char *at, const struct shard *shard, const struct shard_batch *batch,
+                       uint32_t count)
 {
     struct record_head head = {.account = batch->account,
                                .client_ref = batch->client_ref,
                                .is_rerouted = batch->is_rerouted,
-                               .is_bulk = is_bulk,
+                               .is_bulk = shard->is_bulk,
+                               .trace = shard->trace,
                                .refused_by = (uint16_t)batch->refused_by,
                                .kind = SHARD_MESSAGES_MESSAGES,
                                .count = count,
@@ -262,7 +269,9 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
 
         if (room == NULL)
             return;
-        to = put_names(room, batch, count, shard->is_bulk);
+        if (shard->trace != NULL)
+            message_trace_ref(shard->trace);
+        to = put_names(room, shard, batch, count);
         for (uint32_t i = 0; i < count; i++, at = next_message(batch, at))
             to = put_message(to, &batch->messages[at]);
         commit_record(shard, batch->to, len, waits);

@@ -25,6 +25,7 @@
 #include <stdint.h>
 
 struct account;
+struct message_trace;
 struct peer;
 struct shard;
 
@@ -114,7 +115,8 @@ struct shard_messages_record {
     bool is_bulk; /* see struct shard */
     unsigned refused_by;
     struct account *account;
-    struct bytes subject; /* SHARD_MESSAGES_NO_RESPONDERS: the reply subject */
+    struct message_trace *trace; /* of its only message, with a reference for the reader; or NULL */
+    struct bytes subject;        /* SHARD_MESSAGES_NO_RESPONDERS: the reply subject */
     struct bytes queues;
     struct bytes origins;
     struct bytes stored_subject;

@@ -6,12 +6,12 @@
 static const char *const operation_names[] = {
     [EVENT_CONNECT] = "CONNECT",   [EVENT_PUBLISH] = "PUB", [EVENT_SUBSCRIBE] = "SUB",
     [EVENT_UNSUBSCRIBE] = "UNSUB", [EVENT_PING] = "PING",   [EVENT_PONG] = "PONG",
-    [EVENT_IGNORED] = "ignored",
+    [EVENT_IGNORED] = "ignored",   [EVENT_TRACED] = "PUB",
 };
 
 void trace_event(const struct peer *p, const struct event *e)
 {
-    bool publishes = e->kind == EVENT_PUBLISH;
+    bool publishes = e->kind == EVENT_PUBLISH || e->kind == EVENT_TRACED;
     bool names_sid = e->kind == EVENT_SUBSCRIBE || e->kind == EVENT_UNSUBSCRIBE;
     struct bytes subject = e->kind == EVENT_SUBSCRIBE || publishes ? e->subject : bytes_of("", 0);
     struct bytes reply = publishes ? e->reply : bytes_of("", 0);

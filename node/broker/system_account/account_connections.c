@@ -56,7 +56,7 @@ static char *write_event(struct system_account *system, struct account *account,
     struct shard_stats sum = {0};
     char id[SYSTEM_EVENT_ID_SIZE];
     char cluster[CLUSTER_NAME_MAX + 1];
-    struct event_source source = system_event_source(system->home, cluster);
+    struct event_source source = broker_event_source(system->home, cluster);
     struct event_connections connections = {.event_id = id,
                                             .account = account->name,
                                             .connections = atomic_load(&account->logged_in),
@@ -134,7 +134,7 @@ static void ask_others(struct system_account *system, const struct account *acco
     char request[SYSTEM_SUBJECT_SIZE];
     char event[SYSTEM_SUBJECT_SIZE];
     char cluster[CLUSTER_NAME_MAX + 1];
-    struct event_source source = system_event_source(system->home, cluster);
+    struct event_source source = broker_event_source(system->home, cluster);
 
     system_event_request(
         system->home, system_event_subject("$SYS.REQ.ACCOUNT.", account->name, ".CONNS", request),

@@ -26,7 +26,7 @@ static char *write_event(struct client *c, const char *account, const char *user
     struct client_facts facts;
     char id[SYSTEM_EVENT_ID_SIZE];
     char cluster[CLUSTER_NAME_MAX + 1];
-    struct event_source source = system_event_source(shard, cluster);
+    struct event_source source = broker_event_source(shard, cluster);
     struct event_client event;
     uint64_t age_ns;
 
@@ -170,7 +170,7 @@ static const char *shown_user(const struct client *c)
 char *client_events_describe(const struct client *c)
 {
     char cluster[CLUSTER_NAME_MAX + 1];
-    struct event_source source = system_event_source(c->peer.shard, cluster);
+    struct event_source source = broker_event_source(c->peer.shard, cluster);
     struct buffer data;
     char *text = NULL;
 

@@ -12,7 +12,7 @@ static char *write_event(struct leaf *leaf, const char *reason)
     struct shard *shard = p->shard;
     char id[SYSTEM_EVENT_ID_SIZE];
     char cluster[CLUSTER_NAME_MAX + 1];
-    struct event_source source = system_event_source(shard, cluster);
+    struct event_source source = broker_event_source(shard, cluster);
     uint64_t age_ns = shard->now_ns > p->started_ns ? shard->now_ns - p->started_ns : 0;
 
     system_event_make_id(shard, id);

@@ -91,7 +91,7 @@ char *system_account_write_statsz(struct system_account *system)
         .route_count = list_routes(cluster, routes),
         .active_servers = others + 1,
     };
-    source = system_event_source(system->home, name);
+    source = broker_event_source(system->home, name);
     text = server_event_write_statsz(&source, &statsz);
     free(routes);
     return text;
@@ -140,7 +140,7 @@ static void say(struct system_account *system, const char *what)
 
     if (system->home == NULL)
         return;
-    source = system_event_source(system->home, cluster);
+    source = broker_event_source(system->home, cluster);
     system_event_publish(system->home, own_subject(system, what, room),
                          server_event_write(&source));
 }

@@ -8,33 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static uint64_t wall_clock(const struct shard *shard)
-{
-    const struct broker *broker = shard->broker;
-
-    return broker->system_hooks.wall_ns != NULL ? broker->system_hooks.wall_ns()
-                                                : shard->now_ns + broker->wall_offset_ns;
-}
-
-struct event_source system_event_source(const struct shard *shard,
-                                        char cluster[CLUSTER_NAME_MAX + 1])
-{
-    struct broker *broker = shard->broker;
-
-    broker_read(broker);
-    snprintf(cluster, CLUSTER_NAME_MAX + 1, "%s",
-             broker->cluster_name == NULL ? "" : broker->cluster_name);
-    broker_read_end(broker);
-    return (struct event_source){.name = broker->server_name,
-                                 .host = shard->options->host,
-                                 .id = broker->server_id,
-                                 .cluster = cluster,
-                                 .version = NATTER_VERSION,
-                                 .tags = shard->options->server_tags,
-                                 .seq = atomic_fetch_add(&broker->event_seq, 1) + 1,
-                                 .wall_ns = wall_clock(shard)};
-}
-
 struct bytes system_event_subject(const char *before, const char *name, const char *after,
                                   char out[SYSTEM_SUBJECT_SIZE])
 {
@@ -73,6 +46,6 @@ void system_event_request(struct shard *shard, struct bytes subject, struct byte
     if (text == NULL)
         return;
     event.payload = bytes_of_str(text);
-    delivery_publish_system(shard, &event);
+    delivery_publish_own(shard, &shard->broker->system, &event);
     free(text);
 }

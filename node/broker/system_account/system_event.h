@@ -16,11 +16,6 @@ struct shard;
 /* Room for "$SYS.ACCOUNT.<account>.SERVER.CONNS". */
 #define SYSTEM_SUBJECT_SIZE 320
 
-/* Describes this node, with the next number and the current time. The name of the cluster is copied to <cluster>, because it can
- * change. */
-struct event_source system_event_source(const struct shard *shard,
-                                        char cluster[CLUSTER_NAME_MAX + 1]);
-
 /* Writes "<before><name><after>". */
 struct bytes system_event_subject(const char *before, const char *name, const char *after,
                                   char out[SYSTEM_SUBJECT_SIZE]);

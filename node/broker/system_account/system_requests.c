@@ -112,7 +112,7 @@ static char *set_drained(struct system_account *system, bool is_drained)
 {
     struct broker *broker = system->home->broker;
     char cluster[CLUSTER_NAME_MAX + 1];
-    struct event_source source = system_event_source(system->home, cluster);
+    struct event_source source = broker_event_source(system->home, cluster);
 
     if (broker->cluster == NULL)
         return server_event_write_refusal(&source, "the node has no cluster");
@@ -153,7 +153,7 @@ static char *answer_move(struct system_account *system, struct waiting_request *
 static char *write_answer(struct system_account *system, const struct system_answer *answer)
 {
     char cluster[CLUSTER_NAME_MAX + 1];
-    struct event_source source = system_event_source(system->home, cluster);
+    struct event_source source = broker_event_source(system->home, cluster);
 
     if (answer->error == 400)
         return server_event_write_error(&source, 400, answer->text);

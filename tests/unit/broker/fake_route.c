@@ -177,7 +177,7 @@ const char *connect_of(const struct fake_route *n)
 const char *info_of(const struct fake_route *n)
 {
     return text_of("INFO {\"server_id\":\"%s\",\"server_name\":\"%s\",\"version\":\"%s\","
-                   "\"proto\":1,\"go\":\"go1.22\",\"host\":\"0.0.0.0\",\"port\":%d,%s"
+                   "\"go\":\"go1.22\",\"host\":\"0.0.0.0\",\"port\":%d,%s"
                    "\"max_payload\":1048576,\"nonce\":\"x\",\"cluster\":\"%s\",\"connect_urls\":"
                    "[\"%s:4222\"]%s} \r\n",
                    n->id, n->server_name, n->version, PORT,

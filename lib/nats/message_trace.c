@@ -1,0 +1,295 @@
+#include "lib/nats/message_trace.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/json_text.h"
+#include "lib/nats/headers.h"
+#include "lib/nats/trace_headers.h"
+
+#include <stdlib.h>
+
+/* For the description of the server, and the end of the event. */
+#define RESERVED_BYTES 1024
+
+#define HEADER_LINES_MAX 32
+
+/* An entry as JSON. */
+struct trace_text {
+    struct trace_text *next; /* the one before it, until message_trace_write() reverses the list */
+    bool is_member;
+    size_t len;
+    char text[];
+};
+
+/* --- entries ---------------------------------------------------------------------------------- */
+
+static void put_text(struct buffer *out, const char *name, struct bytes text)
+{
+    if (text.len == 0)
+        return;
+    buffer_printf(out, ",\"%s\":", name);
+    json_text_put(out, text);
+}
+
+static void put_number(struct buffer *out, const char *name, uint64_t number)
+{
+    if (number > 0)
+        buffer_printf(out, ",\"%s\":%llu", name, (unsigned long long)number);
+}
+
+static void put_error(struct buffer *out, const struct trace_entry *e)
+{
+    put_text(out, "error", e->error);
+    put_text(out, "reason", e->reason);
+    put_text(out, "rule", e->rule);
+}
+
+/* Writes all but the closing brace. */
+static void put_entry(struct buffer *out, const struct trace_entry *e)
+{
+    static const char *const types[] = {[TRACE_INGRESS] = "in",
+                                        [TRACE_MAPPING] = "sm",
+                                        [TRACE_SERVICE_IMPORT] = "si",
+                                        [TRACE_STREAM_EXPORT] = "se",
+                                        [TRACE_EGRESS] = "eg"};
+    char time[CLOCK_TEXT_SIZE];
+
+    buffer_put_str(out, "{");
+    if (e->step != TRACE_MEMBER) {
+        clock_write(e->wall_ns, time);
+        time[CLOCK_TEXT_SIZE - 2] = '\0'; /* microseconds follow instead of the Z */
+        buffer_printf(out, "\"type\":\"%s\",\"ts\":\"%s%03uZ\"", types[e->step], time,
+                      (unsigned)(e->wall_ns / CLOCK_NS_A_US % 1000));
+    }
+    if (e->step == TRACE_INGRESS || e->step == TRACE_EGRESS || e->step == TRACE_MEMBER) {
+        buffer_printf(out, "%s\"kind\":%d,\"cid\":%llu", e->step == TRACE_MEMBER ? "" : ",",
+                      (int)e->kind, (unsigned long long)e->cid);
+    }
+    put_text(out, "name", e->name);
+    put_text(out, "hop", e->hop);
+    put_text(out, "acc", e->account);
+    put_text(out, "subj", e->subject);
+    put_text(out, "from", e->from);
+    put_text(out, "to", e->to);
+    put_text(out, "sub", e->pattern);
+    put_text(out, "queue", e->queue);
+    put_number(out, "pending", e->pending);
+    put_number(out, "count", e->count);
+    put_error(out, e);
+    if (e->is_hidden)
+        buffer_put_str(out, ",\"hidden\":true");
+}
+
+/* Returns NULL without room or memory. */
+static struct trace_text *new_text(struct message_trace *trace, const struct trace_entry *entry)
+{
+    int64_t room = atomic_load(&trace->room);
+    struct trace_text *text = NULL;
+    struct buffer out;
+
+    if (room <= 0)
+        return NULL;
+    buffer_init(&out, (size_t)room);
+    put_entry(&out, entry);
+    buffer_put_str(&out, "}");
+    if (out.has_failed)
+        atomic_store(&trace->room, 0);
+    else if (atomic_fetch_sub(&trace->room, (int64_t)out.len + 1) > (int64_t)out.len)
+        text = malloc(sizeof *text + out.len);
+    if (text != NULL) {
+        *text = (struct trace_text){.is_member = entry->step == TRACE_MEMBER, .len = out.len};
+        memcpy(text->text, buffer_bytes(&out).data, out.len);
+    }
+    buffer_fini(&out);
+    return text;
+}
+
+void message_trace_add(struct message_trace *trace, const struct trace_entry *entry)
+{
+    struct trace_text *text = new_text(trace, entry);
+
+    if (entry->step == TRACE_EGRESS || entry->is_hidden)
+        atomic_store(&trace->has_receiver, true);
+    if (text == NULL) {
+        atomic_fetch_add(&trace->omitted, 1);
+        return;
+    }
+    text->next = atomic_load(&trace->last);
+    while (!atomic_compare_exchange_weak(&trace->last, &text->next, text))
+        continue;
+}
+
+/* --- the message ------------------------------------------------------------------------------ */
+
+struct header {
+    struct bytes name;
+    struct bytes value;
+};
+
+/* Takes the first headers of the block, and always the destination and the hop, which tools need. Returns their number. */
+static size_t choose_headers(struct bytes block, const struct message_trace *trace,
+                             size_t bytes_max, struct header chosen[HEADER_LINES_MAX])
+{
+    size_t count = 0;
+    size_t bytes = 0;
+    struct bytes line;
+    struct header h;
+
+    chosen[count++] = (struct header){bytes_of_str(TRACE_HEADER_DEST), trace->dest};
+    if (trace->hop.len > 0)
+        chosen[count++] = (struct header){bytes_of_str(TRACE_HEADER_HOP), trace->hop};
+    headers_take_line(&block, &line);
+    while (count < HEADER_LINES_MAX && headers_take_line(&block, &line)) {
+        if (bytes + line.len > bytes_max || !headers_split(line, &h.name, &h.value) ||
+            bytes_equal_str(h.name, TRACE_HEADER_DEST) || bytes_equal_str(h.name, TRACE_HEADER_HOP))
+            continue;
+        bytes += line.len;
+        chosen[count++] = h;
+    }
+    return count;
+}
+
+/* Writes "name":["value",...] for each name. */
+static void put_headers(struct buffer *out, struct header *headers, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (headers[i].name.len == 0)
+            continue;
+        buffer_put_str(out, i == 0 ? "" : ",");
+        json_text_put(out, headers[i].name);
+        buffer_put_str(out, ":[");
+        json_text_put(out, headers[i].value);
+        for (size_t same = i + 1; same < count; same++) {
+            if (!bytes_equal(headers[same].name, headers[i].name))
+                continue;
+            buffer_put_str(out, ",");
+            json_text_put(out, headers[same].value);
+            headers[same].name.len = 0;
+        }
+        buffer_put_str(out, "]");
+    }
+}
+
+static struct bytes copy_name(char *to, struct bytes name)
+{
+    if (name.len > 0)
+        memcpy(to, name.data, name.len);
+    return bytes_of(to, name.len);
+}
+
+static size_t least(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+struct message_trace *message_trace_new(const struct trace_request *request,
+                                        const struct trace_entry *ingress)
+{
+    struct trace_headers found = trace_headers_read(request->headers);
+    struct message_trace *trace = calloc(1, sizeof *trace + found.dest.len + MESSAGE_TRACE_HOP_MAX);
+    size_t event_max = least(request->event_max, MESSAGE_TRACE_BYTES_MAX);
+    struct header headers[HEADER_LINES_MAX];
+
+    if (trace == NULL)
+        return NULL;
+    trace->account = request->account;
+    trace->dest = copy_name(trace->names, found.dest);
+    found.hop.len = least(found.hop.len, MESSAGE_TRACE_HOP_MAX);
+    trace->hop = copy_name(trace->names + found.dest.len, found.hop);
+    trace->is_only = found.is_only;
+    atomic_init(&trace->refs, 1);
+    buffer_init(&trace->head, SIZE_MAX / 4);
+    buffer_put_str(&trace->head, "\"request\":{\"header\":{");
+    put_headers(&trace->head, headers,
+                choose_headers(request->headers, trace,
+                               least(event_max / 16, MESSAGE_TRACE_HEADER_BYTES), headers));
+    buffer_printf(&trace->head, "},\"msgsize\":%zu},\"events\":[", request->size);
+    put_entry(&trace->head, ingress);
+    atomic_init(&trace->room, (int64_t)event_max - (int64_t)trace->head.len - RESERVED_BYTES);
+    return trace;
+}
+
+void message_trace_refuse(struct message_trace *trace, const struct trace_entry *why)
+{
+    if (!trace->is_refused)
+        put_error(&trace->head, why);
+    trace->is_refused = true;
+}
+
+void message_trace_free(struct message_trace *trace)
+{
+    for (struct trace_text *text = trace->last, *next; text != NULL; text = next) {
+        next = text->next;
+        free(text);
+    }
+    buffer_fini(&trace->head);
+    free(trace);
+}
+
+/* --- the event -------------------------------------------------------------------------------- */
+
+static struct trace_text *reverse(struct trace_text *text)
+{
+    struct trace_text *first = NULL;
+
+    for (struct trace_text *next; text != NULL; text = next) {
+        next = text->next;
+        text->next = first;
+        first = text;
+    }
+    return first;
+}
+
+/* Writes the members, or the other entries. <before> precedes the first. Returns whether there were any. */
+static bool put_texts(struct buffer *out, const struct trace_text *text, bool members,
+                      const char *before)
+{
+    bool has_any = false;
+
+    for (; text != NULL; text = text->next) {
+        if (text->is_member != members)
+            continue;
+        buffer_put_str(out, has_any ? "," : before);
+        buffer_put(out, bytes_of(text->text, text->len));
+        has_any = true;
+    }
+    return has_any;
+}
+
+/* Says in the first entry why the message has ended on this server. */
+static void explain_end(struct message_trace *trace)
+{
+    struct trace_entry why = {.error = bytes_of_str(loss_text(trace->loss)),
+                              .reason = bytes_of_str(loss_name(trace->loss))};
+
+    if (trace->loss == LOSS_NONE && !trace->has_receiver)
+        why.reason = bytes_of_str(TRACE_NO_SUBSCRIBER);
+    message_trace_refuse(trace, &why);
+}
+
+char *message_trace_write(struct message_trace *trace, const struct event_source *source)
+{
+    char *server = server_event_write(source);
+    struct buffer out;
+    char *text = NULL;
+
+    if (server == NULL)
+        return NULL;
+    explain_end(trace);
+    trace->last = reverse(trace->last);
+    buffer_init(&out, SIZE_MAX / 4);
+    buffer_printf(&out, "{\"server\":%s,", server);
+    buffer_put(&out, buffer_bytes(&trace->head));
+    buffer_put_str(&out, "}");
+    put_texts(&out, trace->last, false, ",");
+    buffer_put_str(&out, "]");
+    if (put_texts(&out, trace->last, true, ",\"members\":["))
+        buffer_put_str(&out, "]");
+    put_number(&out, "hops", trace->hops);
+    put_number(&out, "omitted", trace->omitted);
+    buffer_put_str(&out, "}");
+    if (!out.has_failed && !trace->head.has_failed)
+        text = bytes_dup(buffer_bytes(&out));
+    buffer_fini(&out);
+    free(server);
+    return text;
+}

@@ -1,0 +1,103 @@
+#include "lib/nats/trace_headers.h"
+
+#include "lib/nats/headers.h"
+
+#include <strings.h>
+
+#define TRACE_HEADER_ACCOUNT "Nats-Trace-Origin-Account"
+
+static bool is_word(struct bytes text, const char *word)
+{
+    return text.len == strlen(word) && strncasecmp(text.data, word, text.len) == 0;
+}
+
+/* Unlike headers_take_line(), goes on after an empty line, as nats-server does. <line> keeps its end. */
+static bool take_whole_line(struct bytes *block, struct bytes *line)
+{
+    const char *end = block->len == 0 ? NULL : memchr(block->data, '\n', block->len);
+
+    *line = bytes_of(block->data, end == NULL ? block->len : (size_t)(end - block->data) + 1);
+    *block = bytes_after(*block, line->len);
+    return line->len > 0;
+}
+
+static bool split_whole_line(struct bytes whole, struct bytes *name, struct bytes *value)
+{
+    struct bytes line;
+
+    return headers_take_line(&whole, &line) && headers_split(line, name, value);
+}
+
+struct trace_headers trace_headers_read(struct bytes block)
+{
+    struct trace_headers found = {0};
+    struct bytes line;
+    struct bytes name;
+    struct bytes value;
+
+    take_whole_line(&block, &line); /* the version */
+    while (take_whole_line(&block, &line)) {
+        if (!split_whole_line(line, &name, &value))
+            continue;
+        if (bytes_equal_str(name, TRACE_HEADER_DEST) && found.dest.len == 0)
+            found.dest = value;
+        else if (bytes_equal_str(name, TRACE_HEADER_DEST))
+            found.is_ambiguous |= !bytes_equal(value, found.dest);
+        else if (bytes_equal_str(name, TRACE_HEADER_ACCOUNT))
+            found.is_ambiguous = true;
+        else if (bytes_equal_str(name, TRACE_HEADER_HOP) && found.hop.len == 0)
+            found.hop = value;
+        else if (bytes_equal_str(name, TRACE_HEADER_ONLY))
+            found.is_only |= is_word(value, "true") || is_word(value, "1") || is_word(value, "on");
+    }
+    if (found.dest.len == 0 || (bytes_equal_str(found.dest, TRACE_DISABLED) && !found.is_ambiguous))
+        return (struct trace_headers){0};
+    return found;
+}
+
+static char *put(char *at, struct bytes text)
+{
+    if (text.len > 0)
+        memcpy(at, text.data, text.len);
+    return at + text.len;
+}
+
+static char *put_header(char *at, const char *name, struct bytes value)
+{
+    at = put(put(at, bytes_of_str(name)), bytes_of_str(": "));
+    return put(put(at, value), bytes_of_str("\r\n"));
+}
+
+static bool is_replaced(struct bytes line)
+{
+    return bytes_start_with(line, bytes_of_str(TRACE_HEADER_DEST ":")) ||
+           bytes_start_with(line, bytes_of_str(TRACE_HEADER_HOP ":")) ||
+           bytes_start_with(line, bytes_of_str(TRACE_HEADER_ACCOUNT ":"));
+}
+
+size_t trace_headers_room(struct bytes block, struct bytes dest, struct bytes hop)
+{
+    return block.len + dest.len + hop.len +
+           sizeof HEADERS_VERSION "\r\n" TRACE_HEADER_DEST ": \r\n" TRACE_HEADER_HOP ": \r\n\r\n";
+}
+
+size_t trace_headers_write(struct bytes block, struct bytes dest, struct bytes hop, char *out)
+{
+    char *at = out;
+    struct bytes whole;
+    struct bytes line;
+
+    while (take_whole_line(&block, &whole)) {
+        struct bytes rest = whole;
+
+        if (headers_take_line(&rest, &line) && !is_replaced(line))
+            at = put(at, whole);
+    }
+    if (at == out)
+        at = put(at, bytes_of_str(HEADERS_VERSION "\r\n"));
+    if (dest.len > 0)
+        at = put_header(at, TRACE_HEADER_DEST, dest);
+    if (hop.len > 0)
+        at = put_header(at, TRACE_HEADER_HOP, hop);
+    return (size_t)(put(at, bytes_of_str("\r\n")) - out);
+}

@@ -1,0 +1,564 @@
+#include "node/broker/delivery/tracing.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/nats/request_info.h"
+#include "lib/nats/subject.h"
+#include "lib/nats/trace_headers.h"
+#include "node/auth/imports.h"
+#include "node/auth/permissions.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/client/client.h"
+#include "node/broker/client/stream_import.h"
+#include "node/broker/cluster/route.h"
+#include "node/broker/cluster/route_permissions.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/service_reply.h"
+#include "node/broker/leafnode/leaf.h"
+#include "node/broker/shard/broker.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Estimated work, in nanoseconds: for an event, and for each of its entries. */
+#define WORK_NS_AN_EVENT UINT64_C(10000)
+#define WORK_NS_AN_ENTRY UINT64_C(1000)
+
+/* How long events of other servers can return from another account. */
+#define EVENTS_WAIT_NS (10 * (int64_t)CLOCK_NS_A_SECOND)
+
+#define RULE_SIZE 320
+
+/* nats-server's texts. */
+#define ERROR_NO_ECHO "Not delivered because of no echo"
+#define ERROR_DENIED "Not delivered because subscription denies this subject"
+#define ERROR_CLOSED "Not delivered because client is closed"
+#define ERROR_OLD_NOT_SENT "Not delivered because remote does not support message tracing"
+#define ERROR_OLD_SENT                                                                             \
+    "Message delivered but remote does not support message tracing so no trace event generated "   \
+    "from there"
+
+/* --- entries ---------------------------------------------------------------------------------- */
+
+/* Describes a connection. For one of another shard, the accounts must be locked. */
+static struct trace_entry entry_for(enum trace_step step, const struct peer *p)
+{
+    static const enum trace_kind kinds[] = {[PEER_INTERNAL] = TRACE_SYSTEM,
+                                            [PEER_CLIENT] = TRACE_CLIENT,
+                                            [PEER_ROUTE] = TRACE_ROUTE,
+                                            [PEER_LEAF] = TRACE_LEAF};
+
+    return (struct trace_entry){.step = step,
+                                .kind = kinds[p->type],
+                                .cid = p->cid,
+                                .name = bytes_of_str(p->kind->name_of(p))};
+}
+
+static void add_entry(struct shard *shard, struct trace_entry *entry)
+{
+    entry->wall_ns = broker_wall_ns(shard);
+    message_trace_add(shard->trace, entry);
+    shard->delivery->trace_work_ns += WORK_NS_AN_ENTRY;
+}
+
+static void set_error(struct trace_entry *entry, const char *error, const char *reason)
+{
+    entry->error = bytes_of_str(error);
+    entry->reason = bytes_of_str(reason);
+}
+
+/* Moves the reason for a loss into the entry. False if nothing was lost. */
+static bool take_loss(struct shard *shard, struct trace_entry *entry)
+{
+    enum loss loss = shard->last_loss;
+
+    if (loss != LOSS_NONE)
+        set_error(entry, loss_text(loss), loss_name(loss));
+    shard->last_loss = LOSS_NONE;
+    return loss != LOSS_NONE;
+}
+
+static struct bytes describe_rule(const struct permission_entry *denial, char out[RULE_SIZE])
+{
+    if (denial == NULL)
+        return bytes_of_str("no entry of allow");
+    snprintf(out, RULE_SIZE, "deny \"%.*s%s%.*s\"", BYTES_ARG(denial->subject),
+             denial->queue.len > 0 ? " " : "", BYTES_ARG(denial->queue));
+    return bytes_of_str(out);
+}
+
+/* --- copies with other headers ---------------------------------------------------------------- */
+
+static struct bytes headers_of(const struct event *e)
+{
+    return bytes_of(e->payload.data, e->header_len);
+}
+
+/* Replaces the payload of *<e> by a copy with this destination and hop. Returns its memory, to be freed; NULL when out of memory. */
+static char *rewrite(struct event *e, struct bytes dest, struct bytes hop)
+{
+    struct bytes body = bytes_after(e->payload, e->header_len);
+    char *text = malloc(trace_headers_room(headers_of(e), dest, hop) + body.len);
+
+    if (text == NULL)
+        return NULL;
+    e->header_len = (uint32_t)trace_headers_write(headers_of(e), dest, hop, text);
+    if (body.len > 0)
+        memcpy(text + e->header_len, body.data, body.len);
+    e->payload = bytes_of(text, e->header_len + body.len);
+    e->tail = bytes_of("", 0);
+    return text;
+}
+
+/* --- the beginning and the end ---------------------------------------------------------------- */
+
+static bool is_tracing_server(struct peer *p)
+{
+    return p->headers &&
+           (p->type == PEER_LEAF ? leaf_of(p)->proto : route_of(p)->info.proto) >= TRACE_PROTOCOL;
+}
+
+/* A server that does not trace leaves the destination as it is when a request enters another account. */
+static bool may_name_other_account(struct peer *from, const struct event *e)
+{
+    return from->type == PEER_ROUTE && !is_tracing_server(from) &&
+           (bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX)) ||
+            memmem(e->payload.data, e->header_len, REQUEST_INFO_HEADER,
+                   sizeof REQUEST_INFO_HEADER - 1) != NULL);
+}
+
+/* Returns why the message is not traced, or NULL. */
+static const char *find_obstacle(struct peer *from, const struct account *account,
+                                 const struct event *e, const struct trace_headers *headers)
+{
+    struct bytes dest = headers->dest;
+    struct bytes word;
+
+    if (dest.len > (size_t)from->shard->options->max_control_line ||
+        subject_check_publish(dest) != STATUS_OK || !bytes_take_word(&dest, &word) ||
+        word.len != headers->dest.len || memchr(word.data, '\r', word.len) != NULL)
+        return "its destination is not a valid subject";
+    if (headers->is_ambiguous || may_name_other_account(from, e))
+        return "its destination is ambiguous";
+    if (from->type == PEER_LEAF && !leaf_permissions_allow(&leaf_of(from)->sends, headers->dest))
+        return "the leaf node may not publish to its destination";
+    if (from->type == PEER_ROUTE &&
+        work_budget_throttled_ns(&account->work_budget, from->shard->now_ns) > 0)
+        return "the messages of its account take too much time";
+    return NULL;
+}
+
+bool tracing_begin(struct peer *from, struct account *account, struct event *e)
+{
+    struct shard *shard = from->shard;
+    struct trace_headers headers = trace_headers_read(headers_of(e));
+    struct trace_request request = {.account = account,
+                                    .headers = headers_of(e),
+                                    .size = e->payload.len,
+                                    .event_max =
+                                        account_payload_max(account, shard->options->max_payload)};
+    struct trace_entry ingress = entry_for(TRACE_INGRESS, from);
+    const char *obstacle;
+
+    delivery_flush(shard);
+    if (headers.dest.len == 0)
+        return true;
+    obstacle = find_obstacle(from, account, e, &headers);
+    ingress.wall_ns = broker_wall_ns(shard);
+    ingress.account = account_name(account);
+    ingress.subject = e->subject;
+    shard->last_loss = LOSS_NONE;
+    shard->trace = obstacle == NULL ? message_trace_new(&request, &ingress) : NULL;
+    if (shard->trace != NULL)
+        return true;
+    log_ratelimited(LOG_WARN, "trace.ignored", "cid=%llu account=\"%s\" reason=\"%s\"",
+                    (unsigned long long)from->cid, account->name,
+                    obstacle == NULL ? "out of memory" : obstacle);
+    if (headers.is_only)
+        return false;
+    shard->delivery->trace_copy = rewrite(e, bytes_of("", 0), bytes_of("", 0));
+    return shard->delivery->trace_copy != NULL;
+}
+
+static void publish_event(struct shard *shard, struct message_trace *trace)
+{
+    char cluster[SERVER_INFO_NAME_MAX + 1];
+    struct event_source source = broker_event_source(shard, cluster);
+    char *text = message_trace_write(trace, &source);
+    struct event event = {.kind = EVENT_PUBLISH, .subject = trace->dest};
+
+    if (text == NULL)
+        return;
+    event.payload = bytes_of_str(text);
+    /* A larger one would close the connection to a leaf node. */
+    if (event.payload.len <= account_payload_max(trace->account, shard->options->max_payload))
+        delivery_publish_own(shard, trace->account, &event);
+    free(text);
+}
+
+void tracing_end(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    struct message_trace *trace = shard->trace;
+
+    delivery_flush(shard);
+    free(d->trace_copy);
+    d->trace_copy = NULL;
+    if (trace == NULL)
+        return;
+    if (shard->last_loss != LOSS_NONE)
+        trace->loss = shard->last_loss;
+    shard->trace = NULL;
+    delivery_charge(shard, trace->account, d->trace_work_ns + WORK_NS_AN_EVENT);
+    d->trace_work_ns = 0;
+    if (!message_trace_unref(trace))
+        return;
+    publish_event(shard, trace);
+    message_trace_free(trace);
+}
+
+void tracing_report_refusal(struct peer *from, struct account *account, const struct event *e)
+{
+    enum loss reason = from->shard->last_loss;
+    struct event copy = *e;
+
+    if (e->kind != EVENT_TRACED)
+        return;
+    tracing_begin(from, account, &copy);
+    from->shard->last_loss = reason;
+    tracing_end(from->shard);
+}
+
+/* --- on its way in ---------------------------------------------------------------------------- */
+
+void tracing_note_mapping(struct shard *shard, struct bytes to)
+{
+    if (shard->trace != NULL)
+        add_entry(shard, &(struct trace_entry){.step = TRACE_MAPPING, .to = to});
+}
+
+void tracing_note_denial(struct client *c, const char *what, struct bytes name)
+{
+    struct trace_entry why = {.rule = bytes_of_str("the subject is reserved for servers")};
+    char error[STATUS_ERROR_MAX];
+    char rule[RULE_SIZE];
+
+    if (c->peer.shard->trace == NULL)
+        return;
+    snprintf(error, sizeof error, "Permissions Violation for %s \"%.*s\"", what, BYTES_ARG(name));
+    set_error(&why, error, loss_name(LOSS_PUBLISH_DENIED));
+    if (c->permissions != NULL && !permissions_may_publish(c->permissions, name))
+        why.rule = describe_rule(permissions_find_publish_denial(c->permissions, name), rule);
+    message_trace_refuse(c->peer.shard->trace, &why);
+}
+
+bool tracing_note_node(struct shard *shard)
+{
+    if (shard->trace == NULL)
+        return true;
+    add_entry(shard, &(struct trace_entry){.step = TRACE_EGRESS,
+                                           .kind = TRACE_SYSTEM,
+                                           .name = bytes_of_str(shard->broker->server_name)});
+    return !shard->trace->is_only;
+}
+
+/* --- subscribers ------------------------------------------------------------------------------ */
+
+static struct trace_entry entry_for_subscriber(const struct shard *shard, enum trace_step step,
+                                               const struct subscription *sub)
+{
+    const struct client *c = client_of(sub->peer);
+    struct trace_entry entry = entry_for(step, sub->peer);
+
+    entry.pattern = subscription_pattern(sub);
+    entry.queue = subscription_queue(sub);
+    if (c != NULL && c->account != shard->trace->account)
+        entry.account = account_name(c->account);
+    return entry;
+}
+
+/* Whether <importer> gets the subject straight from <exporter>, by an import with allow_trace. */
+static bool import_allows_trace(const struct account *importer, const struct account *exporter,
+                                struct bytes subject)
+{
+    const struct imports *imports = atomic_load(&importer->imports);
+
+    for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_STREAM].count; i++) {
+        const struct import *import = &imports->of[IMPORT_STREAM].items[i];
+
+        if (import->allows_trace && strcmp(import->account, exporter->name) == 0 &&
+            subject_matches(subject_transform_source(import->inward), subject))
+            return true;
+    }
+    return false;
+}
+
+void tracing_note_subscriber(struct shard *shard, const struct subscription *sub,
+                             struct bytes subject)
+{
+    struct delivery *d = shard->delivery;
+    const struct account *account = client_of(sub->peer)->account;
+    struct trace_entry entry = entry_for_subscriber(shard, TRACE_EGRESS, sub);
+
+    if (!take_loss(shard, &entry) && sub->peer->is_closing)
+        set_error(&entry, ERROR_CLOSED, TRACE_CLOSED);
+    entry.pending = sub->peer->outbox.pending;
+    if (account != d->account) {
+        struct trace_entry import = {
+            .step = TRACE_STREAM_EXPORT,
+            .account = account_name(account),
+            .to = subject,
+            .is_hidden = !import_allows_trace(account, d->account, plan_subject(d->plan))};
+
+        add_entry(shard, &import);
+        if (import.is_hidden)
+            return;
+    }
+    add_entry(shard, &entry);
+}
+
+/* A search of the subscriptions that match a traced message. */
+struct others {
+    struct shard *shard;
+    const struct publisher *from;
+    struct bytes subject;
+    uint64_t denied_cid; /* the last server that may not receive it */
+    uint64_t looked_at;  /* subscriptions */
+};
+
+/* <sub> belongs to a client, which knows the message as <subject>. */
+static void note_other_client(struct others *others, const struct subscription *sub,
+                              struct bytes subject)
+{
+    const struct permissions *permissions = client_of(sub->peer)->permissions;
+    struct trace_entry entry = entry_for_subscriber(others->shard, TRACE_EGRESS, sub);
+    char rule[RULE_SIZE];
+
+    if (!client_may_receive(sub, subject)) {
+        set_error(&entry, ERROR_DENIED, TRACE_RECEIVE_DENIED);
+        entry.rule =
+            describe_rule(permissions_find_receive_denial(permissions, subject, entry.queue), rule);
+    } else if (sub->peer == others->from->peer && !sub->peer->echo) {
+        set_error(&entry, ERROR_NO_ECHO, TRACE_NO_ECHO);
+    } else if (!subscription_is_plain(sub)) {
+        entry.step = TRACE_MEMBER;
+    } else {
+        return;
+    }
+    add_entry(others->shard, &entry);
+}
+
+static void note_other_importer(struct others *others, const struct stream_import *imported)
+{
+    char out[TRANSFORM_RESULT_MAX];
+    struct bytes subject;
+
+    if (imported->via != NULL || !imported->import->allows_trace)
+        return;
+    subject = stream_import_subject(imported, others->subject, out);
+    if (subject.len > 0)
+        note_other_client(others, imported->original, subject);
+}
+
+/* Returns the option that keeps the message from another server, or NULL. */
+static const char *find_server_denial(const struct others *others, struct peer *to)
+{
+    const struct account *account = others->from->account;
+
+    if (to->type == PEER_LEAF) {
+        return leaf_permissions_allow(&leaf_of(to)->accepts, others->subject)
+                   ? NULL
+                   : "deny_exports, deny_imports, or the permissions of the leaf node's user";
+    }
+    if (!route_permissions_export(others->shard, account, others->subject))
+        return "cluster.permissions.export of this node";
+    return route_permissions_other_imports(route_of(to), account, others->subject)
+               ? NULL
+               : "cluster.permissions.import of that node";
+}
+
+static void note_other_server(struct others *others, const struct subscription *sub)
+{
+    enum delivery_scope scope = others->from->scope;
+    struct trace_entry entry = entry_for_subscriber(others->shard, TRACE_MEMBER, sub);
+    const char *rule;
+
+    if (sub->peer == others->from->peer || sub->peer->cid == others->denied_cid ||
+        (sub->peer->type == PEER_ROUTE && scope != DELIVER_TO_ALL && scope != DELIVER_FROM_LEAF))
+        return;
+    rule = find_server_denial(others, sub->peer);
+    if (rule != NULL) {
+        entry = entry_for(TRACE_EGRESS, sub->peer);
+        set_error(&entry, ERROR_DENIED, TRACE_RECEIVE_DENIED);
+        entry.rule = bytes_of_str(rule);
+        others->denied_cid = sub->peer->cid;
+    } else if (subscription_is_plain(sub)) {
+        return;
+    } else {
+        entry.count = sub->weight;
+    }
+    add_entry(others->shard, &entry);
+}
+
+static bool note_other(struct interest_entry *entry, void *arg)
+{
+    struct others *others = arg;
+    const struct subscription *sub = subscription_of(entry);
+
+    if (sub->peer->type == PEER_ROUTE || sub->peer->type == PEER_LEAF)
+        note_other_server(others, sub);
+    else if (subscription_has_sid(sub))
+        note_other_client(others, sub, others->subject);
+    else if (sub->peer->type == PEER_CLIENT)
+        note_other_importer(others, sub->stream_import);
+    return ++others->looked_at < TRACING_OTHERS_MAX;
+}
+
+void tracing_note_others(struct shard *shard, const struct publisher *from, struct bytes subject)
+{
+    struct others others = {.shard = shard, .from = from, .subject = subject};
+    uint32_t visited = INTEREST_VISITS_MAX;
+
+    if (shard->trace == NULL)
+        return;
+    account_read(from->account);
+    interest_match(&from->account->interest, subject, note_other, &others, &visited);
+    account_read_end(from->account);
+    shard->delivery->trace_work_ns += visited * WORK_NS_A_NODE + others.looked_at * WORK_NS_A_MATCH;
+}
+
+/* --- other servers ---------------------------------------------------------------------------- */
+
+static struct event event_of(const struct message *m)
+{
+    return (struct event){.reply = bytes_of(m->tail, m->reply_len),
+                          .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
+                          .header_len = m->header_len,
+                          .has_headers = true};
+}
+
+/* Replaces the only message of the batch. */
+static void set_message(struct batch *batch, const struct message *m, struct block *holder)
+{
+    batch_clear(batch);
+    batch_add(batch, m);
+    batch->holder = holder;
+}
+
+/* Gives the message in the batch the header for this hop. Returns memory to free after it is sent. NULL: it stays as it is. */
+static char *add_hop(struct shard *shard, const struct peer *to, struct bytes hop)
+{
+    struct delivery *d = shard->delivery;
+    struct message m = d->batch.messages[0];
+    struct event e = event_of(&m);
+    char *copy = rewrite(&e, trace_headers_read(headers_of(&e)).dest, hop);
+    char *tail = NULL;
+
+    if (copy != NULL &&
+        (to->type != PEER_LEAF ||
+         e.payload.len <= account_payload_max(d->account, shard->options->max_payload)))
+        tail = malloc(batch_tail_room(&e));
+    if (tail != NULL) {
+        m.tail = tail;
+        m.tail_len = (uint32_t)batch_write_tail(&e, tail);
+        m.size = (uint32_t)e.payload.len;
+        m.header_len = e.header_len;
+        set_message(&d->batch, &m, NULL);
+    }
+    free(copy);
+    return tail;
+}
+
+static struct bytes next_hop(const struct message_trace *trace, char out[2 * MESSAGE_TRACE_HOP_MAX])
+{
+    snprintf(out, 2 * MESSAGE_TRACE_HOP_MAX, "%.*s%s%u", BYTES_ARG(trace->hop),
+             trace->hop.len > 0 ? "." : "", trace->hops + 1);
+    return bytes_of_str(out);
+}
+
+void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes queues,
+                            void (*send)(struct shard *shard, const void *arg), const void *arg)
+{
+    struct batch *batch = &shard->delivery->batch;
+    struct message original = batch->messages[0];
+    struct block *holder = batch->holder;
+    struct trace_entry entry = entry_for(TRACE_EGRESS, to);
+    char number[2 * MESSAGE_TRACE_HOP_MAX];
+    struct bytes hop = next_hop(shard->trace, number);
+    char *tail = is_tracing_server(to) ? add_hop(shard, to, hop) : NULL;
+    uint64_t sent_before = to->out_msgs;
+
+    if (queues.len > 0)
+        entry.queue = bytes_of(queues.data, queues.len - 1);
+    entry.pending = to->outbox.pending + (to->type == PEER_ROUTE ? route_of(to)->queue.pending : 0);
+    if (tail == NULL && shard->trace->is_only) {
+        set_error(&entry, ERROR_OLD_NOT_SENT, TRACE_NOT_TRACED);
+        add_entry(shard, &entry);
+        return;
+    }
+    send(shard, arg);
+    set_message(batch, &original, holder);
+    if (to->out_msgs == sent_before) {
+        take_loss(shard, &entry);
+    } else if (tail == NULL) {
+        set_error(&entry, ERROR_OLD_SENT, TRACE_NOT_TRACED);
+    } else {
+        entry.hop = hop;
+        shard->trace->hops++;
+    }
+    shard->last_loss = LOSS_NONE; /* other messages may have made room for it */
+    if (entry.hop.len > 0 || entry.error.len > 0)
+        add_entry(shard, &entry);
+    free(tail);
+}
+
+/* --- other accounts --------------------------------------------------------------------------- */
+
+/* Returns a destination in the other account, from which events come back to <dest>. Empty when out of memory. */
+static struct bytes add_way_back(struct shard *shard, struct account *here, struct account *there,
+                                 struct bytes dest, char out[SERVICE_REPLY_SUBJECT_LEN])
+{
+    struct service_reply return_path = {.from = there,
+                                        .to = here,
+                                        .reply = dest,
+                                        .kind = RESPONSE_STREAM,
+                                        .threshold_ns = EVENTS_WAIT_NS};
+
+    return bytes_of(out,
+                    service_reply_add(shard, &return_path, out) ? SERVICE_REPLY_SUBJECT_LEN : 0);
+}
+
+uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing *crossing,
+                                const struct publisher *there, const struct event *e,
+                                struct block *holder)
+{
+    struct trace_headers headers = {0};
+    struct event event = *e;
+    char way_back[SERVICE_REPLY_SUBJECT_LEN];
+    struct bytes dest = {0};
+    uint32_t reached;
+    char *copy;
+
+    if (trace_headers_are_in(headers_of(e)))
+        headers = trace_headers_read(headers_of(e));
+    if (headers.dest.len == 0)
+        return delivery_publish_at_once(shard, there, e, holder);
+    if (shard->trace != NULL && crossing->allows_trace)
+        dest = add_way_back(shard, crossing->from, there->account, headers.dest, way_back);
+    if (shard->trace != NULL) {
+        add_entry(shard, &(struct trace_entry){.step = TRACE_SERVICE_IMPORT,
+                                               .account = account_name(there->account),
+                                               .from = crossing->subject,
+                                               .to = there->is_response ? dest : e->subject,
+                                               .is_hidden = dest.len == 0});
+    }
+    if (dest.len == 0 && headers.is_only)
+        return 0;
+    event.kind = dest.len > 0 ? EVENT_TRACED : EVENT_PUBLISH;
+    if (dest.len == 0 && !there->is_response) /* a response must not grow beyond max_payload */
+        dest = bytes_of_str(TRACE_DISABLED);
+    copy = rewrite(&event, dest, headers.hop);
+    reached = copy == NULL ? 0 : delivery_publish_at_once(shard, there, &event, NULL);
+    free(copy);
+    return reached;
+}
