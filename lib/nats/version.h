@@ -5,7 +5,7 @@
 #ifndef NATTER_LIB_NATS_VERSION_H
 #define NATTER_LIB_NATS_VERSION_H
 
-#define NATTER_VERSION "2.10.0-natter.0.1.0"
+#define NATTER_VERSION "2.11.0-natter.0.1.0"
 
 /* Reported as "go", which is the Go version in nats-server. */
 #define NATTER_LANGUAGE "c17"

@@ -60,7 +60,7 @@ export function ago(time) {
     return seconds < 5 ? 'just now' : `${duration(seconds)} ago`;
 }
 
-// "2.10.0-natter.0.1.0" -> "0.1.0": the first part is the version of the protocol.
+// "2.11.0-natter.0.1.0" -> "0.1.0": the first part is the version of the protocol.
 export const version = (text) => text.replace(/^.*-natter\./, '');
 
 // Cuts out the middle: "nats-production-12" -> "nats-p…ion-12"

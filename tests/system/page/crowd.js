@@ -19,7 +19,7 @@ class PretendedNode {
         this.socket.on('error', () => {});
         this.socket.on('data', (data) => { if (data.includes('PING\r\n')) this.socket.write('PONG\r\n'); });
         this.socket.write(`CONNECT {"echo":true,"headers":true,"name":"${this.id}","cluster":"crowd"}\r\n`
-            + `INFO {"server_id":"${this.id}","server_name":"${this.name}","version":"2.10.0-natter.0.1.0","proto":1,"host":"0.0.0.0","port":6222,`
+            + `INFO {"server_id":"${this.id}","server_name":"${this.name}","version":"2.11.0-natter.0.1.0","proto":1,"host":"0.0.0.0","port":6222,`
             + `"headers":true,"max_payload":1048576,"cluster":"crowd","zone":"${this.zone}","connect_urls":["10.1.${number >> 8}.${number & 255}:4222"]} \r\n`
             + subjects.map((subject) => `RS+ $G ${subject}\r\n`).join(''));
         this.report();

@@ -27,7 +27,7 @@ Test(api_nodes, shows_the_fields_of_a_node)
                   "\"client_urls\":[\"10.0.0.1:4222\"],\"ws_urls\":[\"10.0.0.1:8080\"],"
                   "\"since\":\"2026-11-30T22:55:26.123Z\",\"subjects\":2,\"load\":null}");
     says(a, "%s",
-         info_line("a", "shop", ",\"version\":\"2.10.0-natter.0.1.0\",\"server_name\":\"first\""));
+         info_line("a", "shop", ",\"version\":\"2.11.0-natter.0.1.0\",\"server_name\":\"first\""));
     expect_part("/nodes/first", "kind", "\"natter\"");
     expect_part("/nodes", "nodes.0.name", "\"first\"");
 }

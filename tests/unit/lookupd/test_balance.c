@@ -14,7 +14,7 @@ static void begin(void)
     due_ns = 0;
 }
 
-#define NATTER ",\"version\":\"2.10.0-natter.0.1.0\""
+#define NATTER ",\"version\":\"2.11.0-natter.0.1.0\""
 
 TestSuite(balance, .init = begin, .fini = fixture_close);
 

@@ -142,7 +142,7 @@ Test(registry, member_has_the_fields_of_its_info_and_address)
     cr_expect_eq(m->since_wall_ns, fixture.wall_ns);
     cr_expect(!member_is_natter(m));
     cr_expect(member_is_natter(
-        member_of(server_registers_with("b", "shop", ",\"version\":\"2.10.0-natter.0.1.0\""))));
+        member_of(server_registers_with("b", "shop", ",\"version\":\"2.11.0-natter.0.1.0\""))));
 }
 
 Test(registry, server_without_name_uses_its_id)

@@ -29,7 +29,7 @@ Test(gossip, new_node_is_announced_to_its_cluster)
 /* In a cluster that starts, these are most of what the daemon sends. */
 Test(gossip, natter_node_receives_only_what_it_uses)
 {
-    struct server *a = server_registers_with("a", "shop", ",\"version\":\"2.10.0-natter.1\"");
+    struct server *a = server_registers_with("a", "shop", ",\"version\":\"2.11.0-natter.1\"");
     const char *introduction;
 
     hears(a);

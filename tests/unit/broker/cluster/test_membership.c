@@ -8,7 +8,7 @@
 
 /* Registering routes, and duplicate routes. */
 
-#define NATTER "2.10.0-natter.0.1.0"
+#define NATTER "2.11.0-natter.0.1.0"
 
 static void one_shard(void)
 {
