@@ -25,6 +25,13 @@ const char *loss_advice(enum loss reason)
     return reasons[reason].advice;
 }
 
+bool loss_is_routine(enum loss reason)
+{
+    return reason == LOSS_PUBLISH_DENIED || reason == LOSS_RATE_LIMIT || reason == LOSS_MAPPING ||
+           reason == LOSS_CONNECTION_CLOSED || reason == LOSS_LATE_RESPONSE ||
+           reason == LOSS_ROUTE_DENIED;
+}
+
 enum loss loss_find(struct bytes name)
 {
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {

@@ -1,6 +1,7 @@
 /* loss: the reasons why a node can lose a message.
  *
  * One table serves the log, the metrics, the monitoring pages, message traces and docs/guides/missing-messages.md.
+ * lost_count() in node/broker/shard/lost.h counts a loss. Each row needs a test in tests/unit/broker/test_lost.c.
  *
  * Threads   any. */
 #ifndef NATTER_LIB_NATS_LOSS_H
@@ -13,11 +14,49 @@
     X(LOSS_PUBLISH_DENIED, "publish_denied", "the sender may not publish to the subject",          \
       "Allow the subject in the publish permissions of the sender.")                               \
     X(LOSS_RATE_LIMIT, "rate_limit", "the sender has exceeded its rate limit",                     \
-      "Publish less, or raise rate_limit of the user or the account.")                             \
+      "Publish less, or raise max_messages_per_second or max_bytes_per_second.")                   \
     X(LOSS_MAPPING, "mapping", "a subject mapping drops it",                                       \
-      "Let the weights of the mapping add up to 100.")                                             \
+      "Let the weights of the mapping add up to 100, and check its destination.")                  \
+    X(LOSS_TOO_LARGE, "too_large", "its payload or its names are too long",                        \
+      "Send smaller messages and shorter names, or raise max_payload on all nodes.")               \
+    X(LOSS_SLOW_CONSUMER, "slow_consumer",                                                         \
+      "the subscriber has read too slowly and was disconnected",                                   \
+      "Make the subscriber faster, or share its work in a queue group.")                           \
+    X(LOSS_CONNECTION_CLOSED, "connection_closed", "the connection to the subscriber has ended",   \
+      "Let the subscriber drain before it exits, and check its network.")                          \
+    X(LOSS_NO_QUEUE_MEMBER, "no_queue_member",                                                     \
+      "the member of the queue group has left or may not receive it, and there is no other",       \
+      "Keep a member of the queue group running that may receive the subject.")                    \
+    X(LOSS_TOO_MANY_QUEUE_GROUPS, "too_many_queue_groups",                                         \
+      "it is for too many queue groups on another node",                                           \
+      "Use fewer queue groups for the subject, or shorter names.")                                 \
+    X(LOSS_TOO_MANY_WILDCARDS, "too_many_wildcards",                                               \
+      "matching its subject with the wildcards takes too long",                                    \
+      "Use fewer tokens in the subject, or fewer different wildcard subscriptions.")               \
+    X(LOSS_IMPORT_FAILED, "import_failed", "a service import cannot pass it on",                   \
+      "Check the service imports for a circle and for invalid subjects and user names.")           \
+    X(LOSS_LATE_RESPONSE, "late_response",                                                         \
+      "its request from another account was answered or has expired",                              \
+      "Respond once and sooner, or set response_type and response_threshold of the export.")       \
+    X(LOSS_ROUTE_FULL, "route_full", "too much waits for another node",                            \
+      "Check the other node and the network to it, or raise cluster.max_pending.")                 \
+    X(LOSS_LEAFNODE_FULL, "leafnode_full", "too much waits for a leaf node or hub",                \
+      "Check the leaf node or hub and the network to it, or raise max_pending.")                   \
+    X(LOSS_ROUTE_CLOSED, "route_closed",                                                           \
+      "the connection to another node, a leaf node or a hub has ended",                            \
+      "Look for cluster.left and leafnode.disconnected in the log: they say why.")                 \
+    X(LOSS_ROUTE_DENIED, "route_denied",                                                           \
+      "the node may not import the subject from another node or a hub",                            \
+      "Allow the subject in cluster.permissions.import, or remove it from deny_imports.")          \
+    X(LOSS_ACCOUNT_THROTTLED, "account_throttled",                                                 \
+      "it comes from another node, and its account needs too much time here",                      \
+      "Give the subjects of the account fewer subscribers and wildcards.")                         \
+    X(LOSS_SYSTEM_BUSY, "system_busy", "too many requests wait in the system account",             \
+      "Send fewer monitoring requests at once.")                                                   \
     X(LOSS_OUT_OF_MEMORY, "out_of_memory", "the node has run out of memory",                       \
-      "Give the node more memory.")
+      "Give the node more memory.")                                                                \
+    X(LOSS_SHUTDOWN, "shutdown", "the node has stopped before the receiver took it",               \
+      "Set drain_timeout, so that clients move to other nodes first.")
 
 enum loss {
     LOSS_NONE,
@@ -31,6 +70,10 @@ enum loss {
 const char *loss_name(enum loss reason);
 const char *loss_text(enum loss reason);
 const char *loss_advice(enum loss reason);
+
+/* Whether the configuration asks for such losses, or clients cause them all the time. They raise no alarm. The alert NatterMessagesLost
+ * has the same list. */
+bool loss_is_routine(enum loss reason);
 
 /* Returns the reason with this name, or LOSS_NONE. */
 enum loss loss_find(struct bytes name);

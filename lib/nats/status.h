@@ -13,7 +13,8 @@ enum status_fate {
     STAYS_OPEN,
     CLOSES,
     CLOSES_AND_LOGS, /* closes; also logged if the peer has not authenticated */
-    CLOSES_SLOW      /* closes: the peer reads too slowly */
+    CLOSES_AT_ONCE,  /* closes, and discards its output */
+    CLOSES_SLOW      /* the same, because the peer reads too slowly */
 };
 
 /* X(status, -ERR text or NULL if the peer receives none, fate, reason shown for the closed connection) */
@@ -75,7 +76,7 @@ enum status_fate {
     X(STATUS_STALE, "Stale Connection", CLOSES, "Stale Connection")                                \
     X(STATUS_SLOW_PENDING, NULL, CLOSES_SLOW, "Slow Consumer (Pending Bytes)")                     \
     X(STATUS_SLOW_DEADLINE, NULL, CLOSES_SLOW, "Slow Consumer (Write Deadline)")                   \
-    X(STATUS_OUT_OF_MEMORY, NULL, CLOSES_SLOW, "Slow Consumer (Pending Bytes)")                    \
+    X(STATUS_OUT_OF_MEMORY, NULL, CLOSES_AT_ONCE, "Out Of Memory")                                 \
     X(STATUS_UNFINISHED_MESSAGE, NULL, CLOSES, "Unfinished Message") /* while memory is short */   \
     X(STATUS_BAD_SUBJECT, "Invalid Subject", STAYS_OPEN, "")                                       \
     X(STATUS_BAD_PUBLISH_SUBJECT, "Invalid Publish Subject", STAYS_OPEN, "")                       \
@@ -93,6 +94,11 @@ const char *status_text(enum status st); /* the -ERR text without quotes; NULL: 
 enum status_fate status_fate(enum status st);
 const char *status_reason(enum status st); /* why the connection closed, for monitoring */
 const char *status_name(enum status st);   /* for logs: "BAD_SUBJECT" */
+
+static inline bool status_discards_output(enum status st)
+{
+    return status_fate(st) == CLOSES_AT_ONCE || status_fate(st) == CLOSES_SLOW;
+}
 
 /* Writes "-ERR '<text>' CRLF" and returns its length. <text> may contain names from peers, so
  * control characters become '?'. Longer texts are cut. */

@@ -141,6 +141,19 @@ static void put_traffic(struct page *page, const char *name, uint64_t msgs, uint
     page_close(page, '}');
 }
 
+void put_losses(struct page *page, const struct losses *losses)
+{
+    page_open(page, "lost_msgs", '{');
+    for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
+        uint64_t count = atomic_load(&losses->by_reason[reason]);
+
+        if (count > 0)
+            page_number(page, loss_name(reason), count);
+    }
+    page_close(page, '}');
+    page_number(page, "perhaps_lost_msgs", atomic_load(&losses->perhaps));
+}
+
 static void put_account(struct request *request, struct account *account,
                         const struct shard_stats *sum)
 {
@@ -165,6 +178,7 @@ static void put_account(struct request *request, struct account *account,
     /* only in natter: what slows down or endangers other accounts */
     page_number(page, "heavy_work_ms", atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_A_MS);
     page_number(page, "subscription_bytes", atomic_load(&account->subscription_bytes));
+    put_losses(page, &account->losses);
     page_close(page, '}');
 }
 
@@ -236,6 +250,11 @@ static void begin_accounts(struct request *request)
          a = accounts_next(a))
         usage_add(&traffic->sums[a->index], &a->past);
     request_begin(request);
+    if (accstatz->names[0] == '\0') { /* clients of other accounts always ask for their own */
+        page_open(&request->page, "no_account", '{');
+        put_losses(&request->page, &request->facts.broker->losses_without_account);
+        page_close(&request->page, '}');
+    }
     page_open(&request->page, "account_statz", '[');
     request_visit(request, HOME_SHARD, put_accounts, end_accounts);
 }

@@ -26,10 +26,6 @@ static const struct metric metrics[] = {
     METRIC("out_bytes_total", "counter", usage.sum.out_bytes, "Bytes of messages sent."),
     METRIC("slow_consumers_total", "counter", usage.sum.slow_consumers,
            "Clients and routes closed as slow consumers."),
-    METRIC("route_msgs_dropped_total", "counter", usage.sum.dropped,
-           "Messages dropped because a route was too slow."),
-    METRIC("quota_msgs_dropped_total", "counter", usage.sum.over_rate_limit,
-           "Messages dropped by a rate limit."),
     METRIC("quota_msgs_held_total", "counter", usage.sum.held, "Messages delayed by a rate limit."),
     METRIC("resident_memory_bytes", "gauge", usage.mem_bytes, "Resident memory of the process."),
     METRIC("memory_used_bytes", "gauge", memory_used_bytes,
@@ -46,8 +42,6 @@ static const struct metric metrics[] = {
            "Messages sent to leaf nodes and hubs."),
     METRIC("leafnode_out_bytes_total", "counter", of_leafs.out_bytes,
            "Bytes of messages sent to leaf nodes and hubs."),
-    METRIC("leafnode_msgs_dropped_total", "counter", usage.sum.dropped_leaf,
-           "Messages dropped because a leaf node or hub was too slow."),
 };
 
 #undef METRIC
@@ -66,6 +60,41 @@ static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
             continue;
         metrics_put_label(out, "natter_account_heavy_work_seconds_total{account=", a->name);
         buffer_printf(out, "} %g\n", (double)heavy_ns / 1e9);
+    }
+}
+
+/* All reasons have a series from the start: Prometheus sees no increase in the first value of a new one. */
+static void put_lost(const struct losses *losses, struct buffer *out)
+{
+    metrics_put_head(out, "natter_messages_lost_total", "counter", "Lost messages, by the reason.");
+    for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
+        metrics_put_label(out, "natter_messages_lost_total{reason=", loss_name(reason));
+        buffer_printf(out, "} %llu\n", (unsigned long long)atomic_load(&losses->by_reason[reason]));
+    }
+    metrics_put_single(out, "natter_messages_perhaps_lost_total", "counter",
+                       "Messages written to a connection between its last PONG and its failure.",
+                       atomic_load(&losses->perhaps));
+}
+
+#define ACCOUNT_LOST_SERIES_MAX 1000 /* /accstatz has all */
+
+static void put_lost_by_account(const struct accounts *accounts, struct buffer *out)
+{
+    unsigned left = ACCOUNT_LOST_SERIES_MAX;
+
+    metrics_put_head(out, "natter_account_messages_lost_total", "counter",
+                     "Lost messages, by their account and the reason.");
+    for (const struct account *a = accounts->first; a != NULL && left > 0; a = accounts_next(a)) {
+        for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT && left > 0; reason++) {
+            uint64_t count = atomic_load(&a->losses.by_reason[reason]);
+
+            if (count == 0)
+                continue;
+            metrics_put_label(out, "natter_account_messages_lost_total{account=", a->name);
+            metrics_put_label(out, ",reason=", loss_name(reason));
+            buffer_printf(out, "} %llu\n", (unsigned long long)count);
+            left--;
+        }
     }
 }
 
@@ -168,6 +197,8 @@ void metrics_write(struct request *request)
                            facts->memory_limit_bytes);
     }
     put_remotes(facts, out);
+    put_lost(&facts->broker->losses, out);
+    put_lost_by_account(&facts->broker->accounts, out);
     put_heavy_work(&facts->broker->accounts, out);
     tls_report_write(&facts->certificates, "natter_", out);
     metrics_put_log_events(out, "natter_log_events_total");

@@ -31,6 +31,9 @@ struct account_traffic {
 /* Adds the traffic of the shard's clients, leaf nodes and hubs. */
 void account_traffic_add(struct account_traffic *traffic, const struct shard *shard);
 
+/* Writes "lost_msgs", with the reasons that have occurred, and "perhaps_lost_msgs". */
+void put_losses(struct page *page, const struct losses *losses);
+
 /* Writes the request counters of all pages, for /varz. */
 void put_requests(struct request *request);
 

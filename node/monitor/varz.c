@@ -308,6 +308,7 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     page_number(page, "memory_limit", facts->memory_limit_bytes);
     page_number(page, "members", facts->members);
     page_number(page, "members_unreachable", facts->members_unreachable);
+    put_losses(page, &facts->broker->losses);
     page_close(page, '}');
 }
 

@@ -362,9 +362,10 @@ void node_stop(struct node *node)
     add_shard_stats(node, &sum);
     log_event(LOG_INFO, "node.stopped",
               "in_msgs=%llu in_bytes=%llu out_msgs=%llu out_bytes=%llu slow_consumers=%llu "
-              "between_shards=%llu dropped_by_routes=%llu dropped_by_quotas=%llu",
+              "between_shards=%llu lost=%llu perhaps_lost=%llu",
               (unsigned long long)sum.in_msgs, (unsigned long long)sum.in_bytes,
               (unsigned long long)sum.out_msgs, (unsigned long long)sum.out_bytes,
               (unsigned long long)sum.slow_consumers, (unsigned long long)sum.forwarded,
-              (unsigned long long)sum.dropped, (unsigned long long)sum.over_rate_limit);
+              (unsigned long long)usage_lost_total(&node->broker.losses),
+              (unsigned long long)atomic_load(&node->broker.losses.perhaps));
 }

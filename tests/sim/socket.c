@@ -22,9 +22,8 @@ void sim_socket_open(struct sim_socket *s, struct peer *peer)
 static void free_unsent(struct sim_socket *s)
 {
     sim_unset(s->node->host.sim, &s->give_up);
-    free(s->unsent);
-    s->unsent = NULL;
-    s->unsent_len = 0;
+    if (s->kind->is_patient)
+        lost_drop_unsent(s->node->shards[SHARD_HOME], &s->unsent);
 }
 
 /* Drops the remaining output and closes the connection. */
@@ -128,7 +127,7 @@ void sim_socket_hang_up(struct sim_socket *s, enum status why)
         s->why = why;
     else if (s->peer != NULL)
         peer_close(s->peer, why);
-    else if (s->unsent_len > 0)
+    else if (s->unsent.outbox.pending > 0)
         drop_unsent(s);
 }
 
@@ -164,38 +163,33 @@ static void write_outbox(struct sim_socket *s)
     struct peer *p = s->peer;
 
     if (s->is_hung_up) {
-        outbox_clear(&p->outbox, &p->shard->slices);
+        lost_drop_output(p);
         return;
     }
     while (p->outbox.pending > 0 && write_some(s))
         ;
 }
 
+/* Only connections to other servers are patient, and these belong to the home shard. */
 static void keep_unsent(struct sim_socket *s)
 {
-    const struct outbox *outbox = &s->peer->outbox;
-
-    s->unsent = malloc(outbox->pending);
-    assert(s->unsent != NULL);
-    for (const struct slice *slice = outbox->first; slice != NULL; slice = slice->next) {
-        memcpy(s->unsent + s->unsent_len, slice->data, slice->len);
-        s->unsent_len += slice->len;
-    }
+    s->peer->unsent_to = &s->unsent;
     s->give_up.act = on_give_up;
     sim_set(s->node->host.sim, &s->give_up, (uint64_t)s->node->options.write_deadline_ns);
 }
 
 static void write_unsent(struct sim_socket *s)
 {
-    size_t room = s->kind->room(s);
-    size_t n = s->unsent_len < room ? s->unsent_len : room;
+    struct outbox *outbox = &s->unsent.outbox;
+    size_t room;
 
-    if (n == 0)
-        return;
-    s->kind->send(s, bytes_of(s->unsent, n));
-    s->unsent_len -= n;
-    memmove(s->unsent, s->unsent + n, s->unsent_len);
-    if (s->unsent_len == 0)
+    while (outbox->pending > 0 && (room = s->kind->room(s)) > 0) {
+        size_t n = outbox->first->len < room ? outbox->first->len : room;
+
+        s->kind->send(s, bytes_of(outbox->first->data, n));
+        outbox_consume(outbox, &s->node->shards[SHARD_HOME]->slices, n);
+    }
+    if (outbox->pending == 0)
         drop_unsent(s);
 }
 
@@ -226,13 +220,13 @@ void sim_socket_flush(struct sim_socket *s)
     if (s->kind->is_patient && p->outbox.pending > 0)
         keep_unsent(s);
     free_peer(s);
-    if (s->unsent_len == 0)
+    if (s->unsent.outbox.pending == 0)
         s->kind->closed(s);
 }
 
 void sim_socket_has_room(struct sim_socket *s)
 {
-    if (s->unsent_len > 0)
+    if (s->unsent.outbox.pending > 0)
         write_unsent(s);
     else if (s->peer != NULL && s->peer->blocked_ns != 0)
         write_outbox(s);

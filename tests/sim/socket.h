@@ -10,7 +10,7 @@
 
 #include "lib/base/bytes.h"
 #include "node/broker/shard/deadline.h"
-#include "node/broker/shard/peer.h"
+#include "node/broker/shard/lost.h"
 
 #include <stdbool.h>
 
@@ -35,8 +35,7 @@ struct sim_socket {
     enum status why; /* the other side hung up while it was suspended; STATUS_OK: it did not */
     char *kept;      /* an incomplete operation */
     size_t kept_len;
-    char *unsent; /* output of a closed peer */
-    size_t unsent_len;
+    struct unsent unsent;    /* output of a closed peer */
     struct deadline give_up; /* drops <unsent> after write_deadline */
 };
 

@@ -99,7 +99,7 @@ Test(cluster_load, frozen_node_delays_no_other_client)
     int64_t growth = node_resident_kib(cluster_node(cluster, 0)) - before;
     cr_expect_lt(growth, KEPT_KIB_MAX, "n0 keeps %d KiB for it", (int)growth);
     /* The node drops what the route cannot take, or closes the route after the silence. */
-    cr_expect(node_logs(cluster_node(cluster, 0), "route.dropped") ||
+    cr_expect(node_logs(cluster_node(cluster, 0), "reason=route_full") ||
               node_logs(cluster_node(cluster, 0), "cluster.left"));
     cluster_thaw(cluster, STILL);
     cr_assert(cluster_meshed(cluster));

@@ -98,7 +98,8 @@ Test(pressure, memory_stays_below_limit_and_slow_consumers_are_dropped)
     cr_expect(wire_expect(&publisher, "PONG\r\n"), "the publisher stays connected");
 
     cr_expect(node_logs(node, "memory.pressure"));
-    cr_expect(node_logs(node, "peer.slow"));
+    cr_expect(node_logs(node, "memory.closed"));
+    cr_expect(node_logs(node, "message.lost reason=out_of_memory"));
     cr_expect_leq(peak_kib(), LIMIT_KIB, "peak: %ld KiB", peak_kib());
     report = pair_stop(pair);
     cr_expect(report.undisturbed, "the pair was disturbed after %d messages", report.exchanged);

@@ -95,6 +95,7 @@ struct account {
     uint32_t tolerated_connections; /* connected before a reload set a lower limit */
     struct request_share requests;  /* of its clients, about itself */
     struct shard_stats_shown past;  /* traffic of disconnected clients, leaf nodes and hubs */
+    struct losses losses;
     _Atomic int64_t max_connections;
     _Atomic int64_t max_subscriptions;
     _Atomic int64_t max_payload;

@@ -46,3 +46,12 @@ void usage_add(struct shard_stats *sum, const struct shard_stats_shown *shown)
     memcpy(&more, counts, sizeof more);
     usage_sum(sum, &more);
 }
+
+uint64_t usage_lost_total(const struct losses *losses)
+{
+    uint64_t total = 0;
+
+    for (size_t i = 0; i < LOSS_COUNT; i++)
+        total += atomic_load(&losses->by_reason[i]);
+    return total;
+}

@@ -7,6 +7,8 @@
 #ifndef NATTER_NODE_BROKER_ACCOUNT_USAGE_H
 #define NATTER_NODE_BROKER_ACCOUNT_USAGE_H
 
+#include "lib/nats/loss.h"
+
 #include <stdatomic.h>
 #include <stdint.h>
 
@@ -24,15 +26,12 @@ struct shard_stats {
     uint64_t stale_leafs;  /* the connections to leaf nodes and hubs among them */
     uint64_t stalled;      /* times that a publisher was paused for slow consumers */
     uint64_t forwarded;    /* messages passed to other shards */
-    uint64_t dropped;      /* messages dropped because a route had too much pending */
-    uint64_t dropped_leaf; /* messages dropped because a leaf node or hub had too much pending */
     uint64_t
         leaf_in_msgs; /* only in peer_traffic() and sums of it: the part of leaf nodes and hubs */
     uint64_t leaf_in_bytes;
     uint64_t leaf_out_msgs;
     uint64_t leaf_out_bytes;
-    uint64_t over_rate_limit; /* messages dropped by a rate limit: see client_rate_limit.h */
-    uint64_t held;            /* messages delayed by a rate limit */
+    uint64_t held; /* messages delayed by a rate limit */
 };
 
 #define SHARD_STATS_COUNT (sizeof(struct shard_stats) / sizeof(uint64_t))
@@ -52,6 +51,14 @@ void usage_sum(struct shard_stats *sum, const struct shard_stats *more);
 
 /* Adds published counters to <sum>. Any thread. */
 void usage_add(struct shard_stats *sum, const struct shard_stats_shown *shown);
+
+/* Lost messages: see shard/lost.h. They are rare, so all shards count in the same place. Any thread. */
+struct losses {
+    _Atomic uint64_t by_reason[LOSS_COUNT];
+    _Atomic uint64_t perhaps; /* written to a connection that broke; not a part of the above */
+};
+
+uint64_t usage_lost_total(const struct losses *losses);
 
 /* Counters and resources of the whole node. */
 struct usage {

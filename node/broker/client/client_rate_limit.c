@@ -50,7 +50,6 @@ bool client_rate_limit_spend(struct client *c, size_t bytes)
             continue;
         if (i == ACCOUNT_LIMIT && limits[USER_LIMIT] != NULL && limits[USER_LIMIT]->drops)
             rate_limit_give_back(limits[USER_LIMIT], 1, bytes);
-        shard->stats.over_rate_limit++;
         log_excess(c, limits[i], i == USER_LIMIT);
         return false;
     }

@@ -1,14 +1,13 @@
 #include "node/broker/cluster/route.h"
 
-#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
-
-#define DROP_LOG_NS (10 * CLOCK_NS_A_SECOND)
 
 const char *route_name(const struct route *route)
 {
@@ -251,138 +250,41 @@ bool route_ensure_account(struct route *route, struct bytes name, struct account
     return *out != NULL;
 }
 
-/* --- counting the messages in an outbox -------------------------------------------------------- */
-
-/* Reads an outbox from its front, without changing it. */
-struct outbox_reader {
-    const struct slice *slice;
-    size_t at;
-};
-
-static bool skip_bytes(struct outbox_reader *reader, size_t count)
-{
-    while (reader->slice != NULL && count >= reader->slice->len - reader->at) {
-        count -= reader->slice->len - reader->at;
-        reader->slice = reader->slice->next;
-        reader->at = 0;
-    }
-    reader->at += count;
-    return reader->slice != NULL;
-}
-
-/* Returns the number at the end of a line that comes in parts: <text> is the next part, <before>
- * the result for the earlier ones. */
-static size_t last_number(size_t before, struct bytes text)
-{
-    size_t begin;
-    size_t end = text.len;
-    size_t number;
-
-    while (end > 0 && (text.data[end - 1] == '\r' || text.data[end - 1] == '\n'))
-        end--;
-    for (begin = end; begin > 0 && text.data[begin - 1] >= '0' && text.data[begin - 1] <= '9';)
-        begin--;
-    number = begin > 0 ? 0 : before;
-    for (; begin < end; begin++)
-        number = 10 * number + (size_t)(text.data[begin] - '0');
-    return number;
-}
-
-/* Reads one line. *size: payload size if the line begins a message, else SIZE_MAX. False at the
- * end of the outbox. */
-static bool skip_line(struct outbox_reader *reader, size_t *size)
-{
-    char verb[5] = "";
-    size_t verb_len = 0;
-    size_t number = 0;
-    const char *end = NULL;
-
-    while (end == NULL) {
-        struct bytes part;
-
-        if (reader->slice == NULL)
-            return false;
-        part = bytes_of(reader->slice->data + reader->at, reader->slice->len - reader->at);
-        end = memchr(part.data, '\n', part.len);
-        if (end != NULL)
-            part.len = (size_t)(end - part.data) + 1;
-        for (size_t i = 0; i < part.len && verb_len < sizeof verb; i++)
-            verb[verb_len++] = part.data[i];
-        number = last_number(number, part);
-        skip_bytes(reader, part.len);
-    }
-    *size = memcmp(verb + 1, "MSG ", 4) == 0 ? number : SIZE_MAX;
-    return true;
-}
-
-/* The first message may have been written in part. Its rest reads as lines that begin no
- * message. */
-static uint32_t count_messages(const struct outbox *outbox)
-{
-    struct outbox_reader reader = {.slice = outbox->first};
-    uint32_t count = 0;
-    size_t size;
-
-    while (skip_line(&reader, &size)) {
-        if (size == SIZE_MAX)
-            continue;
-        count++;
-        skip_bytes(&reader, size + 2);
-    }
-    return count;
-}
-
 /* --- dropped messages ------------------------------------------------------------------------- */
-
-void route_count_dropped(struct route *route, uint32_t count)
-{
-    uint64_t now_ns = route->peer.shard->now_ns;
-
-    route->dropped += count;
-    route->peer.shard->stats.dropped += count;
-    if (route->drop_logged_ns != 0 && now_ns - route->drop_logged_ns < DROP_LOG_NS)
-        return;
-    route->drop_logged_ns = now_ns;
-    log_event(LOG_WARN, "route.dropped", "peer=\"%s\" ip=%s port=%u messages=%llu pending=%zu",
-              route_name(route), route->peer.ip, route->peer.port,
-              (unsigned long long)route->dropped,
-              route->peer.outbox.pending + route->queue.pending);
-}
 
 bool route_make_room(struct route *route, const struct outbox *outbox, size_t bytes)
 {
-    struct shard *shard = route->peer.shard;
+    struct peer *p = &route->peer;
+    struct shard *shard = p->shard;
     struct outbox dropped = {0};
-    bool has_room = route_queue_make_room(&route->queue, &route->peer, outbox, bytes,
+    bool has_room = route_queue_make_room(&route->queue, p, outbox, bytes,
                                           (size_t)shard->options->cluster_max_pending, &dropped);
 
     if (dropped.pending > 0) {
-        route_count_dropped(route, count_messages(&dropped));
+        enum loss last_loss = shard->last_loss;
+        uint64_t count = lost_count_routed(
+            shard, &(struct lost){.reason = LOSS_ROUTE_FULL, .peer = p}, &dropped, UINT64_MAX);
+
+        shard->last_loss = last_loss; /* these are older messages, not the one being delivered */
+        route->dropped += count;
+        p->confirmed_msgs += count; /* they will not be written */
+        p->pinged_msgs += count;
         outbox_clear(&dropped, &shard->slices);
     }
     return has_room;
 }
 
-void route_count_unread(struct route *route)
-{
-    enum status why = route->peer.status;
-    uint32_t count;
-
-    if (peer_may_read_on(why) && why != STATUS_STALE)
-        return;
-    count = count_messages(&route->peer.outbox);
-    route->dropped += count;
-    route->peer.shard->stats.dropped += count;
-}
-
 /* --- operations that are too large ------------------------------------------------------------ */
 
-void route_count_oversized(struct route *route, enum status why)
+void route_count_oversized(struct route *route, enum status why, bool is_message,
+                           struct account *account)
 {
     route->dropped++;
-    route->peer.shard->stats.dropped++;
-    log_ratelimited(LOG_WARN, "route.oversized", "peer=\"%s\" ip=%s port=%u reason=\"%s\"",
-                    route_name(route), route->peer.ip, route->peer.port, status_reason(why));
+    if (is_message)
+        lost_count_one(&route->peer, LOSS_TOO_LARGE, account, bytes_of("", 0));
+    else
+        log_ratelimited(LOG_WARN, "route.oversized", "peer=\"%s\" ip=%s port=%u reason=\"%s\"",
+                        route_name(route), route->peer.ip, route->peer.port, status_reason(why));
 }
 
 bool route_begin_skipping(struct route *route, struct bytes in)
@@ -403,7 +305,7 @@ static bool skip_long_line(struct skipped_operation *skipped, struct bytes *in)
     const char *end = in->len == 0 ? NULL : memchr(in->data, '\n', in->len);
     size_t len = end == NULL ? in->len : (size_t)(end - in->data) + 1;
 
-    skipped->bytes = last_number(skipped->bytes, bytes_of(in->data, len));
+    skipped->bytes = outbox_reader_last_number(skipped->bytes, bytes_of(in->data, len));
     *in = bytes_after(*in, len);
     skipped->is_in_line = end == NULL;
     if (skipped->is_in_line)

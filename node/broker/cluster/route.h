@@ -107,8 +107,7 @@ struct route {
     struct skipped_operation skipped;
     uint32_t info_number; /* cluster->info_number when it received this node's INFO */
     uint64_t registered_ns;
-    uint64_t dropped; /* messages */
-    uint64_t drop_logged_ns;
+    uint64_t dropped;                 /* messages */
     enum interest_form interest_form; /* while interest_sync.c sends something */
     /* interest that has moved to the outbox at once, since this node stops */
     size_t interest_bytes;
@@ -165,11 +164,9 @@ bool route_set_interest(struct route *route, struct account *account,
  * now. The other node must then announce it again. Returns true once for each time. */
 bool route_has_room_again(struct route *route);
 
-/* Counts messages that were dropped because the route is too slow, and logs them now and then. */
-void route_count_dropped(struct route *route, uint32_t count);
-
-/* Counts a message or a line of interest that was ignored because it exceeds the limits, and logs it now and then. */
-void route_count_oversized(struct route *route, enum status why);
+/* Counts a message or a line of interest that has arrived, and is ignored because it exceeds the limits. <account> may be NULL. */
+void route_count_oversized(struct route *route, enum status why, bool is_message,
+                           struct account *account);
 
 /* Begins to discard the operation at the start of <in>. False if it is not one that an account has caused. */
 bool route_begin_skipping(struct route *route, struct bytes in);
@@ -185,10 +182,6 @@ static inline bool route_is_skipping(const struct route *route)
 /* Whether messages of <bytes> may be appended to <outbox>, which route_queue_outbox() has returned. Accounts that
  * use more than others may lose messages for them; these are counted. */
 bool route_make_room(struct route *route, const struct outbox *outbox, size_t bytes);
-
-/* Counts the messages left in the outbox of a closed route as dropped, unless the other node may
- * still read them. */
-void route_count_unread(struct route *route);
 
 /* Returns the other node's name for the log, or "" if it is unknown. */
 const char *route_name(const struct route *route);

@@ -30,8 +30,11 @@ void deliver_pieces(struct shard *shard, struct peer *to, struct outbox *outbox,
 
         if (!outbox_append(outbox, &shard->slices, piece->block, piece->data, piece->len)) {
             peer_close(to, STATUS_OUT_OF_MEMORY);
+            delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
             return;
         }
+        if (i == 0)
+            outbox_mark(outbox, to->out_msgs);
     }
     to->out_msgs += what->count;
     to->out_bytes += what->payload_bytes;
@@ -149,8 +152,10 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
     if (i == g->member_count)
         return 0;
     if (!write_prefix(d, p->members[g->member_at], g->name, &form) ||
-        !batch_render(&d->batch, &shard->writer, &form, &all))
-        return g->member_count; /* the messages are lost, but there are subscribers */
+        !batch_render(&d->batch, &shard->writer, &form, &all)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * (g->member_count - i), NULL);
+        return g->member_count; /* there are subscribers */
+    }
     for (; i < g->member_count; i = next_accepting_member(d, g, i + 1)) {
         if (shard->trace == NULL)
             deliver_to_subscriber(shard, p->members[g->member_at + i], &all);
@@ -321,8 +326,10 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
     struct selection chain = batch_select_chain(&d->batch, &form, d->next, first);
 
     if (!write_prefix(d, member->sub, member->name, &form) ||
-        !batch_render(&d->batch, &shard->writer, &form, &chain))
+        !batch_render(&d->batch, &shard->writer, &form, &chain)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain.count, NULL);
         return;
+    }
     if (shard->trace == NULL)
         deliver_to_subscriber(shard, member->sub, &chain);
     else
@@ -398,8 +405,10 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
     uint32_t assigned = 0;
     uint32_t reached = 0;
 
-    if (!reserve_member_chains(d, q->local_count + q->remote_count))
+    if (!reserve_member_chains(d, q->local_count + q->remote_count)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, d->batch.count, NULL);
         return 0;
+    }
     if (d->from != NULL)
         d->client_ref.copy++;
     for (uint32_t i = d->batch.count; i-- > 0;) {
@@ -412,7 +421,8 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
         }
         reached++;
         if (is_on_route(d->plan, q, member)) {
-            assign_to_route(d, q, member - q->local_count, i); /* on failure the message is lost */
+            if (!assign_to_route(d, q, member - q->local_count, i))
+                delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
             continue;
         }
         if (d->first[member] == BATCH_END)
@@ -537,6 +547,8 @@ uint32_t deliver_batch(struct shard *shard)
     if (p->copies > 0)
         delivery_charge(shard, d->account,
                         (goes_to_shards ? p->copies : reached) * WORK_NS_A_DELIVERY);
+    if (reached == 0 && p->has_too_many_wildcards)
+        delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->from);
     d->reached += reached;
     d->asked_shards += asked;
     /* For messages that reach several accounts, and traced ones, delivery_publish_alone() does this. */

@@ -1,7 +1,6 @@
 #include "node/broker/delivery/delivery.h"
 
 #include "lib/base/clock.h"
-#include "lib/base/log.h"
 #include "lib/nats/jetstream.h"
 #include "node/broker/account/account.h"
 #include "node/broker/client/client.h"
@@ -17,6 +16,7 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 #include "node/broker/shard/trace.h"
@@ -120,6 +120,17 @@ static void answer_no_responders(struct shard *shard)
     }
 }
 
+void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const struct peer *p)
+{
+    const struct delivery *d = shard->delivery;
+
+    lost_count(shard, &(struct lost){.reason = reason,
+                                     .count = count,
+                                     .account = d->account,
+                                     .subject = d->subject,
+                                     .peer = p});
+}
+
 void delivery_charge(struct shard *shard, struct account *account, uint64_t work_ns)
 {
     shard->delivery->work_ns += work_ns;
@@ -169,8 +180,10 @@ static bool normalize_tail(struct shard *shard, const struct event *e, struct by
 {
     char *text = writer_reserve(&shard->writer, batch_tail_room(e));
 
-    if (text == NULL)
+    if (text == NULL) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
         return false;
+    }
     *tail = bytes_of(text, batch_write_tail(e, text));
     *held = shard->writer.block;
     block_ref(*held);
@@ -211,7 +224,7 @@ static void note_account(struct shard *shard, const struct account *account)
         flows_note(&shard->ready, FLOW_ACCOUNTS + account->index, shard->now_ns);
 }
 
-/* Delivers the current batch and starts one for <subject>. False when out of memory. Inlined: clients that use many subjects begin one
+/* Delivers the current batch and starts one for <subject>. False when out of memory: the first message is lost. Inlined: clients that use many subjects begin one
  * with each message. */
 __attribute__((always_inline)) static inline bool begin_batch(struct shard *shard,
                                                               const struct publisher *from,
@@ -242,6 +255,8 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     d->refused_by = from->refused_by;
     d->queues = from->queues;
     d->batch_limit = d->plan != NULL && d->plan->delivers_singly ? 1 : BATCH_MAX;
+    if (d->plan == NULL)
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
     return d->plan != NULL;
 }
 
@@ -413,8 +428,6 @@ static void ask_to_throttle(struct route *route, struct account *account, uint64
         return;
     budget->asked_cid = route->peer.cid;
     budget->asked_until_ns = shard->now_ns + throttled_ns;
-    log_ratelimited(LOG_WARN, "message.lost", "account=\"%s\" reason=\"%s\"", account->name,
-                    "its messages take too much time");
     delivery_flush(shard);
     if (route_is_natter(route)) {
         peer_send(&route->peer,
@@ -439,8 +452,8 @@ static bool is_too_much_work(struct route *route, struct account *account, struc
         if (plan_find_cheap(shard, account, subject, origins) != NULL)
             return false;
     }
-    shard->stats.dropped++;
     ask_to_throttle(route, account, throttled_ns);
+    lost_count_one(&route->peer, LOSS_ACCOUNT_THROTTLED, account, subject);
     return true;
 }
 
@@ -485,9 +498,15 @@ __attribute__((noinline)) static bool publish_mapped(const struct publisher *fro
     if (mapped != NULL && mapped->outcome == MAPPING_UNCHANGED)
         return false;
     delivery_flush(shard);
-    if (mapped == NULL || mapped->outcome == MAPPING_DROPPED ||
-        (leaf->user != NULL && !leaf_permissions_allow(&leaf->sends, mapped->subject)))
+    if (mapped == NULL || mapped->outcome == MAPPING_DROPPED) {
+        lost_count_one(from->peer, mapped == NULL ? LOSS_OUT_OF_MEMORY : LOSS_MAPPING,
+                       from->account, m->subject);
         return true;
+    }
+    if (leaf->user != NULL && !leaf_permissions_allow(&leaf->sends, mapped->subject)) {
+        lost_count_one(from->peer, LOSS_PUBLISH_DENIED, from->account, mapped->subject);
+        return true;
+    }
     if (trace_is_on())
         trace_mapping(from->peer, m->subject, mapped->subject);
     tracing_note_mapping(shard, mapped->subject);
@@ -654,6 +673,11 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
             block_adopt(block, &shard->blocks);
         if (m.tail_len > 0)
             is_behind = receive_message(shard, &from, record, &m, block) || is_behind;
+        else
+            lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
+                                             .count = 1,
+                                             .account = record->account,
+                                             .subject = record->subject});
         if (block != NULL)
             block_unref(block);
     }

@@ -182,6 +182,9 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending)
         d->least_pending = pending;
 }
 
+/* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is about, or NULL. */
+void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const struct peer *p);
+
 /* Adds work to the budget of the current input, and charges it to the account if it is heavy. */
 void delivery_charge(struct shard *shard, struct account *account, uint64_t work_ns);
 

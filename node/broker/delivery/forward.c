@@ -74,7 +74,9 @@ static void append_to_route(struct shard *shard, struct route *route, const stru
             return; /* out of memory: its queue is empty now */
         route_queue_added(&route->queue, &route->peer, outbox, bytes);
     } else {
-        route_count_dropped(route, what->count);
+        route->dropped += what->count;
+        if (!MUTATED(MUTATION_FORGET_ROUTE_FULL))
+            delivery_lose(shard, LOSS_ROUTE_FULL, what->count, &route->peer);
     }
 }
 
@@ -84,10 +86,12 @@ static void append_to_leaf(struct shard *shard, struct leaf *leaf, const struct 
     struct peer *to = &leaf->peer;
 
     delivery_note_pending(shard->delivery, to->outbox.pending);
-    if (leaf_has_room(leaf, bytes))
+    if (leaf_has_room(leaf, bytes)) {
         deliver_pieces(shard, to, &to->outbox, what);
-    else
-        leaf_count_dropped(leaf, what->count);
+    } else {
+        leaf->dropped += what->count;
+        delivery_lose(shard, LOSS_LEAFNODE_FULL, what->count, to);
+    }
 }
 
 static bool may_go_to_leaf(const struct delivery *d, const struct route_targets *targets,
@@ -125,8 +129,10 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
         if (to == NULL || !receives(d, targets, to, form))
             continue;
         if (bytes == 0) {
-            if (!batch_render(&d->batch, &shard->writer, form, &what))
-                return; /* out of memory: the messages are lost */
+            if (!batch_render(&d->batch, &shard->writer, form, &what)) {
+                delivery_lose(shard, LOSS_OUT_OF_MEMORY, what.count, to);
+                continue;
+            }
             bytes = rendered_bytes(&d->batch);
         }
         if (to->type == PEER_LEAF)
@@ -155,8 +161,10 @@ static void append_with_origin(struct shard *shard, const struct route_targets *
     struct bytes rest = bytes_after(form->prefix, sizeof "HMSG " - 1);
     size_t len = sizeof "LMSG  " - 1 + d->leaf_cluster.len + rest.len;
 
-    if (!array_grow(&d->prefix, &d->prefix_cap, len, 1))
-        return; /* out of memory: the messages are lost */
+    if (!array_grow(&d->prefix, &d->prefix_cap, len, 1)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain->count, NULL);
+        return;
+    }
     memcpy(d->prefix, "LMSG ", 5);
     memcpy(d->prefix + 5, d->leaf_cluster.data, d->leaf_cluster.len);
     d->prefix[5 + d->leaf_cluster.len] = ' ';
@@ -192,8 +200,10 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct form form = {.queues = targets->queues, .server_letter = 'L'};
 
     leafnodes_sync(shard->broker->leafnodes);
-    if (!array_grow(&d->prefix, &d->prefix_cap, batch_prefix_len(subject, no_sid), 1))
-        return; /* out of memory: the messages are lost */
+    if (!array_grow(&d->prefix, &d->prefix_cap, batch_prefix_len(subject, no_sid), 1)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain->count, NULL);
+        return;
+    }
     form.prefix = batch_write_prefix(subject, no_sid, d->prefix);
     form.prefix.len--; /* the blank after the sid */
     append_in_both_forms(shard, targets, chain, &form);
@@ -206,8 +216,10 @@ static void drop_long_lines(struct shard *shard, const struct route_targets *tar
     for (uint32_t i = 0; i < targets->count; i++) {
         struct peer *to = shard_find(shard, targets->cids[i]);
 
-        for (uint32_t n = 0; to != NULL && to->type == PEER_ROUTE && n < count; n++)
-            route_count_oversized(route_of(to), STATUS_LINE_TOO_LONG);
+        if (to != NULL && to->type == PEER_ROUTE) {
+            route_of(to)->dropped += count;
+            delivery_lose(shard, LOSS_TOO_LARGE, count, to);
+        }
     }
 }
 
@@ -437,6 +449,9 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
         if (targets.queues.len > 0 || is_plain)
             send_to_routes(shard, &targets, span);
     } while (queues.count > 0 && targets.queues.len > 0 && !is_plain);
+    if (queues.count > 0)
+        delivery_lose(shard, LOSS_TOO_MANY_QUEUE_GROUPS, (uint64_t)span->count * queues.count,
+                      NULL);
 }
 
 /* Returns the assignments of message <i>, which are next in the route's list, and moves *at
@@ -522,8 +537,12 @@ uint32_t forward_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
 
-    if (!reserve_scratch(d, d->plan->route_count))
-        return d->plan->route_count; /* the messages are lost, but there are subscribers */
+    if (!reserve_scratch(d, d->plan->route_count)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY,
+                      (uint64_t)d->batch.count * d->plan->plain_route_count + d->assignment_count,
+                      NULL);
+        return d->plan->route_count; /* there are subscribers */
+    }
     if (d->assignment_count > 1)
         qsort(d->assignments, d->assignment_count, sizeof *d->assignments, compare_assignments);
     return forward_plain(shard) + forward_assigned(shard);
@@ -536,9 +555,17 @@ uint32_t forward_to_named(struct shard *shard)
     uint32_t count = (uint32_t)(d->routes.len / sizeof *d->targets);
     struct route_targets targets = {.count = count, .queues = d->queues};
 
-    if (!reserve_scratch(d, count))
+    if (!reserve_scratch(d, count)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * count, NULL);
         return 0;
+    }
     memcpy(d->targets, d->routes.data, d->routes.len);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct peer *to = shard_find(shard, d->targets[i]);
+
+        if (to == NULL || to->is_closing) /* since the other shard chose it */
+            delivery_lose(shard, LOSS_ROUTE_CLOSED, all.count, to);
+    }
     targets.cids = d->targets;
     append_to_routes(shard, &targets, &all);
     return count;

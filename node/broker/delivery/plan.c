@@ -1,7 +1,6 @@
 #include "node/broker/delivery/plan.h"
 
 #include "lib/base/array.h"
-#include "lib/base/log.h"
 #include "node/auth/permissions.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/subscription.h"
@@ -611,6 +610,7 @@ static void plan_clear(struct plan *p)
     p->delivers_singly = false;
     p->crosses_accounts = false;
     p->depends_on_origins = false;
+    p->has_too_many_wildcards = false;
 }
 
 /* Finds the matches. A subject that takes too long has none. False when out of memory. */
@@ -633,9 +633,9 @@ static bool collect_matches(struct builder *builder, struct shard *shard, struct
     delivery_charge_collisions(shard, account);
     if (is_complete || visited <= visited_max || builder->is_cheap)
         return is_complete;
-    log_ratelimited(LOG_WARN, "subject.too_many_wildcards", "account=\"%s\" subject=\"%.*s\"",
-                    account->name, (int)(subject.len < 100 ? subject.len : 100), subject.data);
     plan_clear(builder->plan);
+    builder->plan->has_too_many_wildcards = true;
+    builder->depends_on_subject = true;
     cache->match_count = 0;
     return true;
 }
@@ -673,7 +673,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     p->stamp = interest_stamp(&account->interest, p->stamp_at);
     if (!collect_matches(&builder, shard, account))
         return false;
-    p->is_empty = cache->match_count == 0;
+    p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards;
     p->crosses_accounts = p->crosses_accounts || service_import_matches(account, plan_subject(p));
     add_system_service(p, shard, account);
     p->bypasses_batch = p->is_empty || p->crosses_accounts;
@@ -810,9 +810,6 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
     if (cache->bytes > PLAN_CACHE_BYTES_MAX)
         free_all_except(cache, p);
     if (!is_built) {
-        if (!is_cheap)
-            log_ratelimited(LOG_ERROR, "message.lost", "account=\"%s\" reason=\"out of memory\"",
-                            account->name);
         cache->bytes -= plan_bytes(p);
         plan_free(p); /* it may be incomplete */
         return NULL;

@@ -119,7 +119,8 @@ struct plan {
     uint32_t leaf_count;       /* leaf nodes and hubs among all */
     uint32_t route_prefix_at;  /* into <text>: "HMSG account subject " */
     uint32_t route_prefix_len;
-    bool is_empty; /* no subscribers, here or on other nodes */
+    bool is_empty;               /* no subscribers, here or on other nodes */
+    bool has_too_many_wildcards; /* the subscribers are unknown: deliver_batch() counts the loss */
     /* a service import or a pending service reply matches: see service_import.h */
     bool crosses_accounts;
     bool bypasses_batch; /* one of the two above: do not add messages to the batch */

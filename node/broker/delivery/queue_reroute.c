@@ -233,6 +233,26 @@ static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t f
     return batch.count;
 }
 
+/* Counts a chain of messages as lost. A mapped message goes to all groups, also to those whose only members are where it comes from. */
+static void lose_chain(struct shard *shard, enum loss reason, uint16_t first)
+{
+    const struct delivery *d = shard->delivery;
+    uint32_t count = 0;
+
+    for (uint32_t at = first; at != BATCH_END && !d->is_mapped; at = d->next[at])
+        count++;
+    delivery_lose(shard, reason, count, NULL);
+}
+
+/* Returns why messages for this group cannot be sent to another server, or LOSS_NONE. */
+static enum loss find_obstacle(struct shard *shard, struct bytes queue)
+{
+    if ((shard->broker->cluster == NULL && shard->broker->leafnodes == NULL) ||
+        2 * (queue.len + 1) > DELIVERY_QUEUES_MAX)
+        return LOSS_NO_QUEUE_MEMBER;
+    return delivery_reserve_names(shard->delivery) ? LOSS_NONE : LOSS_OUT_OF_MEMORY;
+}
+
 uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
 {
     struct delivery *d = shard->delivery;
@@ -241,12 +261,15 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
     struct bytes names; /* "w w " */
     struct bytes once;  /* "w " */
     uint32_t reached = 0;
+    enum loss obstacle;
 
-    if (first == BATCH_END ||
-        (shard->broker->cluster == NULL && shard->broker->leafnodes == NULL) ||
-        !delivery_reserve_names(d) || 2 * (queue.len + 1) > DELIVERY_QUEUES_MAX ||
-        MUTATED(MUTATION_LOSE_REROUTED))
+    if (first == BATCH_END || MUTATED(MUTATION_LOSE_REROUTED))
         return 0;
+    obstacle = find_obstacle(shard, queue);
+    if (obstacle != LOSS_NONE) {
+        lose_chain(shard, obstacle, first);
+        return 0;
+    }
     memcpy(d->names, queue.data, queue.len);
     d->names[queue.len] = ' ';
     memcpy(d->names + queue.len + 1, d->names, queue.len + 1);
@@ -275,6 +298,8 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
             forward_message(shard, route->peer.cid, route_is_natter(route) ? names : once, at);
         else if (leaf != NULL)
             forward_message(shard, leaf->peer.cid, leaf->is_natter ? names : once, at);
+        else
+            lose_chain(shard, LOSS_NO_QUEUE_MEMBER, at);
         reached += route != NULL || leaf != NULL;
     }
     return reached;
@@ -305,6 +330,8 @@ static uint32_t reroute_groups(struct shard *shard, bool only_absent)
             continue;
         reached += queue_reroute(shard, name, chain_all_messages(d));
     }
+    if (bytes_take_word(&rest, &name))
+        delivery_lose(shard, LOSS_TOO_MANY_QUEUE_GROUPS, d->batch.count, NULL);
     delivery_charge(shard, d->account, named * WORK_NS_A_LOOK);
     return reached;
 }

@@ -16,6 +16,7 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
@@ -46,6 +47,18 @@ bool service_import_matches(const struct account *account, struct bytes subject)
             return true;
     }
     return false;
+}
+
+/* Counts a message as lost in the account that it was to leave. Returns its receivers: 0. */
+static uint32_t lose(struct shard *shard, enum loss reason, const struct publisher *from,
+                     const struct event *e)
+{
+    lost_count(shard, &(struct lost){.reason = reason,
+                                     .count = 1,
+                                     .account = from->account,
+                                     .subject = e->subject,
+                                     .peer = from->peer});
+    return 0;
 }
 
 /* --- origins ---------------------------------------------------------------------------------- */
@@ -256,7 +269,7 @@ static uint32_t send_request(struct shard *shard, const struct publisher *from,
         log_ratelimited(LOG_WARN, "request.refused", "account=\"%s\" reason=\"%s\"",
                         from->account->name,
                         "out of memory, or the name of its user is not valid UTF-8");
-        return 0;
+        return lose(shard, LOSS_IMPORT_FAILED, from, e);
     }
     reached = tracing_publish_across(shard, &crossing, &there, &request, held);
     block_unref(held);
@@ -280,7 +293,7 @@ static uint32_t request_service(struct shard *shard, const struct publisher *fro
     target.allows_trace = import->allows_trace;
     if (e->reply.len > 0) {
         if (!service_reply_add(shard, &return_path, reply))
-            return 0;
+            return lose(shard, LOSS_OUT_OF_MEMORY, from, e);
         target.reply = bytes_of(reply, sizeof reply);
     }
     reached = send_request(shard, from, e, &target);
@@ -307,16 +320,18 @@ static bool apply_exporter_mappings(struct shard *shard, struct service_target *
     return mapped.outcome != MAPPING_DROPPED;
 }
 
-/* Finds the exporting account and the subject's name there. False if the account does not exist,
- * or drops the message. */
-static bool find_service(struct shard *shard, const struct import *import, struct bytes subject,
-                         char text[TRANSFORM_RESULT_MAX], struct service_target *target)
+/* Finds the exporting account and the subject's name there. Returns why the message cannot go
+ * there, or LOSS_NONE. */
+static enum loss find_service(struct shard *shard, const struct import *import,
+                              struct bytes subject, char text[TRANSFORM_RESULT_MAX],
+                              struct service_target *target)
 {
     target->account = accounts_find(&shard->broker->accounts, bytes_of_str(import->account));
-    return target->account != NULL &&
-           subject_transform_apply(import->outward, subject, NULL, text, TRANSFORM_RESULT_MAX,
-                                   &target->subject) == TRANSFORM_DONE &&
-           apply_exporter_mappings(shard, target, text);
+    if (target->account == NULL ||
+        subject_transform_apply(import->outward, subject, NULL, text, TRANSFORM_RESULT_MAX,
+                                &target->subject) != TRANSFORM_DONE)
+        return LOSS_IMPORT_FAILED;
+    return apply_exporter_mappings(shard, target, text) ? LOSS_NONE : LOSS_MAPPING;
 }
 
 /* Whether nats-servers would take the request for one of the system account: without headers they do not see where it comes from. */
@@ -418,7 +433,7 @@ static uint32_t forward_request(struct shard *shard, const struct publisher *fro
     uint32_t reached;
 
     if (reject_reply(from, e->reply))
-        return 0;
+        return lose(shard, LOSS_PUBLISH_DENIED, from, e);
     reached = from->peer != NULL && from->peer->type == PEER_LEAF
                   ? 0 /* they are about the client itself and its account */
                   : request_system_service(shard, from, e);
@@ -427,11 +442,18 @@ static uint32_t forward_request(struct shard *shard, const struct publisher *fro
         struct publisher asking = *from;
         struct service_target target = {0};
         uint32_t reached_there;
+        enum loss loss;
 
-        if (!is_for_service(import, e->subject) ||
-            !find_service(shard, import, e->subject, text, &target) ||
-            is_for_operators(shard, &target) || is_denied_to_client(from, &target))
+        if (!is_for_service(import, e->subject))
             continue;
+        loss = find_service(shard, import, e->subject, text, &target);
+        if (loss == LOSS_NONE &&
+            (is_for_operators(shard, &target) || is_denied_to_client(from, &target)))
+            loss = LOSS_PUBLISH_DENIED;
+        if (loss != LOSS_NONE) {
+            lose(shard, loss, from, e);
+            continue;
+        }
         if (from->hops == 0)
             asking.is_shared = import->shares;
         reached_there = request_service(shard, &asking, e, import, &target);
@@ -471,7 +493,7 @@ static uint32_t publish_response(struct shard *shard, const struct publisher *fr
     response.subject = return_path->reply;
     if (e->reply.len > 0 && !jetstream_is_ack(e->reply) && !tracing_is_only(shard)) {
         if (!service_reply_add(shard, &reply_path, reply))
-            return 0;
+            return lose(shard, LOSS_OUT_OF_MEMORY, from, e);
         response.reply = bytes_of(reply, sizeof reply);
         response.tail = bytes_of("", 0);
     }
@@ -486,12 +508,13 @@ static uint32_t forward_response(struct shard *shard, const struct publisher *fr
     uint32_t reached;
 
     if (!service_reply_find(shard, from->account, e->subject, &return_path))
-        return 0;
+        return service_reply_is_own(shard, e->subject) ? lose(shard, LOSS_LATE_RESPONSE, from, e)
+                                                       : 0;
     if (tracing_is_only(shard)) /* the request goes on waiting for its response */
         return publish_response(shard, from, e, &return_path);
     reply = bytes_dup(return_path.reply); /* the pending request may be freed during delivery */
     if (reply == NULL)
-        return 0;
+        return lose(shard, LOSS_OUT_OF_MEMORY, from, e);
     return_path.reply.data = reply;
     if (return_path.kind == RESPONSE_SINGLE || e->payload.len == 0)
         service_reply_remove(shard, e->subject);
@@ -508,7 +531,7 @@ uint32_t service_import_forward(struct shard *shard, const struct publisher *fro
                                 const struct event *event)
 {
     if (from->hops == IMPORT_HOPS_MAX)
-        return 0; /* stop: imports may form a circle */
+        return lose(shard, LOSS_IMPORT_FAILED, from, event); /* imports may form a circle */
     if (bytes_start_with(event->subject, bytes_of_str(SERVICE_REPLY_PREFIX)))
         return forward_response(shard, from, event);
     return system_service_receive(shard, from, event) +

@@ -80,6 +80,13 @@ bool service_reply_find(const struct shard *shard, const struct account *account
     return true;
 }
 
+bool service_reply_is_own(const struct shard *shard, struct bytes subject)
+{
+    const struct service_replies *r = shard->delivery->service_replies;
+
+    return r != NULL && bytes_start_with(subject, bytes_of(r->prefix, sizeof r->prefix));
+}
+
 struct bytes service_reply_original(const struct shard *shard, struct bytes reply)
 {
     const struct pending_request *request;

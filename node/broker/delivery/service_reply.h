@@ -48,6 +48,9 @@ bool service_reply_add(struct shard *shard, const struct service_reply *return_p
 bool service_reply_find(const struct shard *shard, const struct account *account,
                         struct bytes subject, struct service_reply *return_path);
 
+/* Whether this shard has made up <subject>, for a request that may no longer be pending. */
+bool service_reply_is_own(const struct shard *shard, struct bytes subject);
+
 /* Returns the reply subject that the client named, for a request that passed through any number of accounts.
  * Returns <reply> itself if it belongs to no pending request. Valid as long as <return_path->reply> above. */
 struct bytes service_reply_original(const struct shard *shard, struct bytes reply);

@@ -1,8 +1,6 @@
 #include "node/broker/leafnode/leaf.h"
 
 #include "lib/base/buffer.h"
-#include "lib/base/clock.h"
-#include "lib/base/log.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -14,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define DROP_LOG_NS (10 * CLOCK_NS_A_SECOND)
 #define SENT_TOGETHER_BYTES ((size_t)32 << 10)
 
 /* --- the other side's interest ---------------------------------------------------------------- */
@@ -321,20 +318,6 @@ struct account *leaf_or_client_account(struct peer *p)
     const struct client *client = client_of(p);
 
     return leaf != NULL ? leaf->account : client != NULL ? client->account : NULL;
-}
-
-void leaf_count_dropped(struct leaf *leaf, uint32_t count)
-{
-    struct shard *shard = leaf->peer.shard;
-
-    leaf->dropped += count;
-    shard->stats.dropped_leaf += count;
-    if (leaf->drop_logged_ns != 0 && shard->now_ns - leaf->drop_logged_ns < DROP_LOG_NS)
-        return;
-    leaf->drop_logged_ns = shard->now_ns;
-    log_event(LOG_WARN, "leafnode.dropped", "peer=\"%s\" ip=%s port=%u messages=%llu pending=%zu",
-              leaf->name, leaf->peer.ip, leaf->peer.port, (unsigned long long)leaf->dropped,
-              leaf->peer.outbox.pending);
 }
 
 /* --- counters --------------------------------------------------------------------------------- */

@@ -71,7 +71,6 @@ struct leaf {
     struct leaf_permissions accepts;
     struct leaf_permissions sends;
     uint64_t dropped; /* messages */
-    uint64_t drop_logged_ns;
     char nonce[16];
     struct tls_offer tls;
     bool by_websocket;
@@ -149,7 +148,6 @@ bool leaf_may_receive(const struct leaf *leaf, const struct peer *from, uint64_t
 
 /* Whether there is room for <bytes> of messages. If not, the caller drops them. */
 bool leaf_has_room(struct leaf *leaf, size_t bytes);
-void leaf_count_dropped(struct leaf *leaf, uint32_t count);
 
 /* Returns the account whose messages the peer sends. NULL: a route, or it has not logged in. */
 struct account *leaf_or_client_account(struct peer *p);

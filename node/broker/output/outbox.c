@@ -169,6 +169,17 @@ void outbox_consume(struct outbox *o, struct slice_pool *slices, size_t n)
     }
     o->first->data += n;
     o->first->len -= n;
+    if (n > 0)
+        o->first->is_marked = false;
+}
+
+uint32_t outbox_unwritten_messages(const struct outbox *o, uint64_t next)
+{
+    const struct slice *s = o->first;
+
+    while (s != NULL && !s->is_marked)
+        s = s->next;
+    return s == NULL ? 0 : (uint32_t)next - s->number;
 }
 
 size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
@@ -226,6 +237,10 @@ static bool slice_merge(struct slice *into, const struct slice *s)
     memcpy(into->block->data + end, s->data, s->len);
     into->len += s->len;
     into->is_end = s->is_end;
+    if (!into->is_marked) {
+        into->is_marked = s->is_marked;
+        into->number = s->number;
+    }
     return true;
 }
 

@@ -21,7 +21,9 @@ struct slice {
     struct block *block;
     const char *data;
     size_t len;
-    bool is_end; /* a message ends here: see outbox_move() */
+    bool is_end;     /* a message ends here: see outbox_move() */
+    bool is_marked;  /* a message begins here, and nothing of it was written: see outbox_mark() */
+    uint32_t number; /* of that message */
 };
 
 /* The shard's spare slices, so that appending rarely allocates. */
@@ -63,6 +65,19 @@ struct outbox {
  * false, without a change, if memory runs out. */
 bool outbox_append(struct outbox *o, struct slice_pool *slices, struct block *block,
                    const char *data, size_t len);
+
+/* Notes that the message with this number begins in the bytes just appended. Marking the first of a batch is enough. */
+static inline void outbox_mark(struct outbox *o, uint64_t number)
+{
+    if (o->last->is_marked)
+        return;
+    o->last->is_marked = true;
+    o->last->number = (uint32_t)number;
+}
+
+/* Returns how many messages are certainly unwritten: those from the first mark on. <next> is the number that the next message would get.
+ * A slice that was written in part has lost its mark. Does not read the messages, so it is quick. */
+uint32_t outbox_unwritten_messages(const struct outbox *o, uint64_t next);
 
 /* Copies <text> into the writer and appends it. Returns false, without a change, if memory runs out. */
 bool outbox_append_copy(struct outbox *o, struct slice_pool *slices, struct writer *w,

@@ -19,6 +19,7 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
 #include "node/broker/system_account/client_events.h"
@@ -120,6 +121,7 @@ static bool may_be_reserved(struct bytes subject)
 static void deny_publish(struct client *c, const char *what, struct bytes name)
 {
     delivery_flush(c->peer.shard);
+    lost_count_one(&c->peer, LOSS_PUBLISH_DENIED, c->account, name);
     tracing_note_denial(c, what, name);
     client_deny(c, &(struct denial){.what = what, .name = name});
 }
@@ -146,6 +148,7 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
 
     if (mapped == NULL) {
         delivery_flush(shard);
+        lost_count_one(&c->peer, LOSS_OUT_OF_MEMORY, c->account, original);
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         return false;
     }
@@ -163,6 +166,7 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
         return true;
     }
     drop_publish(c, e);
+    lost_count_one(&c->peer, LOSS_MAPPING, c->account, original);
     return false;
 }
 
@@ -174,6 +178,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
 
     if (c->has_dropping_limit && !client_rate_limit_spend(c, e->payload.len)) {
         drop_publish(c, e);
+        lost_count_one(&c->peer, LOSS_RATE_LIMIT, c->account, e->subject);
         return false;
     }
     if (c->pedantic && subject_check_publish(e->subject) != STATUS_OK) {
@@ -396,6 +401,8 @@ static void process_before_login(struct client *c, struct bytes *in)
  * to it. */
 static void reject_operation(struct peer *p, enum status st)
 {
+    if (st == STATUS_PAYLOAD_TOO_LARGE)
+        lost_count_one(p, LOSS_TOO_LARGE, client_of(p)->account, bytes_of("", 0));
     if (status_fate(st) != STAYS_OPEN && peer_may_read_on(st))
         peer_close_in_order(p, st);
     else
@@ -521,6 +528,11 @@ static const char *client_session_name(const struct peer *p)
     return c->connect.name == NULL ? "" : c->connect.name;
 }
 
+static struct account *client_session_account(const struct peer *p)
+{
+    return ((const struct client *)p)->account;
+}
+
 static bool client_session_is_unauthenticated(const struct peer *p)
 {
     return !((const struct client *)p)->is_admitted;
@@ -562,6 +574,7 @@ static const struct peer_kind client_kind = {
     .info_changed = client_session_info_changed,
     .ping_rules = client_session_ping_rules,
     .name_of = client_session_name,
+    .account_of = client_session_account,
     .is_unauthenticated = client_session_is_unauthenticated,
     .pending_max = client_session_pending_max,
     .has_interest = client_session_has_interest,

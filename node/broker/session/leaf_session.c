@@ -18,6 +18,7 @@
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
 #include "node/broker/system_account/leaf_events.h"
@@ -475,10 +476,8 @@ static bool spend_rate_limit(struct leaf *leaf, size_t bytes)
                   leaf->name, leaf->account->name, limit->drops ? "dropped" : "held",
                   (unsigned long long)excess);
     }
-    if (limit->drops) {
-        shard->stats.over_rate_limit++;
+    if (limit->drops)
         return false;
-    }
     shard->stats.held++;
     leaf->paused_until_ns = shard->now_ns + wait_ns;
     return true;
@@ -488,9 +487,15 @@ static enum status on_message(struct leaf *leaf, const struct route_event *e, st
 {
     leaf->peer.in_msgs++;
     leaf->peer.in_bytes += e->message.payload.len;
-    if (!leaf_permissions_allow(&leaf->sends, e->message.subject) || /* old hubs do not filter */
-        !spend_rate_limit(leaf, e->message.payload.len))
+    if (!leaf_permissions_allow(&leaf->sends, e->message.subject)) { /* old hubs do not filter */
+        lost_count_one(&leaf->peer, leaf->is_hub ? LOSS_ROUTE_DENIED : LOSS_PUBLISH_DENIED,
+                       leaf->account, e->message.subject);
         return STATUS_OK;
+    }
+    if (!spend_rate_limit(leaf, e->message.payload.len)) {
+        lost_count_one(&leaf->peer, LOSS_RATE_LIMIT, leaf->account, e->message.subject);
+        return STATUS_OK;
+    }
     delivery_publish_routed(&leaf->peer, leaf->account,
                             leaf->is_hub ? DELIVER_FROM_HUB : DELIVER_FROM_LEAF, e, holder);
     return STATUS_OK;
@@ -640,6 +645,8 @@ static size_t leaf_session_input(struct peer *p, struct bytes in, struct block *
             return in.len == 0 ? given_len : refuse_plaintext(leaf, given_len);
         if (st != STATUS_OK) {
             delivery_flush(p->shard);
+            if (st == STATUS_PAYLOAD_TOO_LARGE && leaf->account != NULL)
+                lost_count_one(p, LOSS_TOO_LARGE, leaf->account, bytes_of("", 0));
             peer_refuse(p, st);
         }
         if (p->is_suspended)
@@ -672,6 +679,11 @@ static void leaf_session_options_changed(struct peer *p)
 static const char *leaf_session_name(const struct peer *p)
 {
     return ((const struct leaf *)p)->name;
+}
+
+static struct account *leaf_session_account(const struct peer *p)
+{
+    return ((const struct leaf *)p)->last_account;
 }
 
 /* We have dialled the other side ourselves, so we trust the address. */
@@ -761,6 +773,7 @@ static const struct peer_kind leaf_kind = {
     .options_changed = leaf_session_options_changed,
     .ping_rules = leaf_session_ping_rules,
     .name_of = leaf_session_name,
+    .account_of = leaf_session_account,
     .is_unauthenticated = leaf_session_is_unauthenticated,
     .pending_max = leaf_session_pending_max,
     .has_interest = leaf_session_has_interest,

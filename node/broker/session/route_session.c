@@ -15,6 +15,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
@@ -197,8 +198,10 @@ static enum status on_route_message(struct route *route, const struct route_even
         return STATUS_OK;
     if (route->is_restricted &&
         !route_permissions_import(route->peer.shard, account, e->message.subject)) {
-        if (e->queues.len == 0)
+        if (e->queues.len == 0) {
+            lost_count_one(&route->peer, LOSS_ROUTE_DENIED, account, e->message.subject);
             return STATUS_OK;
+        }
         scope = DELIVER_REROUTED; /* members on other nodes may receive it */
     }
     delivery_publish_routed(&route->peer, account, scope, e, holder);
@@ -324,7 +327,7 @@ static enum status ignore_oversized(struct route *route, enum status why, struct
 {
     if (!route->is_registered || !route_begin_skipping(route, *in))
         return why;
-    route_count_oversized(route, why);
+    route_count_oversized(route, why, route->skipped.has_payload, NULL);
     return route_skip(route, in) ? STATUS_OK : why;
 }
 
@@ -339,7 +342,8 @@ static enum status handle_event(struct route *route, const struct route_event *e
         return route_handlers[event->kind](route, event, holder);
     if (!route->is_registered)
         return STATUS_LINE_TOO_LONG;
-    route_count_oversized(route, STATUS_LINE_TOO_LONG);
+    route_count_oversized(route, STATUS_LINE_TOO_LONG, event->kind == ROUTE_MESSAGE,
+                          event->kind == ROUTE_MESSAGE ? find_account(route, event) : NULL);
     return STATUS_OK;
 }
 
@@ -423,13 +427,17 @@ static void route_session_refill(struct peer *p, enum refill how)
     route_queue_answer_pings(&route->queue, p); /* this may need the additional room */
 }
 
+static bool route_session_has_waiting(const struct peer *p)
+{
+    return ((const struct route *)p)->queue.pending > 0;
+}
+
 static void route_session_closed(struct peer *p)
 {
     struct route *route = route_of(p);
 
     account_connections_forget(route);
     route_remove_interest(route);
-    route_count_unread(route);
     membership_route_closed(route->cluster, route);
 }
 
@@ -506,6 +514,7 @@ static const struct peer_kind route_kind = {
     .has_interest = route_session_has_interest,
     .regroup = route_session_regroup,
     .refill = route_session_refill,
+    .has_waiting = route_session_has_waiting,
     .closed = route_session_closed,
     .free = route_session_free,
     .check = route_session_check,

@@ -71,6 +71,8 @@ struct broker {
     struct leafnodes *leafnodes; /* leafnode/leaf.h; NULL: none are configured */
 
     struct address_limits address_limits;
+    struct losses losses;                 /* of the whole node */
+    struct losses losses_without_account; /* the part that no account has: it concerns routes */
 
     _Atomic uint64_t used_shards; /* one bit for each shard that has had peers since the start */
     _Atomic uint64_t last_cid;

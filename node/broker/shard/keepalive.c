@@ -57,6 +57,12 @@ static bool is_alive(struct peer *p, uint64_t since_ns)
     return p->heard_ns >= since_ns || p->write_progress_ns > since_ns;
 }
 
+/* A busy connection to another server would get a PING once an hour. If it broke, all messages of that hour would be perhaps lost. */
+static bool needs_confirmation(const struct peer *p)
+{
+    return p->type != PEER_CLIENT && p->pongs_due == 0 && p->out_msgs != p->confirmed_msgs;
+}
+
 /* Whether a PING is due. Not while the peer is sending, and not while it could not answer. */
 static bool needs_ping(const struct peer *p, uint64_t now_ns)
 {
@@ -67,6 +73,8 @@ static bool needs_ping(const struct peer *p, uint64_t now_ns)
 
 static void send_ping(struct peer *p)
 {
+    if (p->pongs_due == 0 && (p->kind->has_waiting == NULL || !p->kind->has_waiting(p)))
+        p->pinged_msgs = p->out_msgs;
     p->pongs_due++;
     peer_send(p, bytes_of_str("PING\r\n"));
 }
@@ -77,6 +85,8 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
         bool is_quiet = now_ns - p->heard_ns >= ping_interval_ns(p);
 
         p->ping_due_ns = (is_quiet ? now_ns : p->heard_ns) + ping_interval_ns(p);
+        if (needs_confirmation(p))
+            send_ping(p); /* not one of <pings_out>: it must not close a silent peer earlier */
         return;
     }
     p->ping_due_ns = now_ns + ping_interval_ns(p);
@@ -244,6 +254,7 @@ bool keepalive_is_flushed(const struct peer *p)
 
 void keepalive_pong(struct peer *p, uint64_t now_ns)
 {
+    p->confirmed_msgs = p->pinged_msgs;
     p->pongs_due -= p->pongs_due > 0;
     p->flushed_in -= p->flushed_in > 0;
     if (p->ping_sent_ns != 0)

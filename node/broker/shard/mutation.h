@@ -13,6 +13,8 @@ enum {
     MUTATION_KEEP_LOST_INTEREST,   /* keep the interest of a node that no longer responds */
     MUTATION_QUEUE_TWICE,          /* deliver a message to two members of a queue group */
     MUTATION_LOSE_REROUTED,        /* lose queue messages whose chosen member has unsubscribed */
+    MUTATION_FORGET_ROUTE_FULL,    /* do not count a message that does not fit into a route */
+    MUTATION_FORGET_UNSENT,        /* do not count the messages that wait for a closed client */
     MUTATION_MIX_ACCOUNTS          /* apply the interest of another node to the global account */
 };
 

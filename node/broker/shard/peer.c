@@ -3,6 +3,7 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
 
@@ -176,6 +177,13 @@ static void log_close(struct peer *p, enum status why)
                   status_reason(why), p->outbox.pending);
         return;
     }
+    if (why == STATUS_OUT_OF_MEMORY) {
+        log_event(LOG_WARN, "memory.closed",
+                  "kind=%s cid=%llu ip=%s port=%u name=\"%s\" pending=%zu", p->kind->name,
+                  (unsigned long long)p->cid, p->ip, p->port, p->kind->name_of(p),
+                  p->outbox.pending);
+        return;
+    }
     if (status_fate(why) == CLOSES_AND_LOGS && p->kind->is_unauthenticated(p)) {
         log_ratelimited(LOG_INFO, "peer.turned_away",
                         "kind=%s cid=%llu ip=%s port=%u reason=\"%s\"", p->kind->name,
@@ -189,7 +197,7 @@ static void log_close(struct peer *p, enum status why)
 bool peer_may_read_on(enum status why)
 {
     return why != STATUS_PEER_CLOSED && why != STATUS_READ_ERROR && why != STATUS_WRITE_ERROR &&
-           status_fate(why) != CLOSES_SLOW;
+           !status_discards_output(why);
 }
 
 void peer_close(struct peer *p, enum status why)
@@ -199,7 +207,7 @@ void peer_close(struct peer *p, enum status why)
     count_close(p, why);
     log_close(p, why);
     peer_refill(p, REFILL_LAST);
-    if (status_fate(why) != CLOSES_SLOW && status_text(why) != NULL)
+    if (status_text(why) != NULL)
         peer_send_error(p, bytes_of_str(status_text(why)));
     if (p->is_closing)
         return; /* its outbox was full */
@@ -208,8 +216,8 @@ void peer_close(struct peer *p, enum status why)
     peer_mark_dirty(p);
     if (p->kind->closed != NULL)
         p->kind->closed(p);
-    if (status_fate(why) == CLOSES_SLOW)
-        shard_discard(p->shard, &p->outbox);
+    if (status_discards_output(why))
+        lost_drop_output(p);
 }
 
 void peer_close_in_order(struct peer *p, enum status why)
@@ -302,9 +310,9 @@ void peer_fini(struct peer *p)
     peer_unmark(p);
     remove_from_shard(p);
     if (p->unsent_to != NULL)
-        *p->unsent_to = p->outbox;
+        lost_take_unsent(p, p->unsent_to);
     else
-        shard_discard(p->shard, &p->outbox);
+        lost_drop_output(p);
 }
 
 static int compare_u64(uint64_t a, uint64_t b)
@@ -346,6 +354,7 @@ struct peer *peer_choose_excess(struct peer **peers, size_t count)
 static bool move_outbox(struct peer *p, struct shard *to)
 {
     size_t len = p->outbox.pending;
+    uint32_t unwritten = outbox_unwritten_messages(&p->outbox, p->out_msgs);
     struct outbox moved = {0};
     struct block *block;
     size_t used = 0;
@@ -364,6 +373,8 @@ static bool move_outbox(struct peer *p, struct shard *to)
     block_unref(block);
     if (!is_moved)
         return false;
+    if (unwritten > 0)
+        outbox_mark(&moved, p->out_msgs - unwritten);
     shard_discard(p->shard, &p->outbox);
     p->outbox = moved;
     return true;

@@ -28,8 +28,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct account;
 struct options;
 struct shard;
+struct unsent;
 
 /* A consumer with more pending bytes is behind. The node pauses publishers whose consumers are all behind. */
 #define PEER_BEHIND_BYTES ((size_t)1 << 20)
@@ -68,6 +70,8 @@ struct peer_kind {
     struct ping_rules (*ping_rules)(const struct peer *p);
     /* Name for the log, or "". */
     const char *(*name_of)(const struct peer *p);
+    /* The account of its messages, also while it closes; may return NULL. NULL: a route. */
+    struct account *(*account_of)(const struct peer *p);
     /* Whether it has yet to authenticate. */
     bool (*is_unauthenticated)(const struct peer *p);
     /* Pending bytes above which it is a slow consumer. */
@@ -78,6 +82,8 @@ struct peer_kind {
     void (*regroup)(struct peer *p);
     /* For peer_refill(). NULL: nothing waits elsewhere. */
     void (*refill)(struct peer *p, enum refill how);
+    /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */
+    bool (*has_waiting)(const struct peer *p);
     /* Called when it begins to close. May be NULL. */
     void (*closed)(struct peer *p);
     /* For peer_shed(). NULL: free() removes them all. */
@@ -129,8 +135,11 @@ struct peer {
     struct peer **link; /* see list.h */
     uint64_t number;    /* order in the shard's list, where the highest comes first */
     void *owner;        /* the runtime's connection */
-    /* receives unwritten data when the peer is freed; NULL: discard it */
-    struct outbox *unsent_to;
+    /* receives unwritten data when the peer is freed; NULL: it is lost. See lost.h. */
+    struct unsent *unsent_to;
+    uint64_t pinged_msgs; /* <out_msgs> at the oldest unanswered PING */
+    uint64_t
+        confirmed_msgs; /* those of <out_msgs> that have certainly arrived, or were counted as lost */
 
     /* timers: see keepalive.h */
     struct deadline deadline;   /* fires at the earliest of the following deadlines */

@@ -1,6 +1,7 @@
 #include "node/broker/shard/shard_messages.h"
 
 #include "lib/nats/message_trace.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
@@ -172,7 +173,7 @@ static char *put_message(char *at, const struct message *m)
         if (head.block != NULL)
             memcpy(head.block->data, m->tail, m->tail_len);
         else
-            head.tail_len = 0; /* out of memory: the message is lost */
+            head.tail_len = 0; /* out of memory: the other shard counts the loss */
         memcpy(at, &head, sizeof head);
         return at + sizeof head;
     }
@@ -267,8 +268,13 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         char *room = reserve_record(shard, batch->to, batch->account, len, block_bytes, &waits);
         char *to;
 
-        if (room == NULL)
+        if (room == NULL) {
+            lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
+                                             .count = left,
+                                             .account = batch->account,
+                                             .subject = batch->subject});
             return;
+        }
         if (shard->trace != NULL)
             message_trace_ref(shard->trace);
         to = put_names(room, shard, batch, count);

@@ -9,6 +9,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/client_moves.h"
 #include "node/broker/system_account/system_account.h"
@@ -522,8 +523,10 @@ bool system_requests_receive(struct system_account *system, const struct event *
         return true;
     choose_queue(&request);
     if (!add_request(&request))
-        log_ratelimited(LOG_WARN, "system.too_many_requests", "subject=\"%.*s\"",
-                        BYTES_ARG(message->subject));
+        lost_count(system->home, &(struct lost){.reason = LOSS_SYSTEM_BUSY,
+                                                .count = 1,
+                                                .account = &broker->system,
+                                                .subject = message->subject});
     schedule(system, system->home->now_ns);
     return true;
 }

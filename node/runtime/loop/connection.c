@@ -6,6 +6,7 @@
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/lost.h"
 #include "node/runtime/loop/ending.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/input.h"
@@ -215,8 +216,10 @@ void connection_drop_unsent(struct worker *worker)
 {
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         next = conn->next;
-        if (conn->ending != NULL && conn->ending->unsent.pending >= UNSENT_BYTES_KEPT)
+        if (conn->ending != NULL && conn->ending->unsent.outbox.pending >= UNSENT_BYTES_KEPT) {
+            conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
             connection_abort(conn);
+        }
     }
 }
 
@@ -225,7 +228,7 @@ size_t connection_memory_bytes(const struct connection *conn)
     size_t bytes = sizeof *conn + stream_memory_bytes(&conn->stream) + conn->cut_len;
 
     if (conn->peer == NULL)
-        return bytes + sizeof *conn->ending + conn->ending->unsent.pending;
+        return bytes + sizeof *conn->ending + conn->ending->unsent.outbox.pending;
     return bytes + conn->peer->outbox.pending +
            (client_of(conn->peer) == NULL ? 0 : client_memory_bytes(client_of(conn->peer)));
 }
@@ -328,7 +331,7 @@ static void write_outbox(struct connection *conn)
 
         if (n < 0) {
             peer_close(p, STATUS_WRITE_ERROR);
-            shard_discard(p->shard, &p->outbox);
+            lost_drop_output(p);
             return;
         }
         keepalive_written(p, (size_t)n, is_full, conn->worker->shard.now_ns);

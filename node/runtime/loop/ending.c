@@ -69,16 +69,16 @@ static void write_unsent(struct connection *conn)
     ssize_t said_close = STREAM_AGAIN;
 
     for (uint64_t end_ns = clock_now_ns() + CONNECTION_WRITE_NS;
-         ending->unsent.pending > 0 && !is_full && clock_now_ns() < end_ns;) {
-        ssize_t n = connection_write_front(conn, &ending->unsent, &is_full);
+         ending->unsent.outbox.pending > 0 && !is_full && clock_now_ns() < end_ns;) {
+        ssize_t n = connection_write_front(conn, &ending->unsent.outbox, &is_full);
 
         if (n < 0) {
             connection_abort(conn);
             return;
         }
-        outbox_consume(&ending->unsent, &conn->worker->shard.slices, (size_t)n);
+        outbox_consume(&ending->unsent.outbox, &conn->worker->shard.slices, (size_t)n);
     }
-    if (ending->unsent.pending == 0)
+    if (ending->unsent.outbox.pending == 0)
         said_close = websocket_stream_say_close(&conn->stream, websocket_close_code(ending->why),
                                                 bytes_of_str(status_reason(ending->why)));
     if (said_close != STREAM_AGAIN)
@@ -109,7 +109,7 @@ void ending_begin(struct connection *conn)
     bool is_refused = conn->handshake != NULL && conn->peer->status == STATUS_TLS_HANDSHAKE;
     struct ending *ending = conn->handshake == NULL || is_refused ? make_ending(conn) : NULL;
 
-    if (status_fate(conn->peer->status) == CLOSES_SLOW)
+    if (status_discards_output(conn->peer->status))
         tcp_socket_discard_on_close(conn->stream.fd);
     if (ending == NULL) {
         connection_abort(conn);
@@ -204,9 +204,9 @@ void ending_free(struct connection *conn)
     struct worker *worker = conn->worker;
     struct ending *ending = conn->ending;
 
-    if (ending->unsent.pending > 0)
+    if (ending->unsent.outbox.pending > 0)
         tcp_socket_discard_on_close(conn->stream.fd);
-    shard_discard(&worker->shard, &ending->unsent);
+    lost_drop_unsent(&worker->shard, &ending->unsent);
     ev_timer_stop(worker->loop, &ending->timer);
     atomic_fetch_sub(&worker->ending_count, 1);
     worker->lingering -= ending->is_limited;

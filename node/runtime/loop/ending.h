@@ -9,7 +9,7 @@
 #define NATTER_NODE_RUNTIME_LOOP_ENDING_H
 
 #include "lib/nats/status.h"
-#include "node/broker/output/outbox.h"
+#include "node/broker/shard/lost.h"
 
 #include <ev.h>
 
@@ -22,7 +22,7 @@ struct ending {
     bool is_output_over;     /* this side has shut down its half of the connection */
     bool is_limited;         /* counts towards LINGERING_MAX */
     struct account *account; /* of a client; otherwise NULL */
-    struct outbox unsent;    /* output left when the session ended */
+    struct unsent unsent;    /* output left when the session ended */
     size_t discarded_bytes;  /* input discarded since then */
     ev_timer timer;
     uint64_t ends_by_ns; /* close at this time, even if something is left */

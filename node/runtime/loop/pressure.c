@@ -8,6 +8,7 @@
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/ending.h"
 #include "node/runtime/loop/input.h"
@@ -376,9 +377,10 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
         log_ratelimited(LOG_WARN, "memory.unfinished", "cid=%llu ip=%s account=\"%s\" bytes=%u",
                         (unsigned long long)conn->peer->cid, conn->peer->ip,
                         account_of(conn) == NULL ? "" : account_of(conn)->name, conn->cut_len);
+        lost_count_one(conn->peer, LOSS_OUT_OF_MEMORY, account_of(conn), bytes_of("", 0));
         peer_close(conn->peer, STATUS_UNFINISHED_MESSAGE);
     } else {
-        peer_close(conn->peer, STATUS_SLOW_PENDING);
+        peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
     }
     input_drop(conn);
 }

@@ -178,17 +178,17 @@ describe('monitoring', { timeout: 280_000 }, () => {
         publisher.destroy();
     });
 
-    it('NatterRouteDropsMessages: another node is stopped', async () => {
+    it('NatterMessagesLost: another node is stopped', async () => {
         const subscriber = await client(nodes.stopped.port, 'SUB news 1\r\n');
         const publisher = await client(nodes.sender.port, '');
         await until(async () => (await daemon.nodes('?subject=news')).length > 0 && await metric('sender', 'routes') === 1, 'there is a route');
         nodes.stopped.signal('SIGSTOP');
         await until(async () => {
             publisher.write(message('news', 500_000));
-            return await metric('sender', 'route_msgs_dropped_total') > 0;
+            return await metric('sender', 'messages_lost_total{reason="route_full"}') > 0;
         }, 'the node drops messages');
         nodes.stopped.signal('SIGCONT');
-        await prometheus.fires('NatterRouteDropsMessages sender');
+        await prometheus.fires('NatterMessagesLost sender');
         subscriber.destroy();
         publisher.destroy();
     });

@@ -245,21 +245,24 @@ tests:
   - name: a route that is too slow
     interval: 1m
     input_series:
-      - series: natter_route_msgs_dropped_total{instance="a:8222"}
+      - series: natter_messages_lost_total{instance="a:8222",reason="route_full"}
+        values: 0x2 100+100x20
+      - series: natter_messages_lost_total{instance="a:8222",reason="rate_limit"}
         values: 0x2 100+100x20
     alert_rule_test:
-      - alertname: NatterRouteDropsMessages
+      - alertname: NatterMessagesLost
         eval_time: 7m45s
-      - alertname: NatterRouteDropsMessages
+      - alertname: NatterMessagesLost
         eval_time: 10m
         exp_alerts:
           - exp_labels:
               severity: warning
               instance: a:8222
+              reason: route_full
             exp_annotations:
-              summary: Node a:8222 drops messages for other nodes
-              description: a:8222 has dropped 500 messages in 5 minutes, because another node, a leaf node, a hub or the network to it is too slow.
-              runbook: docs/guides/alerts.md#natterroutedropsmessages
+              summary: Node a:8222 keeps losing messages (route_full)
+              description: a:8222 has lost 500 messages in 5 minutes. The reason is route_full; "natter server report lost" says what to do.
+              runbook: docs/guides/alerts.md#nattermessageslost
 
   # --- what fails next ---
   - name: memory at 85%, and without a limit

@@ -1,6 +1,7 @@
 /* The monitoring pages, except those that list clients, subscriptions or accounts. */
 #include "lib/base/log.h"
 #include "lib/nats/version.h"
+#include "node/broker/shard/lost.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 #include "tests/unit/monitor/get_page.h"
@@ -317,16 +318,31 @@ static void expect_line(const char *line)
     cr_expect_not_null(strstr(get_text("/metrics"), expected), "no line \"%s\" in\n%s", line, body);
 }
 
+Test(endpoints, lost_messages_are_shown_for_the_node_and_each_account)
+{
+    lost_count(
+        fixture.shards[1],
+        &(struct lost){.reason = LOSS_RATE_LIMIT, .count = 4, .account = &fixture.broker.global});
+    lost_count(fixture.shards[0], &(struct lost){.reason = LOSS_TOO_LARGE, .count = 1});
+    expect_line("natter_messages_lost_total{reason=\"rate_limit\"} 4");
+    expect_line("natter_messages_lost_total{reason=\"route_full\"} 0");
+    expect_line("natter_messages_perhaps_lost_total 0");
+    expect_line("natter_account_messages_lost_total{account=\"$G\",reason=\"rate_limit\"} 4");
+    cr_expect_eq(count_of(get_text("/metrics"), "natter_account_messages_lost_total{"), 1);
+    cr_expect_eq(count_of(get_text("/varz"), "\"rate_limit\": 4,"), 1);
+    cr_expect_eq(count_of(get_text("/accstatz?unused=1"), "\"too_large\": 1"), 1);
+    cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$G"), "\"rate_limit\": 4"), 1);
+    cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$G"), "too_large"), 0);
+    cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$SYS"), "rate_limit"), 0);
+}
+
 Test(endpoints, metrics_show_the_counters)
 {
-    facts.usage = (struct usage){.started_wall_ns = UINT64_C(1700000000999999999),
-                                 .mem_bytes = 5000000,
-                                 .cpu_percent = 12.5,
-                                 .sum = {.in_msgs = 1,
-                                         .out_bytes = UINT64_MAX,
-                                         .slow_consumers = 3,
-                                         .over_rate_limit = 4,
-                                         .held = 5}};
+    facts.usage = (struct usage){
+        .started_wall_ns = UINT64_C(1700000000999999999),
+        .mem_bytes = 5000000,
+        .cpu_percent = 12.5,
+        .sum = {.in_msgs = 1, .out_bytes = UINT64_MAX, .slow_consumers = 3, .held = 5}};
     facts.certificates = (struct tls_report){
         .certificates = {{"clients", 1797596468}}, .count = 1, .is_stale = true};
     work_budget_charge(&fixture.broker.global.work_budget, 0, 1500000000);
@@ -341,7 +357,6 @@ Test(endpoints, metrics_show_the_counters)
     expect_line("natter_in_msgs_total 1");
     expect_line("natter_out_bytes_total 18446744073709551615");
     expect_line("natter_slow_consumers_total 3");
-    expect_line("natter_quota_msgs_dropped_total 4");
     expect_line("natter_quota_msgs_held_total 5");
     expect_line("natter_certificate_expiry_time_seconds{port=\"clients\"} 1797596468");
     expect_line("natter_certificates_stale 1");

@@ -107,15 +107,17 @@ groups:
           description: "{{ $labels.instance }} has had no connection to {{ $labels.remote }} for 5 minutes. Clients of account {{ $labels.account }} are cut off from those of the hub."
           runbook: docs/guides/alerts.md#natterleafnodedown
 
-      - alert: NatterRouteDropsMessages
-        expr: increase(natter_route_msgs_dropped_total[5m]) > 0 or increase(natter_leafnode_msgs_dropped_total[5m]) > 0
+      - alert: NatterMessagesLost
+        # Slow consumers have their own alert. The other reasons that are left out are configured, or caused by clients.
+        expr: |
+          increase(natter_messages_lost_total{reason!~"slow_consumer|publish_denied|rate_limit|mapping|connection_closed|late_response|route_denied"}[5m]) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} drops messages for other nodes
-          description: '{{ $labels.instance }} has dropped {{ printf "%.0f" $value }} messages in 5 minutes, because another node, a leaf node, a hub or the network to it is too slow.'
-          runbook: docs/guides/alerts.md#natterroutedropsmessages
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} keeps losing messages ({{ $labels.reason }})
+          description: '{{ $labels.instance }} has lost {{ printf "%.0f" $value }} messages in 5 minutes. The reason is {{ $labels.reason }}; "natter server report lost" says what to do.'
+          runbook: docs/guides/alerts.md#nattermessageslost
 
       # --- what fails next ---
       - alert: NatterMemoryNearlyUsedUp

@@ -33,12 +33,12 @@ Test(usage, counters_of_all_shards_add_up)
     cr_expect_eq(sum_published().out_msgs, 3);
     cr_expect_eq(sum_published().out_bytes, 6);
     cr_expect_eq(sum_published().forwarded, 2);
-    cr_expect_eq(sum_published().dropped, 0);
+    cr_expect_eq(sum_published().held, 0);
 }
 
 Test(usage, counters_are_visible_after_usage_show)
 {
-    struct shard_stats stats = {.in_msgs = 1, .dropped = 7};
+    struct shard_stats stats = {.in_msgs = 1, .forwarded = 7};
     struct shard_stats_shown shown = {0};
     struct shard_stats sum = {.in_msgs = 10};
 
@@ -48,5 +48,5 @@ Test(usage, counters_are_visible_after_usage_show)
     usage_publish(&shown, &stats);
     usage_add(&sum, &shown);
     cr_expect_eq(sum.in_msgs, 11);
-    cr_expect_eq(sum.dropped, 7);
+    cr_expect_eq(sum.forwarded, 7);
 }

@@ -112,7 +112,7 @@ Test(client_rate_limit, drops_messages_above_the_limit_if_configured)
     say(from, "SUB in 1\r\n");
     publish(from, 25);
     cr_expect_eq(count_messages(to), 10);
-    cr_expect_eq(fixture.shards[0]->stats.over_rate_limit, 15);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_RATE_LIMIT], 15);
     cr_expect_str_eq(heard(from), "");
     say(from, "PUB foo in 0\r\n\r\n");
     cr_expect_str_eq(heard(from), "", "no_responders is off");
@@ -136,9 +136,9 @@ Test(client_rate_limit, message_dropped_by_the_user_limit_does_not_use_the_accou
     from->user = &ali;
     client_set_checked(from);
     publish(from, 10);
-    cr_expect_eq(fixture.shards[0]->stats.over_rate_limit, 6);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_RATE_LIMIT], 6);
     publish(join_shop(0), 10);
-    cr_expect_eq(fixture.shards[0]->stats.over_rate_limit, 6 + 9);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_RATE_LIMIT], 6 + 9);
     from->user = NULL;
 }
 

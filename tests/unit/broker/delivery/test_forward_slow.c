@@ -49,7 +49,7 @@ Test(forward_to_slow, closed_route_counts_the_messages_in_its_outbox)
     fake_route_say(b, "PING\r\n");
     say_large(a, "foo", 'x', 100);
     fake_route_leaves(b);
-    cr_expect_eq(fixture.shards[0]->stats.dropped, 4);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_ROUTE_CLOSED], 4);
 }
 
 Test(forward_to_slow, slow_route_still_receives_protocol_lines)

@@ -669,7 +669,7 @@ Test(route_session, too_large_message_does_not_close_the_route)
     fake_route_say(b, "\r\nRMSG $G foo 2\r\nhi\r\n");
     cr_expect_str_eq(heard(a), "MSG foo 1 2\r\nhi\r\n");
     cr_expect_eq(b->route->dropped, 1);
-    cr_expect_eq(fixture.shards[0]->stats.dropped, 1);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_TOO_LARGE], 1);
 }
 
 /* Nats-Request-Info is added after the publisher's node has checked the size. */

@@ -204,7 +204,7 @@ Test(work_budget_of_routes, messages_that_cause_more_heavy_work_are_dropped)
     for (int i = 0; i < 10; i++)
         fake_route_sayf(b, "RMSG $G new.%d | workers 0\r\n\r\nRMSG OTHER new 0\r\n\r\n", i);
     cr_expect_eq(received(), 1, "after that, the account is throttled");
-    cr_expect_eq(fixture.shards[0]->stats.dropped, 9);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_ACCOUNT_THROTTLED], 9);
     for (int i = 0; i < 10; i++)
         fake_route_say(b, "RMSG $G new.0 | workers 0\r\n\r\n");
     cr_expect_eq(received(), 10, "these are no work: the receivers are known");
