@@ -110,6 +110,7 @@ static const struct option {
     {"subscriptions", OPTION_FLAG, "subs", "1"},
     {"auth", OPTION_FLAG, "auth", "1"},
     {"include_unused", OPTION_FLAG, "unused", "1"},
+    {"recent", OPTION_FLAG, "recent", "1"},
     {"offset", OPTION_NUMBER, "offset", NULL},
     {"limit", OPTION_NUMBER, "limit", NULL},
     {"cid", OPTION_NUMBER, "cid", NULL},

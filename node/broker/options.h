@@ -91,7 +91,8 @@ struct options {
     int64_t http_port; /* 0: none; -1: any free port */
     char *https_host;
     int64_t https_port;
-    char *http_base_path; /* prefix of all paths; may be empty */
+    char *http_base_path;  /* prefix of all paths; may be empty */
+    bool no_traffic_stats; /* see shard/traffic.h */
 
     /* threads and memory */
     int64_t shards;           /* 0: one for each available processor */

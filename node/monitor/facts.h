@@ -63,7 +63,7 @@ struct monitor_visit {
     void *of_runtime[6]; /* room for the function below */
 };
 
-#define MONITOR_PAGES_MAX 16
+#define MONITOR_PAGES_MAX 24
 
 struct monitor_callbacks {
     /* Fills in the current facts. Everything they point to stays valid until the response is written. */

@@ -18,7 +18,9 @@ page_fn accountz_write; /* /accountz */
 page_fn accstatz_write; /* /accstatz */
 page_fn leafz_write;    /* /leafz */
 
-page_fn metrics_write; /* /metrics; nats-server has no such page */
+/* nats-server has no such pages. */
+page_fn metrics_write;  /* /metrics */
+page_fn trafficz_write; /* /trafficz */
 
 page_fn account_info_write; /* the details of the account "acc"; only in the system account */
 

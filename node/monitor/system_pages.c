@@ -80,11 +80,12 @@ static const struct system_page {
     const char *name;
     page_fn *write;
 } pages[] = {
-    {"VARZ", varz_write},        {"CONNZ", connz_write},       {"SUBSZ", subsz_write},
-    {"ROUTEZ", routez_write},    {"ACCOUNTZ", accountz_write}, {"HEALTHZ", health_write},
-    {"LEAFZ", leafz_write},      {"GATEWAYZ", gatewayz_write}, {"JSZ", jsz_write},
-    {"RAFTZ", nothing_write},    {"IPQUEUESZ", nothing_write}, {"EXPVARZ", expvar_write},
-    {"PROFILEZ", profile_write}, {"INFO", account_info_write}, {"STATZ", accstatz_write},
+    {"VARZ", varz_write},         {"CONNZ", connz_write},       {"SUBSZ", subsz_write},
+    {"ROUTEZ", routez_write},     {"ACCOUNTZ", accountz_write}, {"HEALTHZ", health_write},
+    {"LEAFZ", leafz_write},       {"GATEWAYZ", gatewayz_write}, {"JSZ", jsz_write},
+    {"RAFTZ", nothing_write},     {"IPQUEUESZ", nothing_write}, {"EXPVARZ", expvar_write},
+    {"PROFILEZ", profile_write},  {"INFO", account_info_write}, {"STATZ", accstatz_write},
+    {"TRAFFICZ", trafficz_write},
 };
 
 static const struct system_page *find_page(const char *name)

@@ -382,6 +382,7 @@ __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const st
 
     d->reached = d->asked_shards = 0;
     reached = delivery_publish_at_once(c->peer.shard, &from, event, holder);
+    d->had_no_subscribers = reached == 0;
     if (!c->no_responders || event->reply.len == 0)
         return true;
     if (reached == 0)
@@ -400,7 +401,7 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
     if (d->plan->bypasses_batch) {
         if (d->plan->crosses_accounts)
             return delivery_publish_alone(c, event, holder);
-        /* There are no subscribers. */
+        d->had_no_subscribers = true;
         if (c->no_responders && event->reply.len > 0) {
             d->plan = NULL;
             no_responders_send(c, event->reply);

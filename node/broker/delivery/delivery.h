@@ -103,6 +103,8 @@ struct delivery {
     uint32_t reached;      /* receivers that certainly got it */
     uint32_t asked_shards; /* other shards that got it; their subscribers may have left meanwhile */
 
+    bool had_no_subscribers; /* set by delivery_publish(), and cleared by those who need to know */
+
     uint64_t routed_batches; /* from other nodes, since the start: see struct plan_queue */
 
     uint64_t work_ns; /* estimated work since the last turn_input() began: see work_budget.h */

@@ -39,6 +39,8 @@ static bool is_about_own_account(struct bytes subject)
 {
     return bytes_equal_str(subject, "$SYS.REQ.SERVER.PING.CONNZ") ||
            bytes_equal_str(subject, "$SYS.REQ.ACCOUNT.PING.CONNZ") ||
+           bytes_equal_str(subject, "$SYS.REQ.SERVER.PING.TRAFFICZ") ||
+           bytes_equal_str(subject, "$SYS.REQ.ACCOUNT.PING.TRAFFICZ") ||
            bytes_equal_str(subject, "$SYS.REQ.ACCOUNT.PING.STATZ");
 }
 
@@ -91,7 +93,9 @@ uint32_t system_service_describe_user(struct shard *shard, const struct publishe
 struct bytes system_service_account_subject(const struct account *account, struct bytes subject,
                                             char out[SYSTEM_SERVICE_SUBJECT_MAX])
 {
-    const char *what = ends_with(subject, ".STATZ") ? "STATZ" : "CONNZ";
+    const char *what = ends_with(subject, ".STATZ")   ? "STATZ"
+                       : ends_with(subject, ".CONNZ") ? "CONNZ"
+                                                      : "TRAFFICZ";
     int len =
         snprintf(out, SYSTEM_SERVICE_SUBJECT_MAX, "$SYS.REQ.ACCOUNT.%s.%s", account->name, what);
 

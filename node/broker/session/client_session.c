@@ -22,6 +22,7 @@
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
+#include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/client_events.h"
 
 #define SYSTEM_QUEUE "_sys_" /* reserved for servers */
@@ -236,6 +237,30 @@ on_publish(struct client *c, const struct delivery *d, struct event *e, struct b
            (!is_new_subject || !delivery_is_over_budget(d));
 }
 
+/* Counts a message that has just been delivered. Clear had_no_subscribers before that. */
+static inline void count_sample(struct client *c, struct bytes subject, size_t size)
+{
+    traffic_count(&c->peer, &(struct traffic_sample){
+                                .account = c->account,
+                                .user = client_user_name(c),
+                                .subject = subject,
+                                .size = size,
+                                .has_no_subscribers = c->peer.shard->delivery->had_no_subscribers});
+}
+
+/* on_publish() for a message that is counted: see traffic.h. */
+__attribute__((noinline)) static bool on_sampled_publish(struct client *c, struct delivery *d,
+                                                         struct event *e, struct block *holder)
+{
+    struct bytes subject = e->subject; /* before mappings */
+    bool goes_on;
+
+    d->had_no_subscribers = false;
+    goes_on = on_publish(c, d, e, holder);
+    count_sample(c, subject, e->payload.len);
+    return goes_on;
+}
+
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server does. */
 static bool may_trace(struct client *c, const struct event *e)
 {
@@ -259,12 +284,15 @@ static enum status on_traced(struct client *c, const struct event *e, struct blo
     c->peer.in_bytes += e->payload.len;
     if (!may_trace(c, e))
         return STATUS_OK;
+    c->peer.shard->delivery->had_no_subscribers = false;
     if (!tracing_begin(&c->peer, c->account, &event)) {
         client_send_ok(c);
     } else if (check_publish(c, &event)) {
         client_send_ok(c);
         delivery_publish_alone(c, &event, NULL);
     }
+    if (traffic_is_sample(&c->peer))
+        count_sample(c, e->subject, e->payload.len);
     tracing_end(c->peer.shard);
     return STATUS_OK;
 }
@@ -431,15 +459,15 @@ static void suspend_if_over_budget(struct client *c)
 }
 
 /* Processes all complete operations and returns the rest of the input. If the client has to wait
- * because of its rate limit, the rest begins with the message that must wait. <has_delaying_limit> is
- * constant in each call, so clients without a rate limit pay nothing. Returns early when that
- * changes. */
+ * because of its rate limit, the rest begins with the message that must wait. One call has constant
+ * flags, so that rate limits and the trace log cost nothing while they are not used. Returns early when
+ * <has_delaying_limit> changes. */
 static inline __attribute__((always_inline)) struct bytes
-process_operations(struct client *c, struct bytes in, struct block *holder, bool has_delaying_limit)
+process_operations(struct client *c, struct bytes in, struct block *holder, bool has_delaying_limit,
+                   bool traces)
 {
     struct peer *p = &c->peer;
     struct delivery *d = p->shard->delivery;
-    bool traces = trace_is_on();
     struct bytes left = in;
     struct event event;
     enum status st;
@@ -453,7 +481,8 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
         left = in;
         if (st == STATUS_OK && traces)
             trace_event(p, &event);
-        if (publishes && on_publish(c, d, &event, holder))
+        if (publishes && (traffic_is_sample(p) ? on_sampled_publish(c, d, &event, holder)
+                                               : on_publish(c, d, &event, holder)))
             continue;
         delivery_flush(p->shard);
         if (!publishes) {
@@ -485,8 +514,9 @@ static struct bytes process_input(struct client *c, struct bytes in, struct bloc
         return in;
     do {
         had_delaying_limit = p->has_delaying_limit;
-        in = had_delaying_limit ? process_operations(c, in, holder, true)
-                                : process_operations(c, in, holder, false);
+        in = had_delaying_limit || trace_is_on()
+                 ? process_operations(c, in, holder, had_delaying_limit, trace_is_on())
+                 : process_operations(c, in, holder, false, false);
     } while (p->has_delaying_limit != had_delaying_limit && !p->is_suspended);
     return in;
 }

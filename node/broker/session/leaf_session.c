@@ -21,6 +21,7 @@
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
+#include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/leaf_events.h"
 
 #include <assert.h>
@@ -487,6 +488,12 @@ static enum status on_message(struct leaf *leaf, const struct route_event *e, st
 {
     leaf->peer.in_msgs++;
     leaf->peer.in_bytes += e->message.payload.len;
+    if (traffic_is_sample(&leaf->peer)) {
+        traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,
+                                                            .user = "",
+                                                            .subject = e->message.subject,
+                                                            .size = e->message.payload.len});
+    }
     if (!leaf_permissions_allow(&leaf->sends, e->message.subject)) { /* old hubs do not filter */
         lost_count_one(&leaf->peer, leaf->is_hub ? LOSS_ROUTE_DENIED : LOSS_PUBLISH_DENIED,
                        leaf->account, e->message.subject);

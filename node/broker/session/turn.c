@@ -9,6 +9,7 @@
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/system_account.h"
 
 size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_t now_ns)
@@ -22,6 +23,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     p->heard_ns = now_ns;
     shard->delivery->work_ns = 0;
     shard->is_bulk = in.len >= TURN_BULK_BYTES;
+    traffic_begin_input(p, now_ns);
     taken = p->kind->input(p, in, holder);
     delivery_flush(shard);
     shard->is_bulk = false;
@@ -71,6 +73,7 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
         peer_unmark(p);
         callbacks->serve(p, is_dirty);
         now_ns = callbacks->now_ns(shard);
+        shard->busy_ns += now_ns - before_ns;
         flows_charge(&shard->ready, now_ns - before_ns, now_ns);
         if (now_ns - published_ns >= PUBLISH_NS) {
             callbacks->publish(shard);
@@ -108,6 +111,7 @@ static void write_slice(struct shard *shard, const struct turn_callbacks *callba
         callbacks->write(p);
         now_ns = callbacks->now_ns(shard);
     }
+    shard->busy_ns += now_ns - begun_ns;
     shard->written_ns = now_ns;
 }
 

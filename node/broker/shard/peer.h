@@ -93,6 +93,16 @@ struct peer_kind {
     void (*check)(const struct peer *p);
 };
 
+/* Chooses which messages of a peer are counted: see traffic.h. It begins anew each second. */
+struct traffic_sampler {
+    int32_t skip;         /* messages before the next sample */
+    uint16_t behind;      /* messages of its group that follow it */
+    uint8_t shift;        /* the group has 2^shift messages */
+    uint8_t taken;        /* samples so far, up to a limit */
+    uint32_t sender_hash; /* of its name and address; 0: not needed yet */
+    uint32_t second;      /* of the shard's clock, in units of 2^30 ns */
+};
+
 struct peer {
     /* used for every delivered message, so kept together; <awaited_shards> and <final_reads> fill a gap */
     struct outbox outbox;
@@ -124,6 +134,7 @@ struct peer {
     bool has_ponged;         /* was sent its first PONG */
     uint64_t in_msgs;
     uint64_t in_bytes;
+    struct traffic_sampler sampler;
     uint64_t receiver_cid;    /* cid of a recent receiver of its messages; 0: none */
     uint64_t receiver_shards; /* that received its last messages, one bit each */
     uint64_t shards_behind;   /* those where all receivers are behind */

@@ -3,6 +3,7 @@
 #include "node/broker/shard/peer.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
 bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,
                 uint64_t seed)
@@ -26,6 +27,7 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
 void shard_fini(struct shard *shard)
 {
     assert(shard->peer_count == 0);
+    free(shard->traffic);
     outbox_clear(&shard->discarded, &shard->slices);
     shard_messages_fini(&shard->shard_messages);
     flows_fini(&shard->ready);

@@ -35,6 +35,7 @@ struct closed_clients;
 struct delivery;
 struct message_trace;
 struct peer;
+struct traffic;
 
 /* How a shard sends records to other shards. Provided by the runtime or by tests. Unused with one shard. */
 struct shard_callbacks {
@@ -96,6 +97,8 @@ struct shard {
     enum loss last_loss; /* why this shard last lost a message: a message trace reports it */
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */
+    struct traffic *traffic;        /* see traffic.h; NULL until the first message */
+    uint64_t busy_ns;               /* time that turn_serve() has spent on peers */
     uint64_t now_ns;                /* current time, set by the runtime */
     uint64_t resumed_ns;            /* see keepalive_was_stopped() */
 };

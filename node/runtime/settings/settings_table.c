@@ -135,6 +135,9 @@ static const struct option options_table[] = {
              "certificate in tls. There is no authentication"},
     {"http_base_path", NULL, NULL, NULL, SECTION_MONITORING, OPTION_TEXT, FIELD(http_base_path),
      .default_label = "none", .help = "Serve monitoring only below this path, such as \"/natter\""},
+    {"no_traffic_stats", NULL, NULL, NULL, SECTION_MONITORING, OPTION_BOOL, FIELD(no_traffic_stats),
+     .is_reloadable = true,
+     .help = "Do not count the busiest subjects and clients, and messages without subscribers"},
 
     /* threads and memory */
     {"shards", NULL, "shards", "<number>", SECTION_RESOURCES, OPTION_INTEGER, FIELD(shards),

@@ -67,6 +67,18 @@ static void expect_refusal(const char *name, const char *account, const char *op
     cr_expect_str_eq(body, "");
 }
 
+Test(system_pages, traffic_of_an_account_cannot_name_another_one)
+{
+    json_t *page;
+
+    say(join_as(0, "ali"), "PUB of.shop 0\r\n\r\n");
+    say(join_as(0, "bob"), "PUB of.web 0\r\n\r\n");
+    item(request_json("TRAFFICZ", "", "{\"recent\":true}"), "subjects", 0, 2);
+    page = request_json("TRAFFICZ", "SHOP", "{\"acc\":\"WEB\",\"account\":\"WEB\"}");
+    expect_text(item(page, "subjects", 0, 1), "subject", "of.shop");
+    cr_expect_null(strstr(body, "WEB"), "%s", body);
+}
+
 Test(system_pages, page_is_written_on_one_line)
 {
     cr_expect_null(strchr(request("CONNZ", "", "{\"subscriptions\":true}"), '\n'));

@@ -197,6 +197,8 @@ Test(system_requests, account_may_ask_about_itself)
     cr_expect_str_eq(last_question, "CONNZ of <SHOP> with <>");
     request(ali, "$SYS.REQ.ACCOUNT.PING.STATZ", "");
     cr_expect_str_eq(last_question, "STATZ of <SHOP> with <>");
+    request(join_as(0, "bob"), "$SYS.REQ.ACCOUNT.PING.TRAFFICZ", "");
+    cr_expect_str_eq(last_question, "TRAFFICZ of <WEB> with <>");
 }
 
 Test(system_requests_over_shards, account_may_ask_on_every_shard)

@@ -1,0 +1,254 @@
+/* /trafficz: the busiest accounts, subjects and clients, and messages without subscribers. Only in natter. */
+#include "lib/base/array.h"
+#include "lib/base/clock.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/shard.h"
+#include "node/broker/shard/traffic.h"
+#include "node/monitor/pages.h"
+
+#include <stdlib.h>
+
+#define LIMIT_DEFAULT 20
+#define KEPT_MAX 4096 /* rows of a list, from the shards so far */
+
+static const char *const list_names[TRAFFIC_LISTS] = {
+    [TRAFFIC_ACCOUNTS] = "accounts",
+    [TRAFFIC_SUBJECTS] = "subjects",
+    [TRAFFIC_CLIENTS] = "clients",
+    [TRAFFIC_NO_SUBSCRIBERS] = "no_subscribers",
+};
+
+struct rows {
+    struct traffic_row *items;
+    uint32_t count;
+    uint32_t cap;
+};
+
+struct trafficz {
+    struct traffic_query query; /* with the list of the next step */
+    struct rows lists[TRAFFIC_LISTS];
+    int (*compare)(const void *a, const void *b);
+    uint64_t limit;
+    uint32_t written; /* rows of the current list */
+    double seconds;
+    bool lacks_memory;
+};
+
+static void free_rows(void *state)
+{
+    struct trafficz *z = state;
+
+    for (size_t i = 0; i < TRAFFIC_LISTS; i++)
+        free(z->lists[i].items);
+}
+
+/* --- collecting -------------------------------------------------------------------------------- */
+
+static int compare_keys(const void *a, const void *b)
+{
+    const struct traffic_row *one = a;
+    const struct traffic_row *other = b;
+
+    if (one->account != other->account)
+        return one->account->index < other->account->index ? -1 : 1;
+    return (one->key > other->key) - (one->key < other->key);
+}
+
+static int compare_msgs(const void *a, const void *b)
+{
+    uint64_t one = ((const struct traffic_row *)a)->counts.msgs;
+    uint64_t other = ((const struct traffic_row *)b)->counts.msgs;
+
+    return one == other ? compare_keys(a, b) : one > other ? -1 : 1;
+}
+
+static int compare_bytes(const void *a, const void *b)
+{
+    uint64_t one = ((const struct traffic_row *)a)->counts.bytes;
+    uint64_t other = ((const struct traffic_row *)b)->counts.bytes;
+
+    return one == other ? compare_msgs(a, b) : one > other ? -1 : 1;
+}
+
+/* Adds up the rows of different shards with the same key. */
+static void merge_rows(struct rows *rows)
+{
+    uint32_t last = 0;
+
+    qsort(rows->items, rows->count, sizeof *rows->items, compare_keys);
+    for (uint32_t i = 1; i < rows->count; i++) {
+        struct traffic_counts *sum = &rows->items[last].counts;
+        const struct traffic_row *row = &rows->items[i];
+
+        if (compare_keys(&rows->items[last], row) != 0) {
+            rows->items[++last] = *row;
+            continue;
+        }
+        sum->msgs += row->counts.msgs;
+        sum->bytes += row->counts.bytes;
+        sum->no_subscribers += row->counts.no_subscribers;
+        sum->variance += row->counts.variance;
+    }
+    rows->count = last + 1;
+}
+
+/* Reads one list in each step. */
+static bool collect_list(struct request *request, const struct shard *shard)
+{
+    struct trafficz *z = request->state;
+    struct rows *rows = &z->lists[z->query.list];
+    uint32_t count_before = rows->count;
+    struct traffic_row row;
+
+    for (uint32_t at = 0; !z->lacks_memory && traffic_next(shard, &z->query, &at, &row);) {
+        if (array_grow(&rows->items, &rows->cap, rows->count + 1, sizeof row))
+            rows->items[rows->count++] = row;
+        else
+            z->lacks_memory = true;
+    }
+    if (rows->count > count_before) {
+        if (count_before > 0)
+            merge_rows(rows);
+        qsort(rows->items, rows->count, sizeof row, z->compare);
+        rows->count = rows->count < KEPT_MAX ? rows->count : KEPT_MAX;
+    }
+    z->query.list = (enum traffic_list)((z->query.list + 1) % TRAFFIC_LISTS);
+    return z->query.list == 0;
+}
+
+/* --- writing ----------------------------------------------------------------------------------- */
+
+/* Rounded up. The node does not link the math library. */
+static uint64_t square_root(uint64_t number)
+{
+    uint64_t root = 0;
+
+    for (uint64_t bit = UINT64_C(1) << 31; bit > 0; bit >>= 1) {
+        if ((root + bit) * (root + bit) <= number)
+            root += bit;
+    }
+    return root + (root * root < number);
+}
+
+/* With three decimals. */
+static void put_rate(struct page *page, const char *name, uint64_t count, double seconds)
+{
+    page_real(page, name, (double)(uint64_t)((double)count * 1000 / seconds + 0.5) / 1000);
+}
+
+/* Many programs refuse JSON with a NUL in a text. So it is shown like invalid UTF-8. */
+static void put_subject(struct page *page, struct traffic_subject subject)
+{
+    for (size_t i = 0; i < subject.len; i++) {
+        if (subject.text[i] == '\0')
+            subject.text[i] = '\xff';
+    }
+    page_text(page, "subject", bytes_of(subject.text, subject.len));
+}
+
+static void put_row(struct page *page, enum traffic_list list, const struct traffic_row *row,
+                    double seconds)
+{
+    page_open(page, NULL, '{');
+    page_str(page, "account", row->account->name);
+    if (list == TRAFFIC_SUBJECTS || list == TRAFFIC_NO_SUBSCRIBERS)
+        put_subject(page, row->subject);
+    if (list == TRAFFIC_CLIENTS || list == TRAFFIC_NO_SUBSCRIBERS) {
+        page_number(page, "cid", row->sender.cid);
+        page_str(page, "kind", row->sender.is_leaf ? "Leafnode" : "Client");
+        page_str(page, "name", row->sender.name);
+        page_str(page, "user", row->sender.user);
+        page_str(page, "ip", row->sender.ip);
+    }
+    page_number(page, "msgs", row->counts.msgs);
+    page_number(page, "msgs_margin", 2 * square_root(row->counts.variance));
+    page_number(page, "bytes", row->counts.bytes);
+    page_number(page, "no_subscribers", row->counts.no_subscribers);
+    put_rate(page, "msgs_rate", row->counts.msgs, seconds);
+    put_rate(page, "bytes_rate", row->counts.bytes, seconds);
+    page_close(page, '}');
+}
+
+/* Writes some rows in each step, on the home shard. */
+static bool put_list(struct request *request, const struct shard *shard)
+{
+    struct trafficz *z = request->state;
+    const struct rows *rows = &z->lists[z->query.list];
+    struct page *page = &request->page;
+
+    (void)shard;
+    if (z->written == 0)
+        page_open(page, list_names[z->query.list], '[');
+    for (; z->written < rows->count && z->written < z->limit; z->written++) {
+        if (request_must_pause(request))
+            return false;
+        put_row(page, z->query.list, &rows->items[z->written], z->seconds);
+        request_add_work(request, REQUEST_WORK_A_ROW / 2);
+    }
+    page_close(page, ']');
+    z->written = 0;
+    z->query.list = (enum traffic_list)((z->query.list + 1) % TRAFFIC_LISTS);
+    return z->query.list == 0;
+}
+
+static void put_lists(struct request *request)
+{
+    const struct trafficz *z = request->state;
+
+    if (z->lacks_memory)
+        request_give_up(request);
+    else
+        request_visit(request, HOME_SHARD, put_list, request_end);
+}
+
+static bool read_order(struct request *request, struct trafficz *z)
+{
+    char sort[32];
+
+    if (!request_text(request, "sort", sort, sizeof sort))
+        return false;
+    z->compare = strcmp(sort, "bytes") == 0 ? compare_bytes : compare_msgs;
+    if (sort[0] == '\0' || strcmp(sort, "msgs") == 0 || z->compare == compare_bytes)
+        return true;
+    request_refuse(request, "invalid sorting option: %s", sort);
+    return false;
+}
+
+/* A window does not begin before the node has started. */
+static double window_seconds(const struct monitor_facts *facts, enum traffic_window window)
+{
+    uint64_t ms = traffic_window_ns(window, facts->now_ns) / CLOCK_NS_A_MS;
+    uint64_t uptime_ms = facts->usage.uptime_ns / CLOCK_NS_A_MS;
+
+    ms = ms < uptime_ms ? ms : uptime_ms;
+    return ms < 1000 ? 1 : (double)ms / 1000;
+}
+
+void trafficz_write(struct request *request)
+{
+    struct trafficz *z = request_make_state(request, sizeof *z, free_rows);
+    const struct monitor_facts *facts = &request->facts;
+    char account[ACCOUNT_NAME_MAX + 1];
+    int64_t limit;
+    bool is_recent;
+
+    if (z == NULL || !request_text(request, "acc", account, sizeof account) ||
+        !request_number(request, "limit", &limit) || !request_flag(request, "recent", &is_recent) ||
+        !read_order(request, z))
+        return;
+    z->limit = limit < 1                   ? LIMIT_DEFAULT
+               : limit > REQUEST_LIMIT_MAX ? REQUEST_LIMIT_MAX
+                                           : (uint64_t)limit;
+    z->query = (struct traffic_query){
+        .window = is_recent ? TRAFFIC_RECENT : TRAFFIC_LONG,
+        .account = accounts_find(&facts->broker->accounts, bytes_of_str(account)),
+        .now_ns = facts->now_ns};
+    z->seconds = window_seconds(facts, z->query.window);
+    request_begin(request);
+    page_flag(&request->page, "enabled", !facts->options->no_traffic_stats);
+    page_real(&request->page, "seconds", z->seconds);
+    if (account[0] != '\0' && z->query.account == NULL)
+        put_lists(request); /* the account may exist on other nodes */
+    else
+        request_visit(request, ALL_SHARDS, collect_list, put_lists);
+}
