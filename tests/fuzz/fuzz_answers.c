@@ -1,6 +1,7 @@
 /* fuzz_answers: answers of nodes and micro-services to the lookup daemon's requests.
  *
- * The input is the answer, first to CONNZ, then to LEAFZ and $SRV.STATS. The daemon must write valid JSON from it. */
+ * The input is the answer, first to CONNZ, then to LEAFZ, TRAFFICZ and $SRV.STATS. The daemon must write valid JSON from it. */
+#include "lib/nats/traffic_sum.h"
 #include "lookupd/api/client_rows.h"
 #include "lookupd/api/leaf_rows.h"
 #include "lookupd/registry/members/instances.h"
@@ -50,6 +51,21 @@ static void check_leafs(struct bytes answer)
     leaf_rows_fini(&rows);
 }
 
+static void check_traffic(struct bytes text)
+{
+    json_t *answer = json_loadb(text.data, text.len, 0, NULL);
+    struct traffic_sum sum = {0};
+    json_t *result;
+
+    traffic_sum_add(&sum, json_object_get(answer, "data"), "a");
+    traffic_sum_add(&sum, json_object_get(answer, "data"), "b");
+    result = traffic_sum_result(&sum, 3);
+    assert(result != NULL && json_array_size(json_object_get(result, "subjects")) <= 3);
+    json_decref(result);
+    traffic_sum_fini(&sum);
+    json_decref(answer);
+}
+
 static void check_statistics(struct bytes answer)
 {
     struct instance_stats stats;
@@ -74,6 +90,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     check_clients(answer);
     check_leafs(answer);
+    check_traffic(answer);
     check_statistics(answer);
     return 0;
 }

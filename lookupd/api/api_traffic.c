@@ -1,0 +1,137 @@
+/* /traffic: the busiest accounts, subjects and clients of all nodes, and messages without subscribers. The daemon asks the nodes. */
+#include "lib/nats/traffic_sum.h"
+#include "lookupd/api/call.h"
+#include "lookupd/api/endpoints.h"
+#include "lookupd/api/json_put.h"
+#include "lookupd/registry/members/json_read.h"
+#include "lookupd/registry/members/member.h"
+
+#include <stdlib.h>
+
+#define LIMIT_DEFAULT 20
+
+struct node {
+    char *name;
+    bool has_answered;
+};
+
+struct traffic {
+    struct traffic_sum sum;
+    uint32_t node_count;
+    struct node nodes[];
+};
+
+struct parameters {
+    char account[CALL_ACCOUNT_SIZE];
+    char cluster[CALL_CLUSTER_SIZE];
+    bool is_by_bytes;
+    bool is_recent;
+    uint64_t limit;
+};
+
+static void free_traffic(void *state)
+{
+    struct traffic *traffic = state;
+
+    for (uint32_t i = 0; i < traffic->node_count; i++)
+        free(traffic->nodes[i].name);
+    traffic_sum_fini(&traffic->sum);
+    free(traffic);
+}
+
+static bool read_parameters(struct api_call *call, struct parameters *out)
+{
+    char sort[16];
+    char recent[16];
+
+    if (!call_text(call, "account", out->account, sizeof out->account) ||
+        !call_text(call, "cluster", out->cluster, sizeof out->cluster) ||
+        !call_text(call, "sort", sort, sizeof sort) ||
+        !call_text(call, "recent", recent, sizeof recent) ||
+        !call_number(call, "limit", (struct number_range){LIMIT_DEFAULT, 1, API_LIMIT_MAX},
+                     &out->limit))
+        return false;
+    out->is_by_bytes = strcmp(sort, "bytes") == 0;
+    out->is_recent = strcmp(recent, "true") == 0 || strcmp(recent, "1") == 0;
+    if (!out->is_by_bytes && !call_wants(sort, "msgs"))
+        call_refuse(call, 400, "INVALID_ARG_SORT");
+    else if (!out->is_recent && !call_wants(recent, "false") && !call_wants(recent, "0"))
+        call_refuse(call, 400, "INVALID_ARG_RECENT");
+    return call->reply->status == 200;
+}
+
+static void on_answer(void *arg, uint32_t tag, struct bytes json)
+{
+    struct traffic *traffic = arg;
+    struct node *node = &traffic->nodes[tag];
+    json_t *answer = json_read(json);
+
+    node->has_answered =
+        traffic_sum_add(&traffic->sum, json_object_get(answer, "data"), node->name);
+    json_decref(answer);
+}
+
+/* nats-servers do not know the request, so the daemon does not wait for them. */
+static void ask_nodes(struct api_call *call, const struct parameters *p)
+{
+    struct registry *registry = call->registry;
+    struct traffic *traffic =
+        calloc(1, sizeof *traffic + registry->member_count * sizeof traffic->nodes[0]);
+    struct api_later *later = traffic == NULL ? NULL : call_wait(call, traffic, free_traffic);
+    struct buffer payload;
+
+    call->reply->body.has_failed |= traffic == NULL;
+    if (later == NULL)
+        return;
+    traffic->sum.is_by_bytes = p->is_by_bytes;
+    buffer_init(&payload, 16 * CALL_ACCOUNT_SIZE);
+    json_put_str(&payload, "{\"acc\":", p->account);
+    buffer_printf(&payload, ",\"sort\":\"%s\",\"recent\":%s,\"limit\":%zu}",
+                  p->is_by_bytes ? "bytes" : "msgs", p->is_recent ? "true" : "false",
+                  traffic_sum_node_limit((size_t)p->limit));
+    buffer_put(&payload, bytes_of("", 1));
+    for (struct member *m = registry->members; m != NULL; m = m->next) {
+        const struct node_question question = {
+            .what = "TRAFFICZ", .payload = buffer_bytes(&payload).data, .waiting = &later->waiting};
+        uint32_t i = traffic->node_count;
+
+        if (!call_wants(p->cluster, member_cluster(m)))
+            continue;
+        traffic->nodes[traffic->node_count++].name = strdup(member_name(m));
+        if (traffic->nodes[i].name != NULL && !payload.has_failed && member_is_natter(m))
+            requests_send_to_node(registry, m, &question, on_answer, traffic, i);
+    }
+    buffer_fini(&payload);
+}
+
+static void put_answer(struct buffer *out, const struct traffic *traffic, size_t limit)
+{
+    json_t *result = traffic_sum_result(&traffic->sum, limit);
+    char *text = json_dumps(result, JSON_COMPACT | JSON_EMBED | JSON_REAL_PRECISION(9));
+
+    buffer_put_str(out, "{\"missing_nodes\":[");
+    for (uint32_t i = 0; i < traffic->node_count; i++) {
+        if (traffic->nodes[i].has_answered)
+            continue;
+        json_put_comma(out);
+        json_put_str(out, "", traffic->nodes[i].name);
+    }
+    buffer_put_str(out, "],");
+    buffer_put_str(out, text == NULL ? "" : text);
+    buffer_put_str(out, "}");
+    out->has_failed |= text == NULL;
+    free(text);
+    json_decref(result);
+}
+
+void api_traffic(struct api_call *call)
+{
+    struct parameters parameters;
+
+    if (!read_parameters(call, &parameters))
+        return;
+    if (call->later == NULL)
+        ask_nodes(call, &parameters);
+    else
+        put_answer(&call->reply->body, call->later->state, (size_t)parameters.limit);
+}
