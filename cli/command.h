@@ -41,6 +41,7 @@
     X(server_report_accounts)                                                                      \
     X(server_report_routes)                                                                        \
     X(server_report_leafnodes)                                                                     \
+    X(server_report_traffic)                                                                       \
     X(top)                                                                                         \
     X(events)                                                                                      \
     X(context_add)                                                                                 \

@@ -274,7 +274,7 @@ static natsStatus collect(const struct server_source *s, const struct server_que
     while (status == NATS_OK && (a->expected == 0 || json_array_size(a->list) < a->expected)) {
         uint64_t now_ns = clock_now_ns();
         int64_t left_ms = (int64_t)(a->deadline_ns - now_ns) / (int64_t)CLOCK_NS_A_MS;
-        bool may_be_last = a->expected == 0 && json_array_size(a->list) > 0;
+        bool may_be_last = (a->expected == 0 || q->is_hurried) && json_array_size(a->list) > 0;
         natsMsg *msg = NULL;
 
         if (now_ns >= a->deadline_ns)
@@ -472,7 +472,8 @@ enum command_status server_source_ask(struct server_source *s, const struct serv
     char *body;
     size_t count;
 
-    if (s->is_limited && strcmp(q->page, "CONNZ") != 0 && strcmp(q->page, "ACCSTATZ") != 0) {
+    if (s->is_limited && strcmp(q->page, "CONNZ") != 0 && strcmp(q->page, "ACCSTATZ") != 0 &&
+        strcmp(q->page, "TRAFFICZ") != 0) {
         json_decref(a.list);
         return report_no_access();
     }

@@ -37,13 +37,14 @@ struct server_source {
     struct daemon_urls urls; /* no items: ask over NATS */
     json_t *http_servers;    /* the "server" object of each URL */
     size_t server_count;     /* in the cluster; 0: unknown */
-    bool is_limited;         /* to the user's own account: only CONNZ and ACCSTATZ */
+    bool is_limited;         /* to the user's own account: only CONNZ, TRAFFICZ and ACCSTATZ */
 };
 
 struct server_question {
-    const char *page;      /* "VARZ", "CONNZ", "ROUTEZ", "LEAFZ" or "ACCSTATZ" */
+    const char *page;      /* "VARZ", "CONNZ", "ROUTEZ", "LEAFZ", "TRAFFICZ" or "ACCSTATZ" */
     const json_t *options; /* members as in the system account; NULL: none */
     const char *id;        /* the ID of the only server to ask; NULL: all that the user wants */
+    bool is_hurried; /* SERVER_SOURCE_SILENCE_MS ends the wait, since some servers never answer */
 };
 
 /* Returns COMMAND_DONE, or another status after reporting the error. */

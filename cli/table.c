@@ -19,6 +19,7 @@
 #define NOTHING "-"
 #define COLUMN_GAP "  "
 #define CUT "..."
+#define NUMBER_MAX 9e18 /* fits in an integer */
 
 /* Widths of shortened values to try, until the table fits the terminal. */
 static const size_t widths[] = {32, 24, 16, 12};
@@ -108,13 +109,30 @@ static void put_count(struct buffer *cell, const json_t *value)
     buffer_printf(cell, count < 99.95 ? "%.1f%c" : "%.0f%c", count, units[unit]);
 }
 
+static void put_rate(struct buffer *cell, const json_t *value)
+{
+    double rate = json_number_value(value);
+    json_t *count;
+
+    if (!json_is_number(value) || rate < 0 || rate > NUMBER_MAX)
+        return;
+    if (rate < 9.95) {
+        buffer_printf(cell, rate < 0.995 ? "%.2f" : "%.1f", rate);
+        return;
+    }
+    count = json_integer((json_int_t)(rate + 0.5));
+    put_count(cell, count);
+    json_decref(count);
+}
+
 static void put_bytes(struct buffer *cell, const json_t *value)
 {
+    double bytes = json_number_value(value);
     char text[QUANTITY_SIZE];
 
-    if (!json_is_integer(value) || json_integer_value(value) < 0)
+    if (!json_is_number(value) || bytes < 0 || bytes > NUMBER_MAX)
         return;
-    quantity_write_bytes(text, (uint64_t)json_integer_value(value));
+    quantity_write_bytes(text, (uint64_t)(bytes + 0.5));
     buffer_put_str(cell, text);
 }
 
@@ -205,6 +223,7 @@ static const struct kind {
     [TABLE_STATE] = {put_text, 0},
     [TABLE_MARK] = {put_text, 0},
     [TABLE_COUNT] = {put_count, SCOLS_FL_RIGHT},
+    [TABLE_RATE] = {put_rate, SCOLS_FL_RIGHT},
     [TABLE_ALARM] = {put_number, SCOLS_FL_RIGHT},
     [TABLE_ID] = {put_id, 0},
     [TABLE_NUMBER] = {put_number, SCOLS_FL_RIGHT},

@@ -23,6 +23,7 @@ enum table_kind {
     TABLE_ID,      /* a server's ID, or a name that may be an ID, shortened to "NBVSN5QS" */
     TABLE_NUMBER,  /* an integer */
     TABLE_COUNT,   /* a number that may be large, as "12.4M"; exact with --wide */
+    TABLE_RATE,    /* the same for a real number, which may be small: "0.02", "4.5" */
     TABLE_ALARM,   /* a number that should be 0, otherwise red on terminals */
     TABLE_BYTES,   /* as "12.4 MB" */
     TABLE_RTT,     /* text such as "49.413µs", as "0.05 ms" */

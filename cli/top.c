@@ -1,4 +1,4 @@
-/* natter top: a live table of servers or clients. */
+/* natter top: a live table of servers, clients or subjects. */
 #include "cli/output.h"
 #include "cli/pages.h"
 #include "cli/quantity.h"
@@ -8,6 +8,7 @@
 #include "cli/server_source.h"
 #include "cli/table.h"
 #include "cli/top_rows.h"
+#include "cli/traffic.h"
 #include "lib/base/clock.h"
 
 #include <assert.h>
@@ -17,6 +18,7 @@
 #include <time.h>
 
 #define CLIENTS_MAX 1024 /* of each server */
+#define TRAFFIC_ROWS 100 /* unless --limit asks for more */
 #define TITLE_LINES 4    /* besides the rows: summary, empty line, headings, keys */
 
 /* Within this time a lookup daemon receives two reports of each node. */
@@ -24,17 +26,21 @@
 
 struct top_options {
     struct server_options server;
-    const char *name; /* of the only server; NULL: all */
-    const char *sort; /* NULL: choose */
+    const char *name;    /* of the only server; NULL: all */
+    const char *sort;    /* NULL: choose */
+    const char *account; /* for the tables of traffic.h; NULL: all */
     int64_t delay_ms;
     uint32_t limit; /* rows; 0: as many as fit */
     bool is_reversed;
     bool shows_clients;
     bool shows_servers;
+    bool shows_subjects;
+    bool shows_publishers;
+    bool shows_no_subscribers;
 };
 static_assert(offsetof(struct top_options, server.common) == 0, "common comes first");
 
-/* --- the two tables --------------------------------------------------------------------------- */
+/* --- the tables ------------------------------------------------------------------------------- */
 
 static const struct table_column server_columns[] = {
     {"SERVER", "name", TABLE_ID, 0},
@@ -100,11 +106,16 @@ static const struct view {
     const struct table_column *columns;
     size_t column_count;
     const struct rows_key *keys;
+    const struct traffic_table *traffic; /* instead of <columns>; or NULL */
 } views[] = {
-    {"server", server_columns, sizeof server_columns / sizeof *server_columns, server_keys},
-    {"client", client_columns, sizeof client_columns / sizeof *client_columns, client_keys},
+    {"server", server_columns, sizeof server_columns / sizeof *server_columns, server_keys, NULL},
+    {"client", client_columns, sizeof client_columns / sizeof *client_columns, client_keys, NULL},
+    {"message", NULL, 0, traffic_keys, &traffic_subjects},
+    {"message", NULL, 0, traffic_keys, &traffic_clients},
+    {"such message", NULL, 0, traffic_keys, &traffic_no_subscribers},
 };
-enum { SERVERS, CLIENTS };
+enum { SERVERS, CLIENTS, SUBJECTS, PUBLISHERS, NO_SUBSCRIBERS };
+#define VIEW_KEYS "sctpn" /* that show them */
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
@@ -115,12 +126,15 @@ struct top {
     struct daemon daemon; /* with --lookupd */
     struct daemon_options daemon_options;
     bool is_open;
-    int view;   /* SERVERS or CLIENTS */
+    bool is_live;
+    int view;   /* index in <views> */
     size_t key; /* index in the view's keys */
     bool is_reversed;
     bool is_paused;
-    size_t skipped; /* rows above the first one on the screen */
-    json_t *rows;   /* NULL: none yet */
+    bool shows_keys; /* until the next key */
+    size_t skipped;  /* rows above the first one on the screen */
+    json_t *rows;    /* NULL: none yet */
+    double seconds;  /* that the rows of a traffic table cover */
     uint64_t asked_ns;
 };
 
@@ -199,6 +213,28 @@ static enum command_status ask_servers(struct top *t, json_t **rows)
     return status;
 }
 
+/* Messages without subscribers may be rare, so their table covers the longer time. */
+static enum command_status ask_for_traffic(struct top *t, json_t **rows)
+{
+    uint32_t limit = t->options->limit > TRAFFIC_ROWS ? t->options->limit : TRAFFIC_ROWS;
+    const struct traffic_question question = {
+        .account = t->options->account,
+        .sort = traffic_keys[t->key].name,
+        .limit = limit < TRAFFIC_LIMIT_MAX ? limit : TRAFFIC_LIMIT_MAX,
+        .is_recent = t->view != NO_SUBSCRIBERS,
+        .is_hurried = t->is_live};
+    json_t *sum;
+    enum command_status status = uses_lookupd(t) ? traffic_ask_daemon(&t->daemon, &question, &sum)
+                                                 : traffic_ask_servers(&t->source, &question, &sum);
+
+    if (status != COMMAND_DONE)
+        return status;
+    *rows = json_incref(traffic_rows(sum, views[t->view].traffic));
+    t->seconds = json_number_value(json_object_get(sum, "seconds"));
+    json_decref(sum);
+    return status;
+}
+
 /* Replaces the rows. After a failure the old ones stay, and the next call connects again. */
 static enum command_status ask(struct top *t)
 {
@@ -206,7 +242,9 @@ static enum command_status ask(struct top *t)
     json_t *rows = NULL;
     enum command_status status = t->is_open ? COMMAND_DONE : open_source(t);
 
-    if (status == COMMAND_DONE)
+    if (status == COMMAND_DONE && views[t->view].traffic != NULL)
+        status = ask_for_traffic(t, &rows);
+    else if (status == COMMAND_DONE)
         status = uses_lookupd(t) ? ask_daemon(t, &rows) : ask_servers(t, &rows);
     if (status != COMMAND_DONE) {
         close_source(t);
@@ -235,6 +273,10 @@ static void print_summary(const struct top *t)
     quantity_write_count(in, (uint64_t)top_rows_sum(t->rows, "in_msgs_rate"));
     quantity_write_count(out, (uint64_t)top_rows_sum(t->rows, "out_msgs_rate"));
     strftime(time_text, sizeof time_text, "%H:%M:%S", localtime_r(&now, &local));
+    if (view->traffic != NULL) {
+        printf("%s  %s in the last %.0f s\n\n", time_text, view->traffic->title, t->seconds);
+        return;
+    }
     printf("%s  %zu %s%s", time_text, count, view->what, REPORT_PLURAL(count));
     if (t->view == SERVERS)
         printf(", %zu client%s", client_count, REPORT_PLURAL(client_count));
@@ -256,10 +298,17 @@ static json_t *choose_rows(const struct top *t, size_t limit)
     return shown;
 }
 
+static bool print_rows(const struct view *view, const json_t *rows)
+{
+    return view->traffic != NULL
+               ? table_print(view->traffic->columns, view->traffic->column_count, rows)
+               : table_print(view->columns, view->column_count, rows);
+}
+
 static bool print_table(const struct top *t, size_t limit)
 {
     json_t *rows = choose_rows(t, limit);
-    bool is_printed = table_print(views[t->view].columns, views[t->view].column_count, rows);
+    bool is_printed = print_rows(&views[t->view], rows);
 
     json_decref(rows);
     return is_printed;
@@ -273,9 +322,12 @@ static void print_last_line(const struct top *t, const char *error)
     const char *colour = !output_is_coloured() ? "" : is_error ? "\033[31m" : "\033[2m";
     char text[REPORT_LINE_MAX];
 
-    snprintf(text, sizeof text, "%sby %s%s | q quit, <> order, r reverse, space pause%s",
+    snprintf(text, sizeof text, "%sby %s%s | q quit, ? keys, s servers, %st subjects, n no subs",
              t->is_paused ? "PAUSED, " : "", views[t->view].keys[t->key].name,
-             t->is_reversed ? " reversed" : "", uses_lookupd(t) ? "" : ", s servers, c clients");
+             t->is_reversed ? " reversed" : "", uses_lookupd(t) ? "" : "c clients, ");
+    if (t->shows_keys)
+        snprintf(text, sizeof text,
+                 "q quit, <> order, r reverse, up/down scroll, space pause, p publishers");
     if (is_error)
         snprintf(text, sizeof text, "%s", error);
     printf("\033[%u;1H%s%.*s%s", screen_size().ws_row, colour, screen_size().ws_col - 1, text,
@@ -307,7 +359,7 @@ static bool draw(struct top *t)
 
 static void change_view(struct top *t, int view)
 {
-    if (t->view == view || uses_lookupd(t))
+    if (t->view == view || (uses_lookupd(t) && view == CLIENTS))
         return;
     t->view = view;
     t->key = 0;
@@ -329,6 +381,8 @@ static size_t count_keys(const struct top *t)
 /* Returns false to quit. */
 static bool handle_key(struct top *t, int key)
 {
+    if (key != SCREEN_NOTHING && key != SCREEN_RESIZED)
+        t->shows_keys = key == '?' && !t->shows_keys;
     switch (key) {
     case 'q':
     case 4: /* Ctrl-D */
@@ -354,18 +408,25 @@ static bool handle_key(struct top *t, int key)
     case ' ':
         t->is_paused = !t->is_paused;
         return true;
-    case 's':
-        change_view(t, SERVERS);
-        return true;
-    case 'c':
-        change_view(t, CLIENTS);
-        return true;
     default:
+        for (size_t i = 0; i < sizeof views / sizeof *views; i++) {
+            if (key == VIEW_KEYS[i])
+                change_view(t, (int)i);
+        }
         return true;
     }
 }
 
 /* --- running ---------------------------------------------------------------------------------- */
+
+static int first_view(const struct top_options *o)
+{
+    if (o->shows_no_subscribers)
+        return NO_SUBSCRIBERS;
+    if (o->shows_publishers)
+        return PUBLISHERS;
+    return o->shows_subjects ? SUBJECTS : SERVERS;
+}
 
 /* For a single server, the default is its clients. */
 static void choose_view(struct top *t)
@@ -400,6 +461,9 @@ static enum command_status begin(struct top *t, const struct top_options *option
         t->server.host = options->name;
     t->daemon_options = (struct daemon_options){.common = options->server.common,
                                                 .timeout_ms = options->server.timeout_ms};
+    t->view = first_view(options);
+    if (t->view != SERVERS)
+        return choose_key(t) ? ask(t) : COMMAND_USAGE;
     status = ask(t);
     if (status != COMMAND_DONE)
         return status;
@@ -431,6 +495,7 @@ static enum command_status run_live(const void *options)
     output_flush();
     status = begin(&t, options);
     is_running = status == COMMAND_DONE;
+    t.is_live = true;
 
     while (is_running) {
         uint64_t now_ns = clock_now_ns();
@@ -465,7 +530,7 @@ static enum command_status run_once(const struct top_options *o)
 
     if (status == COMMAND_DONE && t.rows == NULL)
         status = ask(&t);
-    if (status == COMMAND_DONE) {
+    if (status == COMMAND_DONE && views[t.view].traffic == NULL) {
         do {
             nats_Sleep(o->delay_ms);
             status = ask(&t);
@@ -475,10 +540,8 @@ static enum command_status run_once(const struct top_options *o)
     }
     if (status == COMMAND_DONE) {
         json_t *rows = choose_rows(&t, o->limit > 0 ? o->limit : SIZE_MAX);
-        const struct view *view = &views[t.view];
-        bool is_printed = o->server.common.is_json
-                              ? output_document(rows)
-                              : table_print(view->columns, view->column_count, rows);
+        bool is_printed =
+            o->server.common.is_json ? output_document(rows) : print_rows(&views[t.view], rows);
 
         json_decref(rows);
         status = is_printed ? COMMAND_DONE : COMMAND_FAILED;
@@ -508,15 +571,21 @@ static const struct args_option own_rows[] = {
     {0, "clients", NULL, ARGS_FLAG, 0, FIELD(shows_clients),
      "show clients; the default for a single server"},
     {0, "servers", NULL, ARGS_FLAG, 0, FIELD(shows_servers), "show servers"},
+    {0, "subjects", NULL, ARGS_FLAG, 0, FIELD(shows_subjects), "show the busiest subjects"},
+    {0, "publishers", NULL, ARGS_FLAG, 0, FIELD(shows_publishers),
+     "show who publishes most, also if it has left"},
+    {0, "no-subscribers", NULL, ARGS_FLAG, 0, FIELD(shows_no_subscribers),
+     "show messages without subscribers"},
+    {0, "account", "NAME", ARGS_TEXT, 0, FIELD(account), "only this account in these three tables"},
     {0, "sort", "KEY", ARGS_TEXT, 0, FIELD(sort),
      "out-msgs (default), in-msgs, out-bytes, in-bytes,\nsubs, name; servers also cpu, mem, "
      "clients, "
-     "slow;\nclients also pending, uptime, cid"},
+     "slow;\nclients also pending, uptime, cid;\nthe other tables only msgs (default), bytes"},
     {'R', "reverse", NULL, ARGS_FLAG, 0, FIELD(is_reversed), "reverse the order"},
     {'n', "limit", "N", ARGS_NUMBER, 1, FIELD(limit), "show at most N rows"},
     {'d', "delay", "DURATION", ARGS_DURATION, 0, FIELD(delay_ms), "time between two answers"},
     {'l', "lookupd", "URL", ARGS_URL, 0, FIELD(server.common.lookupd),
-     "ask a lookup daemon for its nodes instead"},
+     "ask a lookup daemon instead"},
 };
 static const struct args_group own_group = {"Options", own_rows,
                                             sizeof own_rows / sizeof *own_rows};
@@ -524,17 +593,19 @@ static const struct args_group own_group = {"Options", own_rows,
 const struct command command_top = {
     .name = "top",
     .peer = COMMAND_OF_SYSTEM,
-    .summary = "show busy servers and clients live",
+    .summary = "show busy servers, clients and subjects live",
     .details = "A user of the system account sees the whole cluster, any other user only the\n"
                "server that it is connected to, through its monitoring port. Lookup daemons\n"
                "learn new numbers every five seconds.\n"
                "\n"
                "Keys: left and right change the order, r reverses it, up and down scroll,\n"
-               "s shows servers, c clients, space pauses, q quits.\n"
+               "space pauses, q quits. s shows servers, c clients, t subjects, p publishers,\n"
+               "n messages without subscribers.\n"
                "\n"
                "If the output is no terminal, it prints one table.\n",
     .examples = "  natter top\n"
                 "  natter top east-1 --sort pending\n"
+                "  natter top --subjects --account SHOP --sort bytes\n"
                 "  natter top --http 127.0.0.1:8222 --delay 5s\n"
                 "  natter top --lookupd 127.0.0.1\n"
                 "  natter top --servers --json | jq '.[].cpu'\n",

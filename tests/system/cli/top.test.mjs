@@ -1,6 +1,7 @@
 // natter top: a live table on a terminal, and one table elsewhere.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import net from 'node:net'
 import { after, before, test } from 'node:test'
 import { freePort, until } from '../support.js'
 import { Cluster, natsServer, startWithLookupd } from './cluster.mjs'
@@ -85,6 +86,19 @@ test('on a terminal, keys change the table, and q gives the terminal back', asyn
     await top.restores(0)
 })
 
+test('top shows subjects, publishers, and messages without subscribers', async () => {
+    net.connect(two.port, '127.0.0.1').end('CONNECT {"name":"rogue"}\r\nPUB typo.\x1b[31m 0\r\n\r\n').resume()
+    const top = new Live('--http', `${one.http},${two.http}`, '--subjects', '--delay', '100ms')
+    await top.says('stdout', /Subjects in the last \d+ s[^]*\nload +\$G +\d+ [^]*by msgs/)
+    await top.press('p', /Publishers in [^]*\nbench [^\n]* one /)
+    await top.press('n', /without subscribers in [^]*\ntypo\.\\x1b\[31m [^\n]* rogue /)
+    await top.press('?', /r reverse/)
+    top.child.stdin.write('q')
+    await top.restores(0)
+    const once = await run(['top', '--subjects', '--sort', 'bytes', '--json', '--http', one.http])
+    assert.deepEqual(JSON.parse(once.stdout).map(({ subject }) => subject), ['load'])
+})
+
 test('a killed top leaves a usable terminal', async () => {
     const top = new Live('--http', two.http, '--servers', '--delay', '777ms')
     await top.says('stdout', /by out-msgs/)
@@ -137,7 +151,9 @@ test('top lists the nodes of a lookup daemon', async () => {
     await until(async () => /^SERVER +CLUSTER [^]*\nmember +c /.test((await listed()).stdout), 'the node is listed')
     assert.equal(typeof JSON.parse((await listed('--json')).stdout)[0].in_msgs_rate, 'number')
     const live = new Live('--lookupd', cluster.url, '--delay', '100ms')
-    await live.says('stdout', /1 server, 0 clients\r?\n[^]*space pause\x1b/)
+    await live.says('stdout', /1 server, 0 clients\r?\n[^]*s servers, t subjects, n no subs\x1b/)
+    await cluster.node.run(['pub', 'nobody.listens', 'x'])
+    await live.press('n', /nobody\.listens +\$G [^\n]* member/)
     live.child.stdin.write('q')
     await live.restores(0)
     const refused = await run(['top', '--lookupd', cluster.url, '--clients'])
