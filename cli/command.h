@@ -19,6 +19,7 @@
     X(sub)                                                                                         \
     X(req)                                                                                         \
     X(reply)                                                                                       \
+    X(trace)                                                                                       \
     X(rtt)                                                                                         \
     X(bench_pub)                                                                                   \
     X(bench_sub)                                                                                   \

@@ -15,6 +15,7 @@
 #include <locale.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -147,6 +148,23 @@ bool output_wrapped(struct bytes text, size_t indent)
         is_printed = print_line(buffer_bytes(&lines));
     buffer_fini(&lines);
     return note_failure(is_printed);
+}
+
+bool output_line(size_t indent, const char *format, ...)
+{
+    char text[OUTPUT_LINE_MAX + 1];
+    struct buffer escaped;
+    va_list values;
+    bool is_printed;
+
+    va_start(values, format);
+    vsnprintf(text, sizeof text, format, values);
+    va_end(values);
+    buffer_init(&escaped, SIZE_MAX);
+    escape_put(&escaped, bytes_of_str(text));
+    is_printed = output_wrapped(buffer_bytes(&escaped), indent);
+    buffer_fini(&escaped);
+    return is_printed;
 }
 
 static bool print_json_line(const json_t *document, size_t digits)

@@ -39,6 +39,10 @@ bool output_flush(void);
 /* The same, but on terminals long lines continue below: see wrap.h. */
 bool output_wrapped(struct bytes text, size_t indent);
 
+/* The same for a formatted line, which it escapes, and cuts after OUTPUT_LINE_MAX bytes. */
+#define OUTPUT_LINE_MAX 2048
+__attribute__((format(printf, 2, 3))) bool output_line(size_t indent, const char *format, ...);
+
 /* Prints a document on one line. */
 bool output_json(const json_t *document);
 

@@ -1,8 +1,10 @@
 /* natter pub: publishes messages. Succeeds only if the server has received all of them. */
 #include "cli/connection.h"
 #include "cli/outgoing.h"
+#include "cli/output.h"
 #include "cli/payload.h"
 #include "cli/report.h"
+#include "cli/trace_tree.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -14,17 +16,20 @@ struct pub_options {
     const char *subject;
     const char *payload;
     const char *reply;
+    const char *inbox_prefix;
     struct args_list headers;
     uint32_t count; /* 0: not given, which means 1 and leaves {{n}} unchanged */
     int64_t interval_ms;
     int64_t timeout_ms;
     bool by_lines;
+    bool confirms;
 };
 static_assert(offsetof(struct pub_options, common) == 0, "common comes first");
 
 struct publisher {
     const struct pub_options *options;
     struct connection connection;
+    struct tracer tracer; /* for --confirm */
     uint64_t message_count;
     uint64_t byte_count;
 };
@@ -34,8 +39,11 @@ static enum command_status send_one(struct publisher *p, struct bytes payload)
     const struct pub_options *o = p->options;
     struct outgoing out = {
         .subject = o->subject, .reply = o->reply, .headers = &o->headers, .payload = payload};
-    natsStatus s = outgoing_publish(p->connection.nats, &out, NULL);
+    natsStatus s;
 
+    if (o->confirms)
+        return trace_tree_run(&p->tracer, &out, true, false);
+    s = outgoing_publish(p->connection.nats, &out, NULL);
     if (s != NATS_OK)
         return connection_failed(&p->connection, s, "publish");
     p->byte_count += payload.len;
@@ -128,17 +136,19 @@ static enum command_status send_lines(struct publisher *p)
 static enum command_status publish(struct publisher *p, const struct payload *payload)
 {
     const struct pub_options *o = p->options;
-    enum command_status status =
-        connection_open(&p->connection, &o->common,
-                        &(struct connection_purpose){"natter pub", CONNECTION_TO_PUBLISH,
-                                                     o->timeout_ms, o->timeout_ms});
+    enum connection_use use = o->confirms ? CONNECTION_TO_REQUEST : CONNECTION_TO_PUBLISH;
+    enum command_status status = connection_open(
+        &p->connection, &o->common,
+        &(struct connection_purpose){"natter pub", use, o->timeout_ms, o->timeout_ms});
 
     if (status != COMMAND_DONE)
         return status;
+    p->tracer = (struct tracer){
+        .connection = &p->connection, .inbox_prefix = o->inbox_prefix, .timeout_ms = o->timeout_ms};
     status = payload != NULL ? send_copies(p, payload_bytes(payload)) : send_lines(p);
-    if (status == COMMAND_DONE)
+    if (status == COMMAND_DONE && !o->confirms)
         status = connection_confirm(&p->connection, o->timeout_ms);
-    if (status == COMMAND_DONE) {
+    if (status == COMMAND_DONE && !o->confirms) {
         report_notice("published %" PRIu64 " message%s, %" PRIu64 " byte%s, to %s",
                       p->message_count, REPORT_PLURAL(p->message_count), p->byte_count,
                       REPORT_PLURAL(p->byte_count), o->subject);
@@ -157,6 +167,9 @@ static enum command_status run_pub(const void *options)
     if (!outgoing_check_subject("subject", o->subject, OUTGOING_TO_PUBLISH) ||
         (o->reply != NULL && !outgoing_check_subject("--reply", o->reply, OUTGOING_TO_PUBLISH)) ||
         !outgoing_check_headers(&o->headers))
+        return COMMAND_USAGE;
+    if (o->confirms &&
+        (!output_open(&o->common) || !tracer_check_options(o->inbox_prefix, &o->headers)))
         return COMMAND_USAGE;
     if (o->by_lines && o->payload != NULL) {
         report_error("--lines reads the payloads from standard input; remove '%.60s'", o->payload);
@@ -183,6 +196,10 @@ static const struct args_option own_options[] = {
      "publish each line of standard input as a message"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
      "limit to connect and to confirm"},
+    {0, "confirm", NULL, ARGS_FLAG, 0, FIELD(confirms),
+     "show who receives each message, as 'natter trace'"},
+    {0, "inbox-prefix", "SUBJECT", ARGS_TEXT, 0, FIELD(inbox_prefix),
+     "--confirm uses subjects below this one, not _INBOX"},
 };
 
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);
@@ -191,9 +208,12 @@ const struct command command_pub = {
     .name = "pub",
     .alias = "publish",
     .summary = "publish a message",
-    .details = "Exits with status 0 once the server has received every message.\n",
+    .details = "Exits with status 0 once the server has received every message.\n"
+               "With --confirm, the first message that reaches nobody ends the command with\n"
+               "status 4.\n",
     .examples = "  natter pub orders.paid '{\"id\":7}'\n"
                 "  natter pub orders.paid -H Trace:a1 < order.json\n"
+                "  natter pub orders.paid '{\"id\":7}' --confirm\n"
                 "  natter pub load.test 'message {{n}}' --count 1000\n"
                 "  tail -f access.log | natter pub logs.web --lines\n",
     .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
