@@ -469,8 +469,8 @@ static void add_event(struct tree *t, const json_t *event, unsigned depth)
     if (has_failed(v.in) || count_ends(t) == ends_before)
         add_end(t, &v, import);
     if (has(v.in, "unrouted")) {
-        add_line(t, depth, MARK_NONE, NULL, "the option 'unrouted' publishes it again to %.200s",
-                 tracer_text(v.in, "unrouted"));
+        add_line(t, depth, MARK_NONE, NULL, "the option 'unrouted' %s a copy to %.200s",
+                 t->trace->is_delivered ? "sends" : "would send", tracer_text(v.in, "unrouted"));
     }
 }
 

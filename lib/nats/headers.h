@@ -21,4 +21,26 @@ bool headers_take_line(struct bytes *block, struct bytes *line);
 /* Splits a line at its first colon, and removes the blanks around the value. False if the name or the value is empty. */
 bool headers_split(struct bytes line, struct bytes *name, struct bytes *value);
 
+/* Whether any client library would read <line> as a header with this name. A <name> that ends with '-' stands for all that begin with
+ * it. Some libraries ignore case, trim blanks and control characters around the name, or end a line at a single CR. */
+bool headers_may_be_named(struct bytes line, const char *name);
+
+struct headers_field {
+    const char *name;
+    struct bytes value;
+};
+
+/* How a server changes a block. */
+struct headers_change {
+    const struct headers_field *added; /* ends with a row without name */
+    const char *const *dropped;        /* names for headers_may_be_named(); ends with NULL */
+};
+
+/* Copies <block>, which may be empty or invalid, to <out>, and returns the end. <out> needs headers_rewrite_room() bytes.
+ *
+ * Added headers come first: the C client overlooks those after a header without a value. Leaves out lines that are not headers, and
+ * joins folded lines: the Go client ignores all headers if a block contains such lines. */
+char *headers_rewrite(struct bytes block, const struct headers_change *change, char *out);
+size_t headers_rewrite_room(struct bytes block, const struct headers_change *change);
+
 #endif

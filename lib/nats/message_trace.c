@@ -215,6 +215,12 @@ void message_trace_refuse(struct message_trace *trace, const struct trace_entry 
     trace->is_refused = true;
 }
 
+void message_trace_note_unrouted(struct message_trace *trace, struct bytes subject)
+{
+    if (atomic_fetch_sub(&trace->room, (int64_t)subject.len + 16) > (int64_t)subject.len + 16)
+        put_text(&trace->head, "unrouted", subject);
+}
+
 void message_trace_free(struct message_trace *trace)
 {
     for (struct trace_text *text = trace->last, *next; text != NULL; text = next) {

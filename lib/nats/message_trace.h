@@ -114,6 +114,9 @@ void message_trace_free(struct message_trace *trace);
 /* Adds <error>, <reason> and <rule> to the first entry. Call it before other threads have references. Only the first call counts. */
 void message_trace_refuse(struct message_trace *trace, const struct trace_entry *why);
 
+/* Adds "unrouted" to the first entry: the subject of the copy. Call it once at most, before other threads have references. */
+void message_trace_note_unrouted(struct message_trace *trace, struct bytes subject);
+
 /* Adds an entry. Without room or memory it is omitted. */
 void message_trace_add(struct message_trace *trace, const struct trace_entry *entry);
 

@@ -35,24 +35,3 @@ char *request_info_write(const struct request_info *info)
     json_decref(object);
     return text;
 }
-
-static bool is_printable(char c)
-{
-    return c > ' ' && c <= '~';
-}
-
-bool request_info_is_named(struct bytes line)
-{
-    while (line.len > 0) {
-        struct bytes header = bytes_take_until(&line, '\r');
-        struct bytes name = bytes_take_until(&header, ':');
-
-        while (name.len > 0 && !is_printable(name.data[0]))
-            name = bytes_after(name, 1);
-        while (name.len > 0 && !is_printable(name.data[name.len - 1]))
-            name.len--;
-        if (bytes_equal_nocase(name, REQUEST_INFO_HEADER))
-            return true;
-    }
-    return false;
-}

@@ -38,9 +38,4 @@ struct request_info {
 /* Returns the JSON on the heap. NULL when memory is out or a string is not UTF-8. */
 char *request_info_write(const struct request_info *info);
 
-/* True if any client library would read <line> as a header named Nats-Request-Info. <line> is one
- * line of a header block without its end. Some libraries ignore case, trim blanks and control
- * characters around the name, or end a line at a single CR. */
-bool request_info_is_named(struct bytes line);
-
 #endif

@@ -92,10 +92,11 @@ static bool check_destination(struct bytes source, struct bytes destination,
         if (!is_valid_destination_token(token))
             return transform_fail(refusal, "invalid mapping destination: invalid subject",
                                   destination);
-        if (subject_is_star(token) && rules == TRANSFORM_FREE)
+        if (subject_is_star(token) && rules != TRANSFORM_REVERSIBLE)
             return reject_subject(refusal, "use \"$1\" instead of \"*\" in the destination");
     }
-    if (ends_in_tail(source) != ends_in_tail(destination))
+    if (ends_in_tail(source) != ends_in_tail(destination) &&
+        (rules != TRANSFORM_MAY_DROP_TAIL || ends_in_tail(destination)))
         return reject_subject(refusal, "source and destination must both end in \">\", or neither");
     return true;
 }

@@ -45,6 +45,7 @@
 
 enum transform_rules {
     TRANSFORM_FREE,
+    TRANSFORM_MAY_DROP_TAIL, /* the same, but the destination need not repeat the ">" of the source */
     /* For imports, which also need the reverse transform: only "$n" and wildcard() are allowed, and each
      * wildcard of the source must occur exactly once. The k-th "*" of the destination is short for "$k". */
     TRANSFORM_REVERSIBLE

@@ -292,7 +292,7 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
         limits = conf_find(authorization, "limits");
     if (authorization != NULL)
         auth_read_authorization(r, authorization, has_flags);
-    auth_read_global(r, sources->mappings, limits);
+    auth_read_global(r, sources, limits);
     if (sources->accounts != NULL) {
         auth_read_accounts(r, sources->accounts);
         imports_read(r, sources->accounts);
@@ -371,6 +371,7 @@ void auth_free(struct auth *auth)
     }
     for (size_t i = 0; i < auth->account_count; i++) {
         mappings_free(auth->accounts[i].mappings);
+        mappings_free(auth->accounts[i].unrouted);
         imports_free(auth->accounts[i].imports);
         free(auth->accounts[i].rate_limit);
     }

@@ -61,6 +61,7 @@ static inline bool user_allows_connection(const struct user *user, enum connecti
 struct auth_account {
     const char *name;
     struct mappings *mappings; /* applied to subjects that its clients publish to; NULL: none */
+    struct mappings *unrouted; /* applied to their messages without subscribers; NULL: none */
     struct imports *imports;   /* from other accounts; NULL: none */
     int64_t max_connections;
     int64_t max_subscriptions; /* per connection */
@@ -103,6 +104,7 @@ struct auth_sources {
     const struct conf_value *authorization;
     const struct conf_value *accounts;
     const struct conf_value *mappings; /* for the global account */
+    const struct conf_value *unrouted; /* the same */
     const struct conf_value *of_nodes; /* permissions of routes: import and export */
     const struct conf_value *jetstream;
     bool is_in_cluster;

@@ -433,14 +433,17 @@ static void report_mapping_error(void *arg, struct conf_place place, const char 
 
 /* A second block adds to the first. */
 static void read_mappings(struct auth_reading *r, const struct conf_value *block,
-                          struct auth_account *account)
+                          struct mappings **mappings)
 {
-    if (account->mappings == NULL)
-        account->mappings = mappings_new();
-    if (account->mappings == NULL)
+    if (*mappings == NULL)
+        *mappings = mappings_new();
+    if (*mappings == NULL) {
         auth_report(r, block->place, "out of memory");
-    else
-        mappings_read(account->mappings, block, report_mapping_error, r);
+        return;
+    }
+    if (auth_is_key(block, "unrouted"))
+        mappings_let_drop_tails(*mappings);
+    mappings_read(*mappings, block, report_mapping_error, r);
 }
 
 /* The route protocol sends names as one word, so they cannot contain spaces. */
@@ -485,6 +488,7 @@ static void add_account(struct auth_reading *r, const struct auth_account *accou
         return;
     }
     mappings_free(account->mappings);
+    mappings_free(account->unrouted);
     free(account->rate_limit);
 }
 
@@ -538,7 +542,9 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
         else if (auth_is_key(value, "limits"))
             read_limits(r, value, &account);
         else if (auth_is_key(value, "mappings maps"))
-            read_mappings(r, value, &account);
+            read_mappings(r, value, &account.mappings);
+        else if (auth_is_key(value, "unrouted"))
+            read_mappings(r, value, &account.unrouted);
         else if (auth_is_key(value, "jetstream"))
             read_use_of_jetstream(r, value, &account);
         else if (auth_is_key(value, "msg_trace trace_dest"))
@@ -573,16 +579,20 @@ void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
     }
 }
 
-void auth_read_global(struct auth_reading *r, const struct conf_value *mappings,
+void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
                       const struct conf_value *limits)
 {
-    const struct conf_value *any = mappings != NULL ? mappings : limits;
+    const struct conf_value *any = sources->mappings != NULL   ? sources->mappings
+                                   : sources->unrouted != NULL ? sources->unrouted
+                                                               : limits;
     struct auth_account account = account_without_limits(AUTH_GLOBAL_ACCOUNT);
 
     if (any == NULL)
         return;
-    if (mappings != NULL)
-        read_mappings(r, mappings, &account);
+    if (sources->mappings != NULL)
+        read_mappings(r, sources->mappings, &account.mappings);
+    if (sources->unrouted != NULL)
+        read_mappings(r, sources->unrouted, &account.unrouted);
     if (limits != NULL)
         read_limits(r, limits, &account);
     add_account(r, &account, any->place);

@@ -62,8 +62,8 @@ void auth_read_accounts(struct auth_reading *r, const struct conf_value *block);
 void auth_read_leaf_user(struct auth_reading *r, const struct auth_leaf_sources *sources);
 void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources *sources);
 
-/* Adds the global account, which has no block of its own. Both blocks may be NULL. */
-void auth_read_global(struct auth_reading *r, const struct conf_value *mappings,
+/* Adds the global account, which has no block of its own. <limits> may be NULL. */
+void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
                       const struct conf_value *limits);
 
 /* Adds an account without limits. Returns NULL after reporting an error. */

@@ -31,6 +31,7 @@ struct mappings {
     struct table literals;
     struct mapping **patterns; /* most specific first */
     size_t pattern_count;
+    enum transform_rules rules;
 };
 
 /* --- creation -------------------------------------------------------------------------------- */
@@ -42,6 +43,11 @@ struct mappings *mappings_new(void)
     if (m != NULL)
         table_init(&m->literals);
     return m;
+}
+
+void mappings_let_drop_tails(struct mappings *mappings)
+{
+    mappings->rules = TRANSFORM_MAY_DROP_TAIL;
 }
 
 static void mapping_free(struct mapping *mapping)
@@ -172,7 +178,7 @@ static struct bytes copy_text(char **at, struct bytes text)
     return copy;
 }
 
-static struct mapping *mapping_new(struct bytes source,
+static struct mapping *mapping_new(enum transform_rules rules, struct bytes source,
                                    const struct mapping_destination *destinations, size_t count,
                                    struct transform_error *refusal)
 {
@@ -190,7 +196,7 @@ static struct mapping *mapping_new(struct bytes source,
     for (size_t i = 0; i < count; i++) {
         const struct mapping_destination *given = &destinations[i];
         struct subject_transform *transform =
-            subject_transform_new(source, given->subject, TRANSFORM_FREE, refusal);
+            subject_transform_new(source, given->subject, rules, refusal);
         uint32_t below;
 
         if (transform == NULL) {
@@ -288,7 +294,7 @@ bool mappings_add(struct mappings *mappings, struct bytes source,
         return set_refusal(refusal, "too many mappings");
     if (!check_destinations(destinations, count, refusal))
         return false;
-    mapping = mapping_new(source, destinations, count, refusal);
+    mapping = mapping_new(mappings->rules, source, destinations, count, refusal);
     if (mapping == NULL)
         return false;
     if (!(subject_has_wildcard(source) ? add_pattern(mappings, mapping)

@@ -43,6 +43,9 @@ struct mapping_destination {
 /* Returns an empty set, or NULL if memory runs out. */
 struct mappings *mappings_new(void);
 
+/* Accepts "orders.>": "dead" from now on, which nats-server refuses for mappings. */
+void mappings_let_drop_tails(struct mappings *mappings);
+
 void mappings_free(struct mappings *mappings);
 
 size_t mappings_count(const struct mappings *mappings);

@@ -168,7 +168,8 @@ bool mappings_read(struct mappings *mappings, const struct conf_value *block,
     struct reader reader = {mappings, complain, arg, true};
 
     if (block->kind != CONF_MAP) {
-        return report_error(&reader, block->place, "mappings: expected a map, but got %s",
+        return report_error(&reader, block->place, "%s: expected a map, but got %s",
+                            strcasecmp(block->key, "unrouted") == 0 ? "unrouted" : "mappings",
                             conf_kind_name(block->kind));
     }
     for (const struct conf_value *value = block->first; value != NULL; value = value->next) {

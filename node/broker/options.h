@@ -117,6 +117,7 @@ struct options {
     const struct conf_value *authorization;
     const struct conf_value *accounts;
     const struct conf_value *mappings; /* for the global account */
+    const struct conf_value *unrouted; /* the same */
     const struct conf_value *jetstream;
     char *no_auth_user;   /* user of clients without credentials; empty: none */
     char *system_account; /* empty: "$SYS" */

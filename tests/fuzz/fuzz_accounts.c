@@ -23,20 +23,22 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define SHOP                                                                                       \
     "SHOP { users: [ {user: ali, password: x} ], mappings: { \"q.a\": \"q.b\" }, exports: [ "      \
-    "{stream: \"s.>\"}, {service: \"q.*\", allow_trace: true}, {service: l, response: stream, threshold: 3s} ] }\n"
+    "{stream: \"s.>\"}, {service: \"q.*\", allow_trace: true}, {service: l, response: stream, "    \
+    "threshold: 3s} ] }\n"
 #define FAR                                                                                        \
     "FAR { users: [ {user: tom, password: x} ], imports: [ {stream: {account: WEB, subject: "      \
     "\"s.>\"}, prefix: w}, {service: {account: WEB, subject: \"q.>\"}} ] }\n"
 #define WEB(imports)                                                                               \
     "WEB { users: [ {user: eve, password: x, permissions: {subscribe: {deny: \"s.no\"}, "          \
     "allow_responses: true}} ], exports: [ {stream: \">\"}, {service: \">\"} ], imports: "         \
-    "[ " imports " ] }\n"
+    "[ " imports " ], unrouted: { \"q.>\": s.dead, \"s.*\": q.a } }\n"
 
 static const char *const configurations[] = {
-    "accounts { " SHOP WEB("{stream: {account: SHOP, subject: \"s.>\"}}\n"
-                           "{stream: {account: SHOP, subject: \"s.*\"}, prefix: s, allow_trace: true}\n"
-                           "{service: {account: SHOP, subject: \"q.*\"}, to: \"q.x.*\"}\n"
-                           "{service: {account: SHOP, subject: l}, share: true}") FAR "}",
+    "accounts { " SHOP WEB(
+        "{stream: {account: SHOP, subject: \"s.>\"}}\n"
+        "{stream: {account: SHOP, subject: \"s.*\"}, prefix: s, allow_trace: true}\n"
+        "{service: {account: SHOP, subject: \"q.*\"}, to: \"q.x.*\"}\n"
+        "{service: {account: SHOP, subject: l}, share: true}") FAR "}",
     "accounts { " SHOP WEB("{stream: {account: SHOP, subject: \"s.*.*\"}, to: \"s.$2.$1\"}\n"
                            "{service: {account: SHOP, subject: \"q.*\"}}") FAR "}",
     "accounts { " SHOP WEB("") FAR "}",

@@ -104,6 +104,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     sources.authorization = conf_find(conf_root(conf), "authorization");
     sources.accounts = conf_find(conf_root(conf), "accounts");
     sources.mappings = conf_find(conf_root(conf), "mappings");
+    sources.unrouted = conf_find(conf_root(conf), "unrouted");
     sources.no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text;
     auth = auth_build(&sources, &listener);
     assert((auth == NULL) == (complaints > 0));
@@ -114,6 +115,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         for (size_t i = 0; i < auth->account_count; i++) {
             if (auth->accounts[i].mappings != NULL)
                 check_mappings(auth->accounts[i].mappings, subject);
+            if (auth->accounts[i].unrouted != NULL)
+                check_mappings(auth->accounts[i].unrouted, subject);
         }
     }
     auth_free(auth);

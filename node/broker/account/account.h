@@ -103,6 +103,7 @@ struct account {
 
     /* From the configuration (node/auth), replaced before a reload frees it. NULL: none. */
     _Atomic(const struct mappings *) mappings; /* for subjects that its clients publish to */
+    _Atomic(const struct mappings *) unrouted; /* for their messages without subscribers */
     _Atomic(struct rate_limit *) rate_limit;   /* shared by all its clients */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */

@@ -142,6 +142,7 @@ static void apply_configuration(struct account *account, const struct auth_accou
     for (struct account_link *link = account->links; link != NULL; link = link->next)
         account_link_tell_configured(link, account, true);
     account_write_end(account);
+    atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
 }
 

@@ -14,6 +14,7 @@
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
+#include "node/broker/delivery/unrouted.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
@@ -383,13 +384,13 @@ __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const st
     d->reached = d->asked_shards = 0;
     reached = delivery_publish_at_once(c->peer.shard, &from, event, holder);
     d->had_no_subscribers = reached == 0;
-    if (!c->no_responders || event->reply.len == 0)
-        return true;
-    if (reached == 0)
-        no_responders_send(c, event->reply);
-    else if (d->reached == 0 && d->asked_shards > 0)
-        no_responders_expect(c, event->reply, d->asked_shards, copies_before);
-    return true;
+    if (c->no_responders && event->reply.len > 0) {
+        if (reached == 0)
+            no_responders_send(c, event->reply);
+        else if (d->reached == 0 && d->asked_shards > 0)
+            no_responders_expect(c, event->reply, d->asked_shards, copies_before);
+    }
+    return reached > 0 || unrouted_publish(c, event);
 }
 
 /* --- publishing ------------------------------------------------------------------------------- */
@@ -406,7 +407,7 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
             d->plan = NULL;
             no_responders_send(c, event->reply);
         }
-        return true;
+        return !unrouted_is_configured(c) || unrouted_publish(c, event);
     }
     if (event->tail.len == 0) /* extra blanks or leading zeros: subscribers get a normal form */
         return delivery_begin(c, event, NULL) && publish_normalized(d->shard, event);

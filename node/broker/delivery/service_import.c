@@ -159,45 +159,6 @@ static char *write_request_info(struct shard *shard, const struct publisher *fro
     return request_info_write(&info);
 }
 
-/* Whether this line continues the header before it. */
-static bool is_folded(struct bytes line)
-{
-    return line.data[0] == ' ' || (line.data[0] >= '\t' && line.data[0] <= '\r');
-}
-
-/* Writes the header block of a request.
- *
- * <info>, if not NULL, becomes the first header: the C client overlooks it after a header without a value. We
- * leave out headers that a client library could mistake for it, and lines that are not headers. We also join
- * folded lines. The Go client ignores all headers if a block contains such lines. */
-static char *append_headers(char *at, const struct event *e, const char *info)
-{
-    struct bytes block = bytes_of(e->payload.data, e->header_len);
-    struct bytes line;
-    bool is_kept = false;
-
-    /* The Python client also looks for headers in the first line. */
-    if (!headers_take_line(&block, &line) ||
-        !bytes_start_with(line, bytes_of_str(HEADERS_VERSION)) ||
-        memchr(line.data, ':', line.len) != NULL)
-        line = bytes_of_str(HEADERS_VERSION);
-    at = append_text(at, line);
-    if (info != NULL)
-        at = append_text(append_text(at, bytes_of_str("\r\n" REQUEST_INFO_HEADER ": ")),
-                         bytes_of_str(info));
-    while (headers_take_line(&block, &line)) {
-        if (request_info_is_named(line))
-            is_kept = false;
-        else if (!is_folded(line))
-            is_kept = memchr(line.data, ':', line.len) != NULL;
-        if (is_kept && !is_folded(line))
-            at = append_text(at, bytes_of_str("\r\n"));
-        if (is_kept)
-            at = append_text(at, line);
-    }
-    return append_text(at, bytes_of_str("\r\n\r\n"));
-}
-
 /* --- requests --------------------------------------------------------------------------------- */
 
 /* The destination of a request. */
@@ -217,11 +178,12 @@ static bool write_request(struct shard *shard, const struct publisher *from, con
 {
     bool is_known = from->peer != NULL && from->peer->type != PEER_ROUTE;
     char *info = is_known ? write_request_info(shard, from, target->account) : NULL;
-    /* room for CR at the end of each line, where the client sent only LF */
-    size_t ends = e->header_len;
-    size_t size = target->subject.len + target->reply.len + e->payload.len + ends +
-                  (info == NULL ? 0 : strlen(info)) + /* without it, nothing is written */
-                  sizeof HEADERS_VERSION REQUEST_INFO_HEADER ": \r\n\r\n\r\n";
+    struct bytes headers = bytes_of(e->payload.data, e->header_len);
+    struct headers_field added[] = {{REQUEST_INFO_HEADER, bytes_of_str(info == NULL ? "" : info)},
+                                    {0}};
+    struct headers_change change = {added, (const char *const[]){REQUEST_INFO_HEADER, NULL}};
+    size_t size = target->subject.len + target->reply.len + headers_rewrite_room(headers, &change) +
+                  e->payload.len - headers.len;
     char *text = info == NULL ? NULL : writer_reserve(&shard->writer, size);
     char *at = text;
 
@@ -232,7 +194,7 @@ static bool write_request(struct shard *shard, const struct publisher *from, con
         out->reply = bytes_of(at, target->reply.len);
         at = append_text(at, target->reply);
         out->payload.data = at;
-        at = append_headers(at, e, info);
+        at = headers_rewrite(headers, &change, at);
         out->header_len = (uint32_t)(at - out->payload.data);
         at = append_text(at, bytes_after(e->payload, e->header_len));
         out->payload.len = (size_t)(at - out->payload.data);

@@ -250,6 +250,7 @@ void settings_derive(struct reading *r, struct options *o)
     struct auth_sources sources = {.authorization = o->authorization,
                                    .accounts = o->accounts,
                                    .mappings = o->mappings,
+                                   .unrouted = o->unrouted,
                                    .jetstream = o->jetstream,
                                    .is_in_cluster = options_have_cluster(o),
                                    .of_nodes = options_route_permissions(o),

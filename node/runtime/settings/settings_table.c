@@ -171,6 +171,11 @@ static const struct option options_table[] = {
      .default_label = "none", .is_reloadable = true,
      .help = "Subject mappings of the account $G: messages published to one subject are delivered "
              "to another. See [the accounts guide](../guides/accounts.md)"},
+    {"unrouted", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(unrouted),
+     .default_label = "none", .is_reloadable = true,
+     .help = "Messages of the account $G that have no subscriber are published again to these "
+             "subjects, which are written as mappings are. See [the accounts "
+             "guide](../guides/accounts.md#catch-messages-without-subscribers)"},
     {"jetstream", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(jetstream),
      .default_label = "accounts decide", .is_reloadable = true,
      .help = "Clients use the streams of nats-servers in the same cluster. This node stores "
@@ -589,7 +594,7 @@ const struct settings_program node_program = {
     .commands = command_table,
     .command_count = ROWS(command_table),
     .options_size = sizeof(struct options),
-    .free_names = "accounts mappings maps",
+    .free_names = "accounts mappings maps unrouted",
     .imply = settings_imply,
     .check = settings_check,
     .check_merged = settings_check_merged,

@@ -1,5 +1,7 @@
 #include "lib/nats/request_info.h"
 
+#include "lib/nats/headers.h"
+
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -37,7 +39,7 @@ Test(request_info, known_fields_are_written)
     cr_expect_null(request_info_write(&(struct request_info){.account = "\xff"}));
 }
 
-#define IS_NAMED(text) request_info_is_named(bytes_of(text, sizeof text - 1))
+#define IS_NAMED(text) headers_may_be_named(bytes_of(text, sizeof text - 1), REQUEST_INFO_HEADER)
 
 Test(request_info, header_is_recognized_like_in_any_client)
 {
