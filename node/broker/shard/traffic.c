@@ -20,6 +20,7 @@
 #define NO_SUBSCRIBER_BUCKETS 24
 
 #define SAMPLE_IDLE_NS (25 * CLOCK_NS_A_US) /* idle time that pays for a sample */
+#define DEBT_NS_MAX (100 * CLOCK_NS_A_MS)   /* a busy phase is forgotten after so much idle time */
 #define SHIFT_MAX 8                         /* weights are powers of two */
 #define SHARD_STEP 64 /* unpaid samples that double the weight, after twice as many */
 #define PEER_STEP 4   /* a peer's samples within a second that double its highest weight */
@@ -167,16 +168,19 @@ static const struct account *find_majority(const struct bucket *bucket)
  * free, the least busy one of all. */
 static unsigned choose_victim(const struct bucket *bucket)
 {
-    const struct account *account = find_majority(bucket);
+    const struct account *account;
     unsigned least = 0;
     unsigned least_of_account = WAYS;
     uint64_t sum = 0;
 
     for (unsigned way = 0; way < WAYS; way++) {
+        if (bucket->ranks[way] == 0)
+            return way;
+    }
+    account = find_majority(bucket);
+    for (unsigned way = 0; way < WAYS; way++) {
         uint64_t rank = bucket->ranks[way];
 
-        if (rank == 0)
-            return way;
         sum += rank;
         if (rank < bucket->ranks[least])
             least = way;
@@ -314,16 +318,20 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
 
 /* --- sampling --------------------------------------------------------------------------------- */
 
-/* Pays for a sample. Returns the weight that the shard can afford, as a power of two. */
+/* Pays for a sample. Returns the weight that the shard can afford, as a power of two. Only idle time beyond half of the busy time
+ * counts, so a shard that is busy for two thirds of its time takes the fewest samples. */
 static unsigned pay_for_sample(struct traffic *t, const struct shard *shard)
 {
-    uint64_t idle_ns = shard->now_ns - shard->busy_ns;
+    uint64_t spare_ns = shard->now_ns - shard->busy_ns - shard->busy_ns / 2; /* may wrap around */
+    int64_t balance_ns = (int64_t)(spare_ns - t->paid_ns);
 
-    if (idle_ns >= t->paid_ns + SAMPLE_IDLE_NS) {
-        uint64_t paid = (idle_ns - t->paid_ns) / SAMPLE_IDLE_NS;
+    if (balance_ns >= (int64_t)SAMPLE_IDLE_NS) {
+        uint64_t paid = (uint64_t)balance_ns / SAMPLE_IDLE_NS;
 
         t->paid_ns += paid * SAMPLE_IDLE_NS;
         t->unpaid = paid < t->unpaid ? t->unpaid - (uint32_t)paid : 0;
+    } else if (balance_ns < -(int64_t)DEBT_NS_MAX) {
+        t->paid_ns = spare_ns + DEBT_NS_MAX;
     }
     if (t->unpaid < (SHIFT_MAX + 2) * SHARD_STEP - 1)
         t->unpaid++;

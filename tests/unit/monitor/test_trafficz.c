@@ -264,6 +264,11 @@ Test(trafficz, busy_shard_counts_few_samples_but_all_messages_of_quiet_clients)
     expect_about(page, "a.1", "msgs", 1000000);
     cr_expect_gt(number_of(find_subject(page, "a.0"), "msgs_margin"), 0);
     expect_number(find_subject(page, "q.0"), "msgs", 5);
+
+    fixture.now_ns += 2 * CLOCK_NS_A_SECOND; /* idle */
+    for (uint32_t i = 0; i < 100; i++)
+        count_message(loud, 'a', 2, 0);
+    expect_number(find_subject(get_json("/trafficz"), "a.2"), "msgs_margin", 0);
 }
 
 Test(trafficz, subject_with_few_large_messages_stays_among_many_small_ones)
