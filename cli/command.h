@@ -43,6 +43,7 @@
     X(server_report_routes)                                                                        \
     X(server_report_leafnodes)                                                                     \
     X(server_report_traffic)                                                                       \
+    X(server_report_lost)                                                                          \
     X(top)                                                                                         \
     X(events)                                                                                      \
     X(context_add)                                                                                 \

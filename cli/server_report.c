@@ -1,12 +1,14 @@
-/* natter server report connections, accounts, routes, leafnodes. */
+/* natter server report connections, accounts, routes, leafnodes, lost. */
 #include "cli/output.h"
 #include "cli/report.h"
 #include "cli/rows.h"
 #include "cli/server_source.h"
 #include "cli/table.h"
+#include "lib/nats/loss.h"
 #include "lib/nats/subject.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #define PAGE_SIZE 1024 /* connections that a server lists at once */
@@ -659,4 +661,149 @@ const struct command command_server_report_leafnodes = {
         &(const struct report_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .top = 1000},
     .options_bytes = sizeof(struct report_options),
     .run = run_leafnodes,
+};
+
+/* --- report lost ------------------------------------------------------------------------------ */
+
+#define PERHAPS_LOST "perhaps_lost"
+
+static const struct table_column lost_columns[] = {
+    {"SERVER", "server", TABLE_ID, 0},
+    {"ACCOUNT", "account", TABLE_LONG, 0},
+    {"REASON", "reason", TABLE_TEXT, 0},
+    {"MESSAGES", "messages", TABLE_NUMBER, 0},
+};
+
+static const struct rows_key lost_keys[] = {
+    {"messages", "messages"}, {"server", "server"}, {"account", "account"},
+    {"reason", "reason"},     {NULL, NULL},
+};
+
+/* A newer node may have reasons that this program cannot explain. */
+static void add_loss(json_t *rows, const json_t *answer, const json_t *account, const char *name,
+                     json_t *count)
+{
+    enum loss reason = loss_find(bytes_of_str(name));
+    const char *text = loss_text(reason);
+    const char *advice = loss_advice(reason);
+
+    if (json_integer_value(count) <= 0)
+        return;
+    if (strcmp(name, PERHAPS_LOST) == 0) {
+        text = "it was written to a connection that broke";
+        advice = "Most of these have probably arrived. Find out why the connection broke.";
+    }
+    json_array_append_new(rows, json_pack("{s:O?, s:O?, s:s, s:O, s:s, s:s}", "server",
+                                          rows_find(answer, "server.name"), "account",
+                                          json_object_get(account, "acc"), "reason", name,
+                                          "messages", count, "text", text, "advice", advice));
+}
+
+static void add_losses(json_t *rows, const json_t *answer, const json_t *account, const char *only)
+{
+    const char *name;
+    json_t *count;
+
+    if (!is_text(json_object_get(account, "acc"), only))
+        return;
+    json_object_foreach(json_object_get(account, "lost_msgs"), name, count)
+        add_loss(rows, answer, account, name, count);
+    add_loss(rows, answer, account, PERHAPS_LOST, json_object_get(account, "perhaps_lost_msgs"));
+}
+
+static json_t *list_losses(const json_t *answers, const char *only)
+{
+    json_t *rows = json_array();
+    size_t uncounted = 0;
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *answer = json_array_get(answers, i);
+        const json_t *list = rows_find(answer, "data.account_statz");
+
+        uncounted += json_object_get(json_array_get(list, 0), "lost_msgs") == NULL;
+        for (size_t k = 0; k < json_array_size(list); k++)
+            add_losses(rows, answer, json_array_get(list, k), only);
+        add_losses(rows, answer, rows_find(answer, "data.no_account"), only);
+    }
+    if (uncounted > 0)
+        report_notice("%zu of %zu servers do not count lost messages", uncounted,
+                      json_array_size(answers));
+    return rows;
+}
+
+/* Explains each reason once. False if standard output cannot be written. */
+static bool print_advice(const json_t *rows)
+{
+    json_t *seen = json_object();
+    bool is_printed = true;
+
+    for (size_t i = 0; is_printed && i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        const char *reason = json_string_value(json_object_get(row, "reason"));
+        const char *text = json_string_value(json_object_get(row, "text"));
+        char lines[512];
+
+        if (text[0] == '\0' || json_object_get(seen, reason) != NULL)
+            continue;
+        json_object_set_new(seen, reason, json_true());
+        snprintf(lines, sizeof lines, "\n%s: %s.\n  %s", reason, text,
+                 json_string_value(json_object_get(row, "advice")));
+        is_printed = output_wrapped(bytes_of_str(lines), 2);
+    }
+    json_decref(seen);
+    return is_printed && output_flush();
+}
+
+static enum command_status run_lost(const void *options)
+{
+    static const struct report report = {lost_keys, "messages", lost_columns,
+                                         sizeof lost_columns / sizeof lost_columns[0],
+                                         "no lost messages"};
+    const struct report_options *o = options;
+    struct server_source source;
+    json_t *answers;
+    json_t *rows;
+    json_t *all = json_pack("{s:b}", "include_unused", true); /* the clients may have left */
+    enum command_status status =
+        ask(&source, o, lost_keys, &(struct server_question){.page = "ACCSTATZ", .options = all},
+            &answers);
+
+    json_decref(all);
+    if (status != COMMAND_DONE)
+        return status;
+    server_source_close(&source);
+    rows = list_losses(answers, o->account);
+    json_decref(answers);
+    status = print_report(&report, o, json_incref(rows));
+    if (status == COMMAND_DONE && !o->server.common.is_json && !print_advice(rows)) {
+        output_explain_failure();
+        status = COMMAND_FAILED;
+    }
+    json_decref(rows);
+    return status;
+}
+
+static const struct args_option lost_rows[] = {
+    ORDER_ROWS("messages (default), server, account or reason"),
+};
+static const struct args_group lost_group = {"Order", lost_rows, 3};
+
+const struct command command_server_report_lost = {
+    .name = "server report lost",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "lost messages, why, and what to do",
+    .details = "Each node counts since it started. A message without subscribers is not lost.\n"
+               "perhaps_lost counts what was written to a connection since its last PONG, if\n"
+               "it broke. Rows without an account are about routes.\n",
+    .examples = "  natter server report lost\n"
+                "  natter server report lost SHOP --user admin\n",
+    .groups = (const struct args_group *const[]){&lost_group, &server_filter_group,
+                                                 &server_source_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){{"ACCOUNT", false, FIELD(account), "only this account"},
+                                      {.name = NULL}},
+    .defaults =
+        &(const struct report_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .top = 1000},
+    .options_bytes = sizeof(struct report_options),
+    .run = run_lost,
 };

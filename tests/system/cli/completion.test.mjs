@@ -30,7 +30,7 @@ test('commands, options, contexts and files complete', async () => {
     await run(['context', 'add', 'shop', '-s', 'a'], { env })
     await run(['context', 'add', 'office', '-s', 'b'], { env })
     assert.deepEqual(await complete('re'), ['req', 'reply'])
-    assert.deepEqual(await complete('server', 'report', ''), ['connections', 'accounts', 'routes', 'leafnodes', 'traffic'])
+    assert.deepEqual(await complete('server', 'report', ''), ['connections', 'accounts', 'routes', 'leafnodes', 'traffic', 'lost'])
     assert.deepEqual(await complete('-s', 'pub', 'subj'), ['subjects'], 'pub is a value')
     assert.deepEqual(await complete('sub', '--tls'), ['--tlsca', '--tlscert', '--tlskey'])
     assert.deepEqual(await complete('sub', '--context', ''), ['office', 'shop'])

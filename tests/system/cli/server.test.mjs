@@ -126,6 +126,24 @@ test('operators see leaf nodes, hubs and those that are down, and can close a co
     await cluster.stop()
 })
 
+test('lost messages are reported with advice, and each account sees only its own', async () => {
+    const cluster = await Cluster.start(natterNode, 'max_payload: 1000')
+    const [one, two] = cluster.servers
+    assert.equal((await run(['server', 'report', 'lost', ...cluster.admin])).stderr, 'natter: no lost messages\n')
+    const { connect } = await import('node:net')
+    for (const user of ['ann', 'admin']) {
+        const socket = connect(two.port, '127.0.0.1').resume()
+        socket.write(`CONNECT {"user":"${user}","pass":"pw"}\r\nPUB large 1001\r\n`)
+        await new Promise((resolve) => socket.on('close', resolve))
+    }
+    const report = async (...how) => (await run(['server', 'report', 'lost', '--sort', 'account', ...how])).stdout
+    const all = await report(...cluster.admin)
+    assert.match(all, /^SERVER +ACCOUNT +REASON +MESSAGES\neast-2 +SHOP +too_large +1\neast-2 +SYS +too_large +1\n\ntoo_large: .*\n  Send smaller messages.*\n$/)
+    assert.equal(await report('--http', cluster.http), all)
+    assert.deepEqual(JSON.parse(await report('-s', one.url, '--json')).map((row) => [row.account, row.messages]), [['SHOP', 1]])
+    await cluster.stop()
+})
+
 test('monitoring ports show the same', async () => {
     const cluster = await Cluster.start(natterNode)
     await checkReports(cluster, ['--http', cluster.http])
