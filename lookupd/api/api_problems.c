@@ -190,6 +190,19 @@ static void check_hubs(struct problems *problems, const struct member *m)
     add_problem(problems, &problem, text);
 }
 
+static void check_losses(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "lost_messages", m->condition.losing_since_ns);
+    enum loss reason = m->condition.loss;
+    char text[320];
+
+    if (problem.since_wall_ns == 0)
+        return;
+    snprintf(text, sizeof text, "The node loses messages (%s): %s. %s", loss_name(reason),
+             loss_text(reason), loss_advice(reason));
+    add_problem(problems, &problem, text);
+}
+
 static void check_readiness(struct problems *problems, const struct member *m)
 {
     const struct problem problem = node_problem(m, "not_ready", m->since_wall_ns);
@@ -370,6 +383,7 @@ void api_problems(struct api_call *call)
         check_state(&problems, m);
         check_load(&problems, m);
         check_slow_consumers(&problems, m);
+        check_losses(&problems, m);
         check_expiry(&problems, node_problem(m, "certificate", 0), "A certificate of the node",
                      m->condition.cert_expires_s);
         check_subjects(&problems, m);

@@ -47,6 +47,25 @@ static uint64_t count_hubs_down(const json_t *varz)
     return count;
 }
 
+/* Slow consumers are a problem of their own. */
+static void read_losses(struct condition *condition, const json_t *counts, uint64_t now_wall_ns)
+{
+    uint64_t most = 0;
+
+    for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
+        uint64_t count = json_read_number(counts, loss_name(reason));
+
+        if (count > condition->lost_counts[reason] + most && !loss_is_routine(reason) &&
+            reason != LOSS_SLOW_CONSUMER) {
+            most = count - condition->lost_counts[reason];
+            condition->loss = reason;
+        }
+        condition->lost_counts[reason] = count;
+    }
+    note(&condition->losing_since_ns, condition->has_lost_counts && most > 0, now_wall_ns);
+    condition->has_lost_counts = true;
+}
+
 void condition_read(struct condition *condition, struct bytes json, uint64_t now_wall_ns)
 {
     json_t *answer = json_read(json);
@@ -66,6 +85,7 @@ void condition_read(struct condition *condition, struct bytes json, uint64_t now
         note(&condition->no_route_since_ns, condition->unreachable > 0, now_wall_ns);
         condition->hubs_down = count_hubs_down(varz);
         note(&condition->no_hub_since_ns, condition->hubs_down > 0, now_wall_ns);
+        read_losses(condition, json_object_get(own, "lost_msgs"), now_wall_ns);
     }
     json_decref(answer);
 }

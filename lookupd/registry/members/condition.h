@@ -8,6 +8,7 @@
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_CONDITION_H
 
 #include "lib/base/bytes.h"
+#include "lib/nats/loss.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -26,6 +27,11 @@ struct condition {
     unsigned memory_percent; /* of its limit */
     uint64_t unreachable;    /* other nodes of the cluster */
     uint64_t hubs_down;      /* in leafnodes.remotes */
+
+    bool has_lost_counts;
+    uint64_t lost_counts[LOSS_COUNT]; /* in the last answer */
+    uint64_t losing_since_ns; /* wall clock; 0: nothing was lost between the last two answers */
+    enum loss loss;           /* the most frequent reason between them */
 };
 
 #define CONDITION_MEMORY_PERCENT 85 /* from here on the node slows publishers down */

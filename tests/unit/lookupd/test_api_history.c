@@ -168,6 +168,37 @@ Test(api_problems, reported_by_the_node_itself)
     expect_part("/problems", "problems.4.kind", "\"no_hub\"");
 }
 
+/* Answers the next request for VARZ. */
+static void reports_losses(struct server *server, const char *counts)
+{
+    const char *request = NULL;
+
+    server->is_silent = true;
+    for (int second = 0; second < 100 && request == NULL; second++) {
+        says(server, "PONG\r\n");
+        pass(1);
+        request = strstr(hears(server), ".VARZ ");
+    }
+    cr_assert_not_null(request);
+    answers_daemon(server, request,
+                   text_of("{\"data\":{\"natter\":{\"lost_msgs\":{%s}}}}", counts));
+    reports_clients(server, 0);
+}
+
+Test(api_problems, lost_messages_while_their_number_grows)
+{
+    struct server *a = server_registers("a");
+
+    reports_losses(a, "\"out_of_memory\":50");
+    expect_part("/problems", "problems", "[]");
+    reports_losses(a, "\"out_of_memory\":51,\"route_full\":7,\"rate_limit\":99");
+    expect_part("/problems", "problems.0.text",
+                text_of("\"The node loses messages (route_full): %s. %s\"",
+                        loss_text(LOSS_ROUTE_FULL), loss_advice(LOSS_ROUTE_FULL)));
+    reports_losses(a, "\"out_of_memory\":51,\"route_full\":7,\"rate_limit\":200");
+    expect_part("/problems", "problems", "[]");
+}
+
 /* Reports routes to these nodes: "b c". */
 static void reports_routes(struct server *server, const char *others)
 {
