@@ -1,6 +1,6 @@
 # Whole clusters in one process: natter-sim runs random workloads, test_* single situations.
-set(sources client.c dial.c faults.c host.c knowledge.c leaf.c lookupd.c mesh.c mutation.c network.c node.c
-    oracle.c pick.c sim.c socket.c trace.c users.c ways.c wishes.c workload.c)
+set(sources client.c dial.c faults.c host.c knowledge.c leaf.c lookupd.c losses.c mesh.c mutation.c network.c
+    node.c oracle.c pick.c sim.c socket.c trace.c users.c ways.c wishes.c workload.c)
 set(figures figure.c leaf_figure.c lookupd_figure.c)
 
 add_library(natter_sim OBJECT ${sources})

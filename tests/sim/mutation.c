@@ -26,6 +26,8 @@ static const struct mistake mistakes[] = {
     {.name = "queue-twice", .of_node = MUTATION_QUEUE_TWICE},
     {.name = "lose-rerouted", .of_node = MUTATION_LOSE_REROUTED},
     {.name = "mix-accounts", .of_node = MUTATION_MIX_ACCOUNTS},
+    {.name = "forget-route-full", .of_node = MUTATION_FORGET_ROUTE_FULL},
+    {.name = "forget-unsent", .of_node = MUTATION_FORGET_UNSENT},
     {.name = "lookupd-keep-unwanted", .of_registry = REGISTRY_MUTATION_KEEP_UNWANTED},
     {.name = "lookupd-keep-silent", .of_registry = REGISTRY_MUTATION_KEEP_SILENT},
     {.name = "lookupd-forget-introduction", .of_registry = REGISTRY_MUTATION_FORGET_INTRODUCTION},

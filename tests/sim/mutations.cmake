@@ -17,7 +17,7 @@ set_target_properties(natter_broker_mutated natter_registry_mutated PROPERTIES
     EXPORT_COMPILE_COMMANDS OFF)
 
 foreach(mutation forget-rs-minus keep-duplicate-route skip-one-hop keep-lost-interest queue-twice
-        lose-rerouted mix-accounts lookupd-keep-unwanted lookupd-keep-silent
+        lose-rerouted mix-accounts forget-route-full forget-unsent lookupd-keep-unwanted lookupd-keep-silent
         lookupd-forget-introduction lookupd-mix-accounts)
     natter_add_test(sim/mutation_${mutation} LABELS sim slow TIMEOUT 300
         COMMAND ${CMAKE_CURRENT_LIST_DIR}/expect_caught

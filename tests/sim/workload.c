@@ -2,6 +2,7 @@
 
 #include "lib/nats/subject.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/losses.h"
 #include "tests/sim/pick.h"
 #include "tests/sim/sim.h"
 
@@ -207,6 +208,9 @@ static void start_cluster(struct sim *sim)
 
 static void run_exact_phase(struct sim *sim)
 {
+    struct sim_losses before = sim_losses_counted(sim);
+    struct sim_losses after;
+
     sim->oracle.is_exact = true;
     for (unsigned i = 0; i < EXACT_PUBLISHES; i++) {
         publish_randomly(sim);
@@ -215,6 +219,10 @@ static void run_exact_phase(struct sim *sim)
     wait_until_quiet(sim);
     sim_oracle_settle(sim);
     sim->oracle.is_exact = false;
+    after = sim_losses_counted(sim);
+    /* Without users, every member of a queue group may receive every subject. */
+    if (after.lost - before.lost != (sim->options.has_users ? after.refused - before.refused : 0))
+        sim_fail("all messages have arrived, but the nodes count some as lost");
 }
 
 /* --- queue groups whose members come and go -------------------------------------------------------- */
@@ -534,6 +542,11 @@ void workload_run(const struct workload *workload, struct workload_report *repor
     if (sim_happens(sim, 4))
         run_rename_phase(sim);
     disconnect_all_clients(sim);
+    if (workload->seed % 4 == 2) {
+        sim_losses_run(sim);
+        wait_until_known(sim, HEAL_SECONDS);
+        disconnect_all_clients(sim);
+    }
     wait_until_forgotten(sim);
     report->virtual_seconds = (double)sim->now_ns / 1e9;
     report->steps = sim->steps;

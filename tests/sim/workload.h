@@ -12,6 +12,7 @@
  *     exact   As above.
  *     rename  Sometimes the nodes restart with another cluster name, one after another, and find each other again.
  *     end     The clients leave; nothing of them is left.
+ *     count   Sometimes new clients lose messages. The nodes must count them: see losses.h.
  *
  * Threads  One. */
 #ifndef NATTER_TESTS_SIM_WORKLOAD_H
