@@ -22,8 +22,11 @@
 #define SAMPLE_IDLE_NS (25 * CLOCK_NS_A_US) /* idle time that pays for a sample */
 #define DEBT_NS_MAX (100 * CLOCK_NS_A_MS)   /* a busy phase is forgotten after so much idle time */
 #define SHIFT_MAX 8                         /* weights are powers of two */
-#define SHARD_STEP 64 /* unpaid samples that double the weight, after twice as many */
-#define PEER_STEP 4   /* a peer's samples within a second that double its highest weight */
+/* So many unpaid samples double the weight. The step grows with the recent samples: in lasting traffic, a short backlog would otherwise
+ * cause a few samples of high weight, which decide the error. */
+#define SHARD_STEP_MIN 64
+#define SHARD_STEP_SHARE 64
+#define PEER_STEP 4 /* a peer's samples within a second that double its highest weight */
 
 static_assert(1 << SHIFT_MAX == TRAFFIC_WEIGHT_MAX, "both name the highest weight");
 
@@ -63,6 +66,7 @@ struct traffic {
     struct random random; /* its own, so that sampling does not change the shard's other choices */
     uint64_t paid_ns;     /* the shard's idle time that has paid for samples */
     uint32_t unpaid;      /* samples */
+    uint32_t recent;      /* samples; halved in each short period */
     uint32_t period;      /* the short one */
     uint64_t msgs;        /* for the average size; both are halved in each short period */
     uint64_t bytes;
@@ -283,6 +287,11 @@ static uint32_t hash_sender(struct peer *p)
     return p->sampler.sender_hash;
 }
 
+static uint32_t shard_step(const struct traffic *t)
+{
+    return SHARD_STEP_MIN + t->recent / SHARD_STEP_SHARE;
+}
+
 static void add_sample(struct traffic *t, struct peer *from, const struct traffic_sample *sample)
 {
     uint32_t weight = UINT32_C(1) << from->sampler.shift;
@@ -302,9 +311,14 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
     uint32_t hash = bytes_hash(a.subject);
 
     if (a.period != t->period) {
+        uint32_t step_before = shard_step(t);
+        unsigned periods = a.period - t->period < 31 ? a.period - t->period : 31;
+
         t->period = a.period;
-        t->msgs /= 2;
-        t->bytes /= 2;
+        t->msgs >>= periods;
+        t->bytes >>= periods;
+        t->recent >>= periods;
+        t->unpaid = t->unpaid / step_before * shard_step(t); /* the weight stays */
     }
     t->msgs += weight;
     t->bytes += a.tally.bytes;
@@ -324,6 +338,7 @@ static unsigned pay_for_sample(struct traffic *t, const struct shard *shard)
 {
     uint64_t spare_ns = shard->now_ns - shard->busy_ns - shard->busy_ns / 2; /* may wrap around */
     int64_t balance_ns = (int64_t)(spare_ns - t->paid_ns);
+    uint32_t step = shard_step(t);
 
     if (balance_ns >= (int64_t)SAMPLE_IDLE_NS) {
         uint64_t paid = (uint64_t)balance_ns / SAMPLE_IDLE_NS;
@@ -333,9 +348,10 @@ static unsigned pay_for_sample(struct traffic *t, const struct shard *shard)
     } else if (balance_ns < -(int64_t)DEBT_NS_MAX) {
         t->paid_ns = spare_ns + DEBT_NS_MAX;
     }
-    if (t->unpaid < (SHIFT_MAX + 2) * SHARD_STEP - 1)
-        t->unpaid++;
-    return t->unpaid < SHARD_STEP ? 0 : t->unpaid / SHARD_STEP - 1;
+    t->recent++;
+    if (++t->unpaid >= (SHIFT_MAX + 2) * step)
+        t->unpaid = (SHIFT_MAX + 2) * step - 1;
+    return t->unpaid < step ? 0 : t->unpaid / step - 1;
 }
 
 /* The next group of messages begins behind the current one. Its sample is at a random place, so that no rhythm of a publisher matters. */

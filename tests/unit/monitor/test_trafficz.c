@@ -212,7 +212,7 @@ Test(trafficz, option_switches_counting_off_and_on)
 
 /* --- heavy traffic ----------------------------------------------------------------------------- */
 
-/* 100,000 messages a second for a minute, in groups of 100. A fixed rhythm of 1000 messages has one for each of 20 subjects, and
+/* 100,000 messages a second for a minute, in groups of 100, but each second a tenth of them at once. A fixed rhythm of 1000 messages has one for each of 20 subjects, and
  * 100 for another one. The rest goes to a million subjects. */
 Test(trafficz, finds_each_subject_with_a_thousandth_of_the_traffic_among_a_million)
 {
@@ -229,7 +229,9 @@ Test(trafficz, finds_each_subject_with_a_thousandth_of_the_traffic_among_a_milli
             count_message(c, 'h', 99, 16);
         else
             count_message(c, 'n', noise++ % 1000000, 16);
-        if (i % 100 == 99)
+        if (i % 100000 == 89999)
+            fixture.now_ns += 100 * CLOCK_NS_A_MS;
+        if (i % 100 == 99 && i % 100000 < 90000)
             fixture.now_ns += CLOCK_NS_A_MS;
     }
     page = get_json("/trafficz?limit=21");
@@ -240,6 +242,7 @@ Test(trafficz, finds_each_subject_with_a_thousandth_of_the_traffic_among_a_milli
         snprintf(subject, sizeof subject, "h.%d", i);
         expect_about(page, subject, "msgs_rate", 100);
         expect_about(page, subject, "bytes_rate", 1600);
+        cr_expect_lt(number_of(find_subject(page, subject), "msgs_margin"), 500, "of 6000");
     }
 }
 
