@@ -575,6 +575,17 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum de
         delivery_flush(d->shard);
 }
 
+void delivery_refuse_routed(struct peer *from, struct account *account, enum loss reason,
+                            const struct event *message)
+{
+    struct event event = *message;
+
+    if (message->kind != EVENT_TRACED || tracing_begin(from, account, &event))
+        lost_count_one(from, reason, account, message->subject);
+    if (message->kind == EVENT_TRACED)
+        tracing_end(from->shard);
+}
+
 void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event)
 {
     struct publisher nobody = {.account = account, .scope = DELIVER_TO_ALL, .is_response = true};

@@ -227,6 +227,10 @@ bool delivery_publish(struct client *from, const struct event *event, struct blo
 void delivery_publish_routed(struct peer *from, struct account *account, enum delivery_scope scope,
                              const struct route_event *event, struct block *holder);
 
+/* Counts a message from another server as lost, instead of publishing it. If it asks for a trace, that gives the reason. */
+void delivery_refuse_routed(struct peer *from, struct account *account, enum loss reason,
+                            const struct event *message);
+
 /* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it. Returns true. */
 bool delivery_publish_alone(struct client *from, const struct event *event, struct block *holder);
 

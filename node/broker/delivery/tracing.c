@@ -217,18 +217,6 @@ void tracing_end(struct shard *shard)
     message_trace_free(trace);
 }
 
-void tracing_report_refusal(struct peer *from, struct account *account, const struct event *e)
-{
-    enum loss reason = from->shard->last_loss;
-    struct event copy = *e;
-
-    if (e->kind != EVENT_TRACED)
-        return;
-    tracing_begin(from, account, &copy);
-    from->shard->last_loss = reason;
-    tracing_end(from->shard);
-}
-
 /* --- on its way in ---------------------------------------------------------------------------- */
 
 void tracing_note_mapping(struct shard *shard, struct bytes to)

@@ -43,9 +43,6 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e);
 /* Delivers the current batch, and ends this shard's part of the trace, if there is one. */
 void tracing_end(struct shard *shard);
 
-/* Traces a message from another server that is lost on arrival, for shard->last_loss. Does nothing unless it asks for a trace. */
-void tracing_report_refusal(struct peer *from, struct account *account, const struct event *e);
-
 /* Whether the current message must reach no client. */
 static inline bool tracing_is_only(const struct shard *shard)
 {

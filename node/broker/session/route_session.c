@@ -15,7 +15,6 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/shard/lost.h"
 #include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
@@ -199,7 +198,7 @@ static enum status on_route_message(struct route *route, const struct route_even
     if (route->is_restricted &&
         !route_permissions_import(route->peer.shard, account, e->message.subject)) {
         if (e->queues.len == 0) {
-            lost_count_one(&route->peer, LOSS_ROUTE_DENIED, account, e->message.subject);
+            delivery_refuse_routed(&route->peer, account, LOSS_ROUTE_DENIED, &e->message);
             return STATUS_OK;
         }
         scope = DELIVER_REROUTED; /* members on other nodes may receive it */

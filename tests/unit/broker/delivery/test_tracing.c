@@ -398,6 +398,44 @@ Test(tracing, message_from_a_node_is_reported_and_numbered_further_for_leaf_node
     cr_expect_str_eq(fake_leaf_heard(leaf), with_headers("HMSG a", DEST "Nats-Trace-Hop: 2.1\r\n"));
 }
 
+Test(tracing, message_that_the_node_may_not_import_gets_the_reason)
+{
+    struct fake_route *b;
+
+    cluster_open(1);
+    configure("of_nodes { import: { deny: a } }");
+    b = tracing_node("b");
+    fake_route_say(b, "RS+ $G trace\r\n");
+    fake_route_say(b, with_headers("HMSG $G a", ONLY));
+    cr_expect_str_eq(steps_in(fake_route_heard(b)),
+                     "in kind=1 name=b acc=$G subj=a reason=route_denied");
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_ROUTE_DENIED], 0, "it was only a trace");
+}
+
+Test(tracing, full_route_and_slow_subscriber_are_the_reasons_of_their_entries)
+{
+    struct fake_route *b;
+    struct client *bob;
+    struct client *ann;
+
+    cluster_open(1);
+    fixture.options.cluster_max_pending = 1000;
+    fixture.options.max_pending = 2000;
+    b = tracing_node("b");
+    ann = join(0);
+    bob = join(0);
+    fake_route_say(b, "RS+ $G far\r\n");
+    while (fixture.broker.losses.by_reason[LOSS_ROUTE_FULL] == 0)
+        say(ann, "PUB far 1\r\nx\r\n");
+    cr_expect_str_eq(trace(ann, "far", DEST),
+                     "in acc=$G subj=far; eg kind=1 name=b reason=route_full");
+    say(bob, "SUB near 1\r\n");
+    while (bob->peer.outbox.pending < 1970)
+        say(ann, "PUB near 1\r\nx\r\n");
+    cr_expect_str_eq(trace(ann, "near", DEST),
+                     "in acc=$G subj=near; eg sub=near reason=slow_consumer");
+}
+
 /* A larger message would close the connection. */
 Test(tracing, hop_does_not_make_a_message_too_large_for_a_leaf_node)
 {
