@@ -241,6 +241,45 @@ Test(connection, client_may_be_gone_when_the_node_writes_its_last_messages, .tim
     wait_for_end();
 }
 
+static void kick_first_client(struct worker *worker, void *arg)
+{
+    (void)arg;
+    peer_close(connection_at(worker, 1)->peer, STATUS_KICKED);
+    connection_flush(connection_at(worker, 1));
+}
+
+static void drop_unsent(struct worker *worker, void *arg)
+{
+    (void)arg;
+    connection_drop_unsent(worker);
+}
+
+Test(connection, output_of_a_closed_client_counts_as_lost_when_it_is_given_up, .timeout = TIMEOUT)
+{
+    static char message[BULK_BYTES];
+    const struct losses *losses = &node.broker.global.losses;
+    struct stream subscriber;
+    struct stream publisher;
+
+    start_node();
+    join(&subscriber, "SUB foo 1\r\n");
+    join(&publisher, "");
+    move_client(1, 0);
+    move_client(2, 0);
+    write_publish(message, BULK_BYTES);
+    for (int i = 0; i < BULK_MESSAGES; i++)
+        say_bytes(&publisher, message, BULK_BYTES);
+    say_and_wait(&publisher, "");
+    run_on_worker(0, kick_first_client, NULL);
+    cr_expect_eq(usage_lost_total(losses), 0, "it can still read them");
+    run_on_worker(0, drop_unsent, NULL);
+    cr_expect_gt(losses->by_reason[LOSS_OUT_OF_MEMORY], 0);
+    cr_expect_eq(usage_lost_total(losses) + losses->perhaps, BULK_MESSAGES);
+    stream_close(&subscriber);
+    stream_close(&publisher);
+    stop_node();
+}
+
 /* --- busy publishers -------------------------------------------------------------------------- */
 
 #define BURST_BYTES (BLOCK_BYTES + 20000) /* does not fit one read */
