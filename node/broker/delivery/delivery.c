@@ -236,9 +236,14 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
 
     delivery_flush(shard);
     d->plan = plan_find(shard, from->account, subject, from->origins);
-    d->subject = d->plan == NULL ? subject : plan_subject(d->plan);
-    d->subject_len = 0;
     d->account = from->account;
+    if (d->plan == NULL) {
+        d->subject = subject;
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
+        return false;
+    }
+    d->subject = plan_subject(d->plan);
+    d->subject_len = 0;
     d->from = from->peer;
     d->client_ref = from->peer == NULL ? from->client_ref
                                        : (struct client_ref){.cid = from->peer->cid,
@@ -255,10 +260,8 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     d->scope = from->scope;
     d->refused_by = from->refused_by;
     d->queues = from->queues;
-    d->batch_limit = d->plan != NULL && d->plan->delivers_singly ? 1 : BATCH_MAX;
-    if (d->plan == NULL)
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
-    return d->plan != NULL;
+    d->batch_limit = d->plan->delivers_singly ? 1 : BATCH_MAX;
+    return true;
 }
 
 /* To compare the receivers of two subjects takes a third of the time of a message. If that was in vain so often, do it only once for as
@@ -684,13 +687,14 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
 
         if (block != NULL)
             block_adopt(block, &shard->blocks);
-        if (m.tail_len > 0)
+        if (m.tail_len > 0) {
             is_behind = receive_message(shard, &from, record, &m, block) || is_behind;
-        else
+        } else {
             lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
                                              .count = 1,
                                              .account = record->account,
                                              .subject = record->subject});
+        }
         if (block != NULL)
             block_unref(block);
     }

@@ -523,11 +523,12 @@ bool system_requests_receive(struct system_account *system, const struct event *
     if (message->reply.len == 0 && !request.kind->needs_no_reply)
         return true;
     choose_queue(&request);
-    if (!add_request(&request))
+    if (!add_request(&request)) {
         lost_count(system->home, &(struct lost){.reason = LOSS_SYSTEM_BUSY,
                                                 .count = 1,
                                                 .account = &broker->system,
                                                 .subject = message->subject});
+    }
     schedule(system, system->home->now_ns);
     return true;
 }
