@@ -398,27 +398,44 @@ __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const st
 
 /* --- publishing ------------------------------------------------------------------------------- */
 
+/* These three are not inlined, so that delivery_publish() has no registers to save. */
+__attribute__((noinline)) static bool publish_to_nobody(struct client *c, const struct event *event)
+{
+    struct delivery *d = c->peer.shard->delivery;
+
+    d->had_no_subscribers = true;
+    if (c->no_responders && event->reply.len > 0) {
+        d->plan = NULL;
+        no_responders_send(c, event->reply);
+    }
+    return !unrouted_is_configured(c) || unrouted_publish(c, event);
+}
+
+/* For extra blanks or leading zeros: subscribers get a normal form. */
+__attribute__((noinline)) static bool publish_without_tail(struct client *c,
+                                                           const struct event *event)
+{
+    return delivery_begin(c, event, NULL) && publish_normalized(c->peer.shard, event);
+}
+
+__attribute__((noinline)) static bool flush_full_batch(struct delivery *d)
+{
+    delivery_flush(d->shard);
+    return !delivery_is_over_budget(d);
+}
+
 bool delivery_publish(struct client *c, const struct event *event, struct block *holder)
 {
     struct delivery *d = c->peer.shard->delivery;
 
     if (d->plan->bypasses_batch) {
-        if (d->plan->crosses_accounts)
-            return delivery_publish_alone(c, event, holder);
-        d->had_no_subscribers = true;
-        if (c->no_responders && event->reply.len > 0) {
-            d->plan = NULL;
-            no_responders_send(c, event->reply);
-        }
-        return !unrouted_is_configured(c) || unrouted_publish(c, event);
+        return d->plan->crosses_accounts ? delivery_publish_alone(c, event, holder)
+                                         : publish_to_nobody(c, event);
     }
-    if (event->tail.len == 0) /* extra blanks or leading zeros: subscribers get a normal form */
-        return delivery_begin(c, event, NULL) && publish_normalized(d->shard, event);
+    if (event->tail.len == 0)
+        return publish_without_tail(c, event);
     add_message(d, event, event->tail);
-    if (d->batch.count < d->batch_limit)
-        return true;
-    delivery_flush(d->shard);
-    return !delivery_is_over_budget(d);
+    return d->batch.count < d->batch_limit || flush_full_batch(d);
 }
 
 /* Asks the other node to throttle the account, too: once each time. Otherwise it would go on sending messages that are dropped
