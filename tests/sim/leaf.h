@@ -1,6 +1,6 @@
 /* leaf: connects simulated nodes as leaf nodes and hubs.
  *
- *     sim_leaf_begin(leaf, hub);      before both start; either may be a node of a cluster
+ *     sim_leaf_begin(leaf, hub);      before both start; either may be a node of a cluster; again for a second hub
  *
  * The leaf node connects again when it has lost its hub, and as long as the hub is down.
  *
@@ -15,13 +15,21 @@
 struct sim_end;
 struct sim_node;
 
+#define SIM_HUBS_MAX 2
+
+/* One of a node's remotes. */
+struct sim_hub {
+    struct deadline dial; /* first */
+    struct sim_node *leaf;
+    struct sim_node *node;
+};
+
 /* What a node needs to have leaf nodes, and to be one. Zeroed: neither. */
 struct sim_leaf {
     struct leafnodes leafnodes;
-    struct sim_node *node; /* NULL: it has no leaf connections */
-    struct sim_node *hub;  /* NULL: it only has leaf nodes */
-    struct leaf_remote remote;
-    struct deadline dial;
+    struct sim_node *node;             /* NULL: it has no leaf connections */
+    struct sim_hub hubs[SIM_HUBS_MAX]; /* options.leaf_remote_count of them */
+    struct leaf_remote remotes[SIM_HUBS_MAX];
 };
 
 void sim_leaf_begin(struct sim_node *leaf, struct sim_node *hub);

@@ -20,7 +20,7 @@ enum { NODES = 6, CLIENTS = 12, MESSAGES = 60, SEEDS = 12 };
 static const char *const subjects[] = {"a", "a.b", "a.c", "d"};
 static const char *const patterns[] = {"a", "a.*", "a.b", ">", "d"};
 
-static struct sim *begin(uint64_t seed)
+static struct sim *plan(uint64_t seed)
 {
     static const char *const clusters[NODES] = {"top", "top", "middle", "middle", "e", "f"};
     struct sim *sim = sim_new(&(struct sim_options){
@@ -38,9 +38,19 @@ static struct sim *begin(uint64_t seed)
             node->options.seeds.count = 1;
         }
     }
+    return sim;
+}
+
+static struct sim *start(struct sim *sim)
+{
     for (unsigned i = 0; i < NODES; i++)
         sim_node_start(&sim->nodes[i]);
     return sim;
+}
+
+static struct sim *begin(uint64_t seed)
+{
+    return start(plan(seed));
 }
 
 static void add_clients(struct sim *sim)
@@ -177,6 +187,48 @@ Test(leafnodes, ring_delivers_no_message_twice)
         for (unsigned i = 0; i < 10; i++) {
             publish_everywhere(sim);
             sim_run_seconds(sim, 5);
+        }
+        sim_free(sim);
+    }
+}
+
+/* Returns how many connections between leaf nodes and hubs are up. */
+static uint32_t count_connections(const struct sim *sim)
+{
+    uint32_t ends = 0;
+
+    for (unsigned i = 0; i < NODES; i++)
+        ends += leafnodes_count(&sim->nodes[i].leaf.leafnodes);
+    return ends / 2;
+}
+
+/* Whether one more connection from <leaf> to <hub> leaves the tree as it is. */
+static bool keeps_tree(unsigned leaf, unsigned hub)
+{
+    bool is_same_cluster = leaf == hub || (leaf / 2 == hub / 2 && leaf < 4);
+
+    return is_same_cluster || hub + 2 == leaf;
+}
+
+/* Most of these rings enter a cluster at one node, and leave it at the other. */
+Test(leafnodes, any_further_connection_delivers_no_message_twice)
+{
+    for (unsigned pair = 0; pair < NODES * NODES; pair++) {
+        unsigned leaf = pair / NODES;
+        unsigned hub = pair % NODES;
+        struct sim *sim;
+
+        if (keeps_tree(leaf, hub))
+            continue;
+        sim = plan(pair + seed_count());
+        sim_leaf_begin(&sim->nodes[leaf], &sim->nodes[hub]);
+        start(sim);
+        add_clients(sim);
+        for (unsigned i = 0; i < 4; i++) {
+            sim_run_seconds(sim, SETTLE_SECONDS);
+            publish_everywhere(sim);
+            cr_expect_leq(count_connections(sim), 4, "n%u is a leaf node of n%u", leaf + 1,
+                          hub + 1);
         }
         sim_free(sim);
     }

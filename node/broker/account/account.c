@@ -84,10 +84,15 @@ static void list_if_changed(struct account *account)
 /* Of this node's clients. */
 static const struct interest_source own_client = {.members = 1};
 
-bool account_link_learns(const struct account_link *link, const struct interest_source *source)
+bool account_link_learns(const struct account_link *link, const struct interest_source *source,
+                         struct bytes pattern)
 {
-    return (source->origin == 0 || link->origin != source->origin) &&
-           !(link->is_hub && (source->is_hub || source->is_node));
+    if (source->origin != 0 && link->origin == source->origin)
+        return false;
+    /* Between hubs in one direction only, so that only the newer connection is closed. */
+    if (interest_is_for_rings(pattern))
+        return link->is_natter && !(link->is_hub && link->cid < source->hub_cid);
+    return !(link->is_hub && (source->is_hub || source->is_node));
 }
 
 void account_link_tell(struct account_link *link, const struct interest_change *what, bool is_added)
@@ -129,7 +134,7 @@ void account_tell_links(struct account *account, const struct subscription *sub,
                                    .weight = source->members};
 
     for (struct account_link *link = account->links; link != NULL; link = link->next) {
-        if (account_link_learns(link, source))
+        if (account_link_learns(link, source, what.pattern))
             account_link_tell(link, &what, is_added);
     }
 }

@@ -52,7 +52,16 @@ struct interest_source {
     bool is_hub;      /* it came from a hub: only leaf nodes learn of it */
     bool is_node;     /* it came from another node of the cluster: only leaf nodes learn of it */
     uint32_t members; /* of the queue group; otherwise 1 */
+    uint64_t hub_cid; /* with <is_hub>: the connection */
 };
+
+/* Subjects for the detection of rings, which only natter learns of: see leafnode/leaf.h. */
+#define INTEREST_RING_PREFIX "$LDS.natter."
+
+static inline bool interest_is_for_rings(struct bytes pattern)
+{
+    return bytes_start_with(pattern, bytes_of_str(INTEREST_RING_PREFIX));
+}
 
 /* Returns the number that stands for a cluster of leaf nodes: never 0, unless the name is empty. */
 static inline uint64_t interest_origin(struct bytes cluster)
@@ -65,7 +74,9 @@ static inline uint64_t interest_origin(struct bytes cluster)
 struct account_link {
     struct account_link *next;
     uint64_t origin; /* identifies the other side's cluster */
+    uint64_t cid;
     bool is_hub;
+    bool is_natter;
     bool has_failed;                /* memory ran out: it must be closed */
     struct local_interest interest; /* what it learns */
     _Atomic bool *has_changes;      /* set when <interest> has changed */
@@ -193,8 +204,9 @@ void account_remove_from(struct account *account, struct subscription *sub,
 void account_tell_links(struct account *account, const struct subscription *sub,
                         const struct interest_source *source, bool is_added);
 
-/* Whether a link learns of interest from this source. */
-bool account_link_learns(const struct account_link *link, const struct interest_source *source);
+/* Whether a link learns of interest in <pattern> from this source. */
+bool account_link_learns(const struct account_link *link, const struct interest_source *source,
+                         struct bytes pattern);
 
 /* Counts interest for one link. If memory runs out, sets <has_failed>. */
 void account_link_tell(struct account_link *link, const struct interest_change *what,

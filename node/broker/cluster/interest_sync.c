@@ -36,6 +36,8 @@ static enum receivers receivers_of(const struct cluster *cluster, const struct a
         return NO_NODES;
     if (change->queue.len > 0 && !route_permissions_import(cluster->home, account, change->pattern))
         return NATTER_NODES;
+    if (interest_is_for_rings(change->pattern))
+        return NATTER_NODES;
     return ALL_NODES;
 }
 

@@ -4,6 +4,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -21,7 +22,8 @@ static struct interest_source source_of(const struct leaf *leaf, const struct su
     return (struct interest_source){.origin = leaf->told.origin,
                                     .cluster = leaf_cluster_name(leaf),
                                     .is_hub = leaf->is_hub,
-                                    .members = subscription_members(sub)};
+                                    .members = subscription_members(sub),
+                                    .hub_cid = leaf->is_hub ? leaf->peer.cid : 0};
 }
 
 static bool is_interest(const void *item, const void *key)
@@ -104,10 +106,12 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
     return is_at_limit(leaf) ? STATUS_TOO_MANY_SUBSCRIPTIONS : add_interest(leaf, change);
 }
 
-/* --- what the other side learns --------------------------------------------------------------- */
+/* --- rings ------------------------------------------------------------------------------------ */
 
-void leaf_loop_subject(const struct broker *broker, const struct account *account,
-                       char out[LEAF_LOOP_SUBJECT_LEN])
+#define RING_SUBJECT_LEN (sizeof INTEREST_RING_PREFIX - 1 + 16)
+
+static void write_loop_subject(const struct broker *broker, const struct account *account,
+                               char out[LEAF_LOOP_SUBJECT_LEN])
 {
     char text[LEAF_LOOP_SUBJECT_LEN + 1];
 
@@ -116,6 +120,69 @@ void leaf_loop_subject(const struct broker *broker, const struct account *accoun
              account->index & 0xffffff);
     memcpy(out, text, LEAF_LOOP_SUBJECT_LEN);
 }
+
+/* The end of a node's ring subject. Nodes number their accounts differently, so it depends on the name. */
+static uint64_t ring_number(const char *server_id, const struct account *account)
+{
+    return bytes_digest(bytes_of_str(server_id), bytes_digest(account_name(account), 0));
+}
+
+static void tell_ring_subjects(struct leaf *leaf)
+{
+    const struct shard *shard = leaf->peer.shard;
+    char loop[LEAF_LOOP_SUBJECT_LEN];
+    char ring[RING_SUBJECT_LEN + 1];
+    struct interest_change what = {.pattern = bytes_of(loop, sizeof loop), .weight = 1};
+
+    write_loop_subject(shard->broker, leaf->account, loop);
+    account_link_tell(&leaf->told, &what, true);
+    if (!leaf->is_natter || (!leaf->account->has_cluster && shard->options->leaf_remote_count < 2))
+        return;
+    snprintf(ring, sizeof ring, INTEREST_RING_PREFIX "%016llx",
+             (unsigned long long)ring_number(shard->broker->server_id, leaf->account));
+    what.pattern = bytes_of_str(ring);
+    account_link_tell(&leaf->told, &what, true);
+}
+
+static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
+{
+    const struct broker *broker = leaf->peer.shard->broker;
+    char digits[RING_SUBJECT_LEN + 1] = "";
+    uint64_t number;
+
+    if (subject.len != RING_SUBJECT_LEN || !bytes_skip(&subject, INTEREST_RING_PREFIX))
+        return false;
+    memcpy(digits, subject.data, subject.len);
+    number = strtoull(digits, NULL, 16);
+    for (const struct route *r = broker->cluster == NULL ? NULL : broker->cluster->routes;
+         r != NULL; r = r->next) {
+        if (cluster_has_node(r) && ring_number(r->info.server_id, leaf->account) == number)
+            return true;
+    }
+    return ring_number(broker->server_id, leaf->account) == number;
+}
+
+bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
+{
+    char own[LEAF_LOOP_SUBJECT_LEN];
+
+    if (!bytes_start_with(subject, bytes_of_str("$LDS.")))
+        return false;
+    write_loop_subject(leaf->peer.shard->broker, leaf->account, own);
+    return bytes_equal(subject, bytes_of(own, sizeof own)) ||
+           is_ring_subject_of_cluster(leaf, subject);
+}
+
+bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster)
+{
+    for (const struct leaf *l = hub->leafnodes->first; l != NULL; l = l->next) {
+        if (l->account == hub->account && !l->is_hub && strcmp(l->cluster, cluster) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* --- what the other side learns --------------------------------------------------------------- */
 
 static struct interest_source source_of_subscription(const struct subscription *sub)
 {
@@ -138,28 +205,25 @@ static bool tell_existing(struct interest_entry *entry, void *arg)
                                    .queue = subscription_queue(sub),
                                    .weight = source.members};
 
-    if (account_link_learns(link, &source))
+    if (account_link_learns(link, &source, what.pattern))
         account_link_tell(link, &what, true);
     return !link->has_failed;
 }
 
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster)
 {
-    char loop_subject[LEAF_LOOP_SUBJECT_LEN];
-    struct interest_change loop = {.pattern = bytes_of(loop_subject, sizeof loop_subject),
-                                   .weight = 1};
-
-    leaf_loop_subject(leaf->peer.shard->broker, account, loop_subject);
     leaf->account = account;
     leaf->last_account = account;
     atomic_fetch_add(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
     leaf->told.origin = interest_origin(cluster);
+    leaf->told.cid = leaf->peer.cid;
     leaf->told.is_hub = leaf->is_hub;
+    leaf->told.is_natter = leaf->is_natter;
     leaf->told.has_changes = &leaf->leafnodes->has_changes;
     local_interest_init(&leaf->told.interest);
     account_write(account);
-    account_link_tell(&leaf->told, &loop, true);
+    tell_ring_subjects(leaf);
     account_link_tell_configured(&leaf->told, account, true);
     interest_each(&account->interest, tell_existing, &leaf->told);
     leaf->told.next = account->links;

@@ -9,6 +9,10 @@
  * cluster has its own connection to the hub. No side learns of interest that came from itself, or from another server of the same
  * cluster, nor receives such messages.
  *
+ * Rings are found by interest that returns. The loop subject of NATS finds those that return to the same node. A node with a cluster or
+ * several hubs also announces a ring subject (INTEREST_RING_PREFIX), which all nodes of its cluster recognize. That one also passes from
+ * other nodes and hubs to hubs. nats-servers never learn of it: old ones return such subjects to the cluster that they come from.
+ *
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
@@ -122,9 +126,11 @@ static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
     return bytes_of_str(leaf->cluster);
 }
 
-/* Writes the account's subject for the detection of rings. */
-void leaf_loop_subject(const struct broker *broker, const struct account *account,
-                       char out[LEAF_LOOP_SUBJECT_LEN]);
+/* Whether the other side's interest in <subject> shows that the connections form a ring. Looks at each node of the cluster. */
+bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
+
+/* Whether a server of <cluster> is a leaf node of this one, in the account of <hub>. */
+bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf node's cluster, or else
  * names this connection. False when out of memory. */

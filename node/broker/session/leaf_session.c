@@ -11,6 +11,7 @@
 #include "node/auth/credentials.h"
 #include "node/auth/rate_limit.h"
 #include "node/broker/client/client_rate_limit.h"
+#include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
@@ -343,14 +344,36 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
     return st;
 }
 
+/* The connections form a ring: what one server sends would come back. */
+static enum status refuse_loop(struct leaf *leaf)
+{
+    char text[ACCOUNT_NAME_MAX + 128];
+
+    log_event(
+        LOG_ERROR, "leafnode.loop",
+        "peer=\"%s\" ip=%s port=%u account=\"%s\" reason=\"the connections between leaf nodes "
+        "and hubs form a ring\"",
+        leaf->name, leaf->peer.ip, leaf->peer.port, leaf->account->name);
+    snprintf(text, sizeof text,
+             "Loop detected for leafnode account=\"%s\". Delaying attempt to reconnect for 30s",
+             leaf->account->name);
+    peer_send_error(&leaf->peer, bytes_of_str(text));
+    leaf->pause_ns = LOOP_PAUSE_NS;
+    return STATUS_LEAF_LOOP;
+}
+
 static enum status enter_remote_account(struct leaf *leaf, const struct server_info *info)
 {
     struct broker *broker = leaf->peer.shard->broker;
+    const char *cluster = info->cluster == NULL ? leaf->name : info->cluster;
+    enum status st;
 
     snprintf(leaf->remote_account, sizeof leaf->remote_account, "%s",
              text_or_empty(info->remote_account));
-    return enter_account(leaf, broker_account(broker, bytes_of_str(leaf->remote->account)),
-                         info->cluster == NULL ? leaf->name : info->cluster);
+    st = enter_account(leaf, broker_account(broker, bytes_of_str(leaf->remote->account)), cluster);
+    if (st == STATUS_OK && leaf->is_hub && leaf_has_cluster_below(leaf, cluster))
+        return refuse_loop(leaf);
+    return st;
 }
 
 static enum status handle_info(struct leaf *leaf, const struct server_info *info)
@@ -396,42 +419,17 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e, struc
 
 /* --- interest and messages -------------------------------------------------------------------- */
 
-/* The connections form a ring: what one server sends would come back. */
-static enum status refuse_loop(struct leaf *leaf)
-{
-    char text[ACCOUNT_NAME_MAX + 128];
-
-    log_event(
-        LOG_ERROR, "leafnode.loop",
-        "peer=\"%s\" ip=%s port=%u account=\"%s\" reason=\"the connections between leaf nodes "
-        "and hubs form a ring\"",
-        leaf->name, leaf->peer.ip, leaf->peer.port, leaf->account->name);
-    snprintf(text, sizeof text,
-             "Loop detected for leafnode account=\"%s\". Delaying attempt to reconnect for 30s",
-             leaf->account->name);
-    peer_send_error(&leaf->peer, bytes_of_str(text));
-    leaf->pause_ns = LOOP_PAUSE_NS;
-    return STATUS_LEAF_LOOP;
-}
-
-static bool is_own_loop_subject(const struct leaf *leaf, struct bytes subject)
-{
-    char own[LEAF_LOOP_SUBJECT_LEN];
-
-    if (!bytes_start_with(subject, bytes_of_str("$LDS.")))
-        return false;
-    leaf_loop_subject(leaf->peer.shard->broker, leaf->account, own);
-    return bytes_equal(subject, bytes_of(own, sizeof own));
-}
-
 static enum status set_interest(struct leaf *leaf, const struct route_event *e, uint32_t weight)
 {
     struct interest_change change = {
         .pattern = e->message.subject, .queue = e->message.queue, .weight = weight};
+    const struct cluster *cluster = leaf->peer.shard->broker->cluster;
 
     leaf->peer.active_ns = leaf->peer.shard->now_ns;
     leaf->peer.shard->delivery->work_ns += WORK_NS_AN_INTEREST_CHANGE;
-    if (weight > 0 && is_own_loop_subject(leaf, e->message.subject))
+    if (cluster != NULL && interest_is_for_rings(e->message.subject))
+        leaf->peer.shard->delivery->work_ns += cluster->route_count * WORK_NS_A_NODE;
+    if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
         return refuse_loop(leaf);
     /* No message would pass, so other nodes need not know. */
     if (weight > 0 && leaf->user != NULL && !subject_has_wildcard(e->message.subject) &&

@@ -1,3 +1,4 @@
+#include "lib/base/clock.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
@@ -155,4 +156,31 @@ Test(leaf_routing, denied_subject_cannot_be_reached_indirectly)
     cr_expect_str_eq(heard(ali), "", "by a response");
     fake_leaf_say(leaf, "LMSG ask.7 in 1\r\nx\r\n");
     cr_expect_eq(count_of(heard(ali), "HMSG stock.7 "), 1);
+}
+
+/* --- rings ------------------------------------------------------------------------------------ */
+
+/* nats-server 2.9 would pass it to the other nodes of the cluster that it comes from. */
+Test(leaf_routing, nats_servers_do_not_learn_ring_subjects)
+{
+    struct fake_route *natter = natter_dials_in("b");
+    struct fake_route *nats = fake_route_dials_in("c");
+    struct leaf *hub = fake_hub_accepts("");
+    struct leaf *west = fake_leaf_joins("west");
+    struct leaf *north = fake_leaf_joins("north");
+
+    fake_leaf_heard(hub);
+    fake_leaf_say(west, "LS+ $LDS.natter.0123456789abcdef\r\n");
+    cr_expect_eq(count_of(fake_route_heard(natter), "$LDS.natter."), 1);
+    cr_expect_eq(count_of(fake_route_heard(nats), "$LDS.natter."), 0);
+    cr_expect_str_eq(fake_leaf_heard(hub), "");
+    cr_expect_str_eq(fake_leaf_heard(north), "");
+}
+
+Test(leaf_routing, hub_whose_cluster_is_also_a_leaf_node_is_a_ring)
+{
+    fake_leaf_joins("west");
+    cr_expect(!fake_hub_accepts(",\"cluster\":\"north\"")->peer.is_closing);
+    fake_hub_accepts(",\"cluster\":\"west\"");
+    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_A_SECOND);
 }
