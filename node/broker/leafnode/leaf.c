@@ -284,8 +284,15 @@ static void send_text(struct leaf *leaf, struct bytes text)
     }
 }
 
-/* Removes the lines about subjects that the other side does not accept. It filters the messages for wildcards itself. */
-static void remove_denied(const struct leaf *leaf, struct buffer *text)
+/* Whether the other side accepts interest in <subject>. It filters the messages for wildcards itself. */
+static bool is_told(const struct leaf_permissions *sends, struct bytes subject)
+{
+    return subject_has_wildcard(subject) || leaf_permissions_allow(sends, subject);
+}
+
+/* Keeps the lines about subjects that <sends> allows, and that <before> does not. <before> may be NULL. */
+static void keep_allowed(struct buffer *text, const struct leaf_permissions *sends,
+                         const struct leaf_permissions *before)
 {
     struct bytes rest = buffer_bytes(text);
     struct buffer kept;
@@ -298,7 +305,7 @@ static void remove_denied(const struct leaf *leaf, struct buffer *text)
 
         bytes_take_word(&words, &subject); /* LS+ or LS- */
         bytes_take_word(&words, &subject);
-        if (subject_has_wildcard(subject) || leaf_permissions_allow(&leaf->sends, subject))
+        if (is_told(sends, subject) && (before == NULL || !is_told(before, subject)))
             buffer_put(&kept, bytes_of(rest.data, len));
         rest = bytes_after(rest, len);
     }
@@ -319,7 +326,8 @@ static void send_changes(struct leaf *leaf)
     has_failed = leaf->told.has_failed || text.has_failed;
     account_write_end(leaf->account);
     if (!has_failed && leaf_permissions_bytes(&leaf->sends) > 0) {
-        remove_denied(leaf, &text); /* may take long, so not while others wait for the account */
+        /* may take long, so not while others wait for the account */
+        keep_allowed(&text, &leaf->sends, NULL);
         has_failed = text.has_failed;
     }
     if (has_failed)
@@ -327,6 +335,40 @@ static void send_changes(struct leaf *leaf)
     else
         send_text(leaf, buffer_bytes(&text));
     buffer_fini(&text);
+}
+
+/* Announces or withdraws the known interest that <sends> allows, and <before> does not. */
+static void send_difference(struct leaf *leaf, const struct leaf_permissions *sends,
+                            const struct leaf_permissions *before, bool is_added)
+{
+    struct interest_change change;
+    struct buffer text;
+
+    if (leaf->account == NULL || leaf_permissions_bytes(before) == 0)
+        return;
+    buffer_init(&text, SIZE_MAX);
+    account_read(leaf->account);
+    for (uint32_t at = 0; local_interest_next(&leaf->told.interest, &at, &change);) {
+        change.weight = is_added ? change.weight : 0;
+        write_change(&text, &change);
+    }
+    account_read_end(leaf->account);
+    if (!text.has_failed)
+        keep_allowed(&text, sends, before);
+    if (text.has_failed)
+        peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
+    else if (text.len > 0)
+        send_text(leaf, buffer_bytes(&text));
+    buffer_fini(&text);
+}
+
+void leaf_set_sent(struct leaf *leaf, struct leaf_permissions *sends)
+{
+    send_difference(leaf, &leaf->sends, sends, false);
+    send_difference(leaf, sends, &leaf->sends, true);
+    leaf_permissions_fini(&leaf->sends);
+    leaf->sends = *sends;
+    *sends = (struct leaf_permissions){0};
 }
 
 void leafnodes_sync(struct leafnodes *leafnodes)

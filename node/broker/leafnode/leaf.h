@@ -148,6 +148,9 @@ void leaf_unregister(struct leaf *leaf);
 /* Replaces what the other side accepts. Takes the strings, and leaves *accepts empty. */
 void leaf_set_accepted(struct leaf *leaf, struct leaf_permissions *accepts);
 
+/* The same for what it sends. Tells it of the interest that it accepts now, and withdraws what it accepts no more. */
+void leaf_set_sent(struct leaf *leaf, struct leaf_permissions *sends);
+
 /* Whether the leaf may receive a message that came from <from>, or NULL, and from the cluster of leaf nodes <origin>, or 0. Its
  * permissions are checked by the plan. */
 bool leaf_may_receive(const struct leaf *leaf, const struct peer *from, uint64_t origin);

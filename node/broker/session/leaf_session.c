@@ -328,19 +328,23 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
 static enum status set_permissions(struct leaf *leaf, const struct server_info *info)
 {
     struct leaf_permissions accepts = {0};
+    struct leaf_permissions sends = {0};
     enum status st = leaf_permissions_read(info->export, &accepts);
 
     if (st == STATUS_OK)
-        st = leaf_permissions_read(info->import, &leaf->sends);
+        st = leaf_permissions_read(info->import, &sends);
     if (st == STATUS_LINE_TOO_LONG)
         snprintf(leaf->failure, sizeof leaf->failure, "its permissions have more than %d subjects",
                  LEAF_PERMISSIONS_MAX);
     if (st == STATUS_OK && !(leaf_permissions_deny(&accepts, leaf->remote->denied_exports) &&
-                             leaf_permissions_deny(&leaf->sends, leaf->remote->denied_imports)))
+                             leaf_permissions_deny(&sends, leaf->remote->denied_imports)))
         st = STATUS_OUT_OF_MEMORY;
-    if (st == STATUS_OK)
+    if (st == STATUS_OK) {
         leaf_set_accepted(leaf, &accepts);
+        leaf_set_sent(leaf, &sends);
+    }
     leaf_permissions_fini(&accepts);
+    leaf_permissions_fini(&sends);
     return st;
 }
 
@@ -393,7 +397,7 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
         callbacks->learned(callbacks->arg, leaf->dial, &info->leafnode_urls);
     if (info->connect_info || info->import != NULL || info->export != NULL)
         st = set_permissions(leaf, info);
-    if (st == STATUS_OK && leaf->account == NULL && info->connect_info)
+    if (st == STATUS_OK && leaf->account == NULL && info->connect_info && !leaf->peer.is_closing)
         st = enter_remote_account(leaf, info);
     return st;
 }

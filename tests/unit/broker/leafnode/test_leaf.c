@@ -706,6 +706,16 @@ Test(leaf_session, hub_permissions_are_obeyed)
     cr_expect_str_eq(fake_leaf_heard(hub), "LMSG up.1 1\r\nx\r\n");
 }
 
+Test(leaf_session, hub_learns_the_interest_that_its_new_permissions_allow)
+{
+    struct leaf *hub = fake_hub_accepts(",\"import\":{\"allow\":[\"old\",\"both\"]}");
+
+    say(join(0), "SUB old 1\r\nSUB both 2\r\nSUB new q 3\r\nSUB never 4\r\nSUB > 5\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LS+ old\r\nLS+ both\r\nLS+ >\r\n");
+    fake_leaf_say(hub, "INFO {\"import\":{\"allow\":[\"both\",\"new\"]}}\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LS- old\r\nLS+ new q 1\r\n");
+}
+
 Test(leaf_session, denied_imports_and_exports_do_not_cross)
 {
     struct leaf *hub;
