@@ -213,7 +213,7 @@ static bool may_take(struct shard *shard, const struct plan_remote *remote)
     if (p == NULL || p->is_closing)
         return false;
     if (p->type == PEER_LEAF)
-        return leaf_may_receive(leaf_of(p), d->from, d->leaf_origin);
+        return leaf_may_receive(leaf_of(p), d->from, d->leaf_origin) && queue_reroute_may_cross(d);
     return may_go_to_nodes(d) && remote->origin != d->leaf_origin;
 }
 

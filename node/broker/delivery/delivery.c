@@ -570,21 +570,21 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum de
         d->account != account || d->scope != scope || !bytes_equal(d->queues, queues) ||
         !bytes_equal(d->origins, origins) || !bytes_equal(d->stored_subject, stored_subject) ||
         !bytes_equal(d->leaf_cluster, leaf_cluster)) {
-        bool is_rerouted = queue_reroute_is_marked(queues);
+        unsigned refused_by = queue_reroute_read_mark(queues);
         struct publisher from = {.peer = peer,
                                  .account = account,
                                  .scope = scope,
-                                 .refused_by = is_rerouted ? REFUSED_BY_NODE : 0,
+                                 .refused_by = refused_by,
                                  .queues = queues,
                                  .stored_subject = stored_subject,
                                  .leaf_cluster = leaf_cluster,
                                  .origins = origins};
 
         if (m->kind == EVENT_TRACED) {
-            publish_traced(&from, is_rerouted ? NULL : mappings, m);
+            publish_traced(&from, refused_by != 0 ? NULL : mappings, m);
             return;
         }
-        if ((mappings != NULL && !is_rerouted && publish_mapped(&from, mappings, m, holder)) ||
+        if ((mappings != NULL && refused_by == 0 && publish_mapped(&from, mappings, m, holder)) ||
             !begin_routed_batch(&from, m, holder))
             return;
     }

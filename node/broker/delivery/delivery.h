@@ -49,7 +49,11 @@ enum delivery_scope {
 
 /* The places that already refused a queue message. It visits the other shards and nodes in a fixed order, each
  * once. */
-enum { REFUSED_BY_SHARD = 1, REFUSED_BY_NODE = 2 };
+enum {
+    REFUSED_BY_SHARD = 1,
+    REFUSED_BY_NODE = 2,
+    REFUSED_BY_CLUSTER = 4 /* added for each leaf connection that it has crossed since */
+};
 
 /* One message that a queue group sends to a member on another node. */
 struct route_assignment {

@@ -7,6 +7,7 @@
 #include "node/broker/delivery/deliver.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
@@ -411,11 +412,6 @@ static struct bytes write_queue_names(struct delivery *d, struct queue_set *queu
     return bytes_of(d->names, len);
 }
 
-static bool is_natter(struct peer *p)
-{
-    return p->type == PEER_LEAF ? leaf_of(p)->is_natter : route_is_natter(route_of(p));
-}
-
 /* Sends on a message that is only for a queue group. natter learns that from the repeated name. */
 static void send_for_queue_only(struct shard *shard, uint64_t cid, struct bytes name,
                                 const struct selection *span)
@@ -423,11 +419,12 @@ static void send_for_queue_only(struct shard *shard, uint64_t cid, struct bytes 
     struct peer *to = shard_find(shard, cid);
     struct route_targets targets = {.cids = &cid, .count = 1, .queues = name};
 
-    if (to != NULL && is_natter(to) && 2 * name.len <= DELIVERY_QUEUES_MAX) {
-        memcpy(shard->delivery->names + name.len, name.data, name.len);
-        targets.queues.len = 2 * name.len;
-    }
-    send_to_routes(shard, &targets, span);
+    if (to != NULL)
+        targets.queues = queue_reroute_write_mark(shard->delivery, name.len, to);
+    if (targets.queues.len > 0)
+        send_to_routes(shard, &targets, span);
+    else
+        delivery_lose(shard, LOSS_TOO_LARGE, span->count, to);
 }
 
 /* Sends the messages in <span> to one node. If not all group names fit, sends further copies for

@@ -144,7 +144,7 @@ struct leaf_search {
 
 /* How well the message goes there; 0: it must not. natter delivers it only to the queue group, so it may go to a hub even from another
  * node of this cluster, and as a last resort back to the cluster that it comes from. It returns to its sender only once: the repeated name
- * shows that it has been there. Through other nodes of both clusters it can still go round in a circle, while all members refuse it. */
+ * shows that it has been there. */
 static int rank_of(const struct leaf_search *search, const struct leaf *leaf)
 {
     const struct delivery *d = search->delivery;
@@ -188,7 +188,7 @@ static struct leaf *choose_leaf(struct shard *shard, struct bytes queue, bool *i
     uint32_t visited = INTEREST_VISITS_MAX;
 
     *is_sender = false;
-    if (shard->broker->leafnodes == NULL)
+    if (shard->broker->leafnodes == NULL || !queue_reroute_may_cross(d))
         return NULL;
     account_read(d->account);
     interest_match(&d->account->interest, plan_subject(d->plan), find_leaf, &search, &visited);
@@ -201,13 +201,50 @@ static struct leaf *choose_leaf(struct shard *shard, struct bytes queue, bool *i
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
-bool queue_reroute_is_marked(struct bytes queues)
+/* Removes the first name from <queues> while the next one is the same. Returns how often. */
+static unsigned skip_repeated_names(struct bytes *queues)
 {
+    struct bytes rest = *queues;
     struct bytes first;
-    struct bytes second;
+    struct bytes name;
+    unsigned count = 0;
 
-    return queues.len > 0 && bytes_take_word(&queues, &first) &&
-           bytes_take_word(&queues, &second) && bytes_equal(first, second);
+    if (rest.len == 0 || !bytes_take_word(&rest, &first))
+        return 0;
+    for (struct bytes at = rest; bytes_take_word(&rest, &name) && bytes_equal(name, first);
+         at = rest) {
+        *queues = at;
+        count++;
+    }
+    return count;
+}
+
+unsigned queue_reroute_read_mark(struct bytes queues)
+{
+    unsigned count = skip_repeated_names(&queues);
+
+    if (count > QUEUE_REROUTE_CROSSINGS_MAX)
+        count = QUEUE_REROUTE_CROSSINGS_MAX + 1;
+    return count == 0 ? 0 : REFUSED_BY_NODE + (count - 1) * REFUSED_BY_CLUSTER;
+}
+
+bool queue_reroute_may_cross(const struct delivery *d)
+{
+    return d->refused_by / REFUSED_BY_CLUSTER < QUEUE_REROUTE_CROSSINGS_MAX;
+}
+
+struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct peer *to)
+{
+    const struct leaf *leaf = leaf_of(to);
+    size_t count = 2 + d->refused_by / REFUSED_BY_CLUSTER + (leaf != NULL);
+
+    if (leaf != NULL ? !leaf->is_natter : !route_is_natter(route_of(to)))
+        count = 1;
+    if (count * len > DELIVERY_QUEUES_MAX)
+        count = 0;
+    for (size_t i = 1; i < count; i++)
+        memcpy(d->names + i * len, d->names, len);
+    return bytes_of(d->names, count * len);
 }
 
 /* Sends the chain of messages to the home shard. */
@@ -258,8 +295,6 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
     struct delivery *d = shard->delivery;
     bool was_rerouted = (d->refused_by & REFUSED_BY_NODE) != 0;
     struct peer *from;
-    struct bytes names; /* "w w " */
-    struct bytes once;  /* "w " */
     uint32_t reached = 0;
     enum loss obstacle;
 
@@ -272,11 +307,8 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
     }
     memcpy(d->names, queue.data, queue.len);
     d->names[queue.len] = ' ';
-    memcpy(d->names + queue.len + 1, d->names, queue.len + 1);
-    names = bytes_of(d->names, 2 * (queue.len + 1));
-    once = bytes_of(d->names, queue.len + 1);
     if (shard->index != SHARD_HOME)
-        return send_to_home(shard, once, first);
+        return send_to_home(shard, bytes_of(d->names, queue.len + 1), first);
     from = sender_of(shard);
     if (from != NULL && from->type == PEER_LEAF) {
         was_rerouted = false; /* no node of this cluster has seen it */
@@ -291,16 +323,17 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
             leaf == NULL || is_sender
                 ? choose_next_node(shard, queue, &d->batch.messages[at], was_rerouted)
                 : NULL;
+        struct peer *to = route != NULL ? &route->peer : leaf != NULL ? &leaf->peer : NULL;
+        struct bytes names =
+            to == NULL ? bytes_of("", 0) : queue_reroute_write_mark(d, queue.len + 1, to);
 
         first = d->next[at];
         d->next[at] = BATCH_END;
-        if (route != NULL)
-            forward_message(shard, route->peer.cid, route_is_natter(route) ? names : once, at);
-        else if (leaf != NULL)
-            forward_message(shard, leaf->peer.cid, leaf->is_natter ? names : once, at);
+        if (names.len > 0)
+            forward_message(shard, to->cid, names, at);
         else
-            lose_chain(shard, LOSS_NO_QUEUE_MEMBER, at);
-        reached += route != NULL || leaf != NULL;
+            lose_chain(shard, to == NULL ? LOSS_NO_QUEUE_MEMBER : LOSS_TOO_LARGE, at);
+        reached += names.len > 0;
     }
     return reached;
 }
@@ -322,8 +355,7 @@ static uint32_t reroute_groups(struct shard *shard, bool only_absent)
     uint64_t named = 0;
     uint32_t reached = 0;
 
-    if (queue_reroute_is_marked(rest))
-        bytes_take_word(&rest, &name); /* skip the repeated name */
+    skip_repeated_names(&rest);
     while (d->work_ns < work_max_ns && bytes_take_word(&rest, &name)) {
         named++;
         if (only_absent && plan_find_queue(d->plan, name) != NULL)

@@ -12,7 +12,8 @@
  * first one, and from there only to later ones. nats-servers do not know the repeated name and may send the
  * message back, so they get it only from nodes without any matching member.
  *
- * If no other node has members, the message goes to a leaf node or hub that has, or back to the one that sent it.
+ * If no other node has members, the message goes to a leaf node or hub that has, or back to the one that sent it. Clusters have no
+ * such order. So the name is repeated once more for each leaf connection, and the message crosses at most QUEUE_REROUTE_CROSSINGS_MAX.
  *
  * Threads   the shard's. Only the home shard knows the other nodes; other shards hand it the messages.
  * Costs     a search of the account's interest for each message. */
@@ -24,6 +25,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define QUEUE_REROUTE_CROSSINGS_MAX 16
+
+struct delivery;
+struct peer;
 struct plan;
 struct shard;
 
@@ -31,8 +36,14 @@ struct shard;
  * follows d->next. Returns how many could be sent. */
 uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first);
 
-/* Whether the queue groups named in a message from another node begin with a repeated name. */
-bool queue_reroute_is_marked(struct bytes queues);
+/* Returns <refused_by> (delivery.h) of a message from another server: not 0 if <queues> begins with a repeated name. */
+unsigned queue_reroute_read_mark(struct bytes queues);
+
+/* Whether the batch may cross another leaf connection. */
+bool queue_reroute_may_cross(const struct delivery *d);
+
+/* d->names begins with a name and a blank, <len> bytes together. Repeats them as <to> needs it, and returns all. Empty: too long. */
+struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct peer *to);
 
 /* Sends on the whole batch, for each group in d->queues. */
 uint32_t queue_reroute_all(struct shard *shard);

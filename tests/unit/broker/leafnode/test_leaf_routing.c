@@ -1,4 +1,5 @@
 #include "lib/base/clock.h"
+#include "node/broker/delivery/queue_reroute.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
@@ -131,9 +132,46 @@ Test(leaf_routing, queue_message_returns_to_a_leaf_node_only_once)
 
     west->is_natter = true;
     fake_leaf_say(west, "LS+ > audit 1\r\nLMSG x | audit 1\r\nx\r\n");
-    cr_expect_str_eq(fake_leaf_heard(west), "LMSG x | audit audit 1\r\nx\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "LMSG x | audit audit audit 1\r\nx\r\n");
     fake_leaf_say(west, "LMSG x | audit audit 1\r\nx\r\n"); /* it has been there already */
     cr_expect_str_eq(fake_leaf_heard(west), "");
+}
+
+/* Plays two clusters whose members refuse the message, so that each passes it on. Returns how often it arrives. */
+static int pass_between(struct leaf *sides[2], const char *line)
+{
+    int count = 0;
+
+    for (; *line != '\0' && count < 100; count++) {
+        fake_leaf_say(sides[count % 2], text_of("%s", line));
+        line = fake_leaf_heard(sides[(count + 1) % 2]);
+    }
+    return count;
+}
+
+Test(leaf_routing, queue_message_does_not_go_round_for_ever)
+{
+    struct leaf *sides[] = {fake_leaf_joins("west"), fake_leaf_joins("north")};
+
+    for (int i = 0; i < 2; i++) {
+        sides[i]->is_natter = true;
+        fake_leaf_say(sides[i], "LS+ jobs w 1\r\n");
+    }
+    for (int i = 0; i < 2; i++)
+        fake_leaf_heard(sides[i]);
+    cr_expect_eq(pass_between(sides, "LMSG jobs | w w 1\r\nx\r\n"),
+                 QUEUE_REROUTE_CROSSINGS_MAX + 1);
+}
+
+Test(leaf_routing, other_nodes_learn_how_often_a_queue_message_has_crossed)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct leaf *west = fake_leaf_joins("west");
+
+    fake_route_say(b, "RS+ $G jobs w 1\r\n");
+    fake_route_heard(b);
+    fake_leaf_say(west, "LMSG jobs | w w w w 1\r\nx\r\n");
+    cr_expect_eq(count_of(fake_route_heard(b), " jobs | w w w w "), 1);
 }
 
 Test(leaf_routing, denied_subject_cannot_be_reached_indirectly)
