@@ -202,6 +202,11 @@ socklen_t address_to_socket(const char *ip, uint16_t port, struct sockaddr_stora
     return sizeof in6;
 }
 
+bool address_is_any(const char *host)
+{
+    return host[0] == '\0' || strcmp(host, "::") == 0 || strcmp(host, "0.0.0.0") == 0;
+}
+
 size_t address_to_url(const char *host, unsigned port, char out[ADDRESS_URL_SIZE])
 {
     bool in_brackets = strchr(host, ':') != NULL;

@@ -59,6 +59,9 @@ socklen_t address_to_socket(const char *ip, uint16_t port, struct sockaddr_stora
  * 0 if <ip> is not an IP address. */
 uint64_t address_network(const char *ip);
 
+/* Whether a server that listens on <host> listens on all addresses. */
+bool address_is_any(const char *host);
+
 /* Writes "host:port", with brackets around an IPv6 address, and a NUL. Returns the length without the NUL. <host>
  * has at most ADDRESS_HOST_MAX bytes. */
 size_t address_to_url(const char *host, unsigned port, char out[ADDRESS_URL_SIZE]);

@@ -146,11 +146,6 @@ static void add_url(struct url_list *list, const char *host, unsigned port)
     list->count++;
 }
 
-static bool is_any_address(const char *host)
-{
-    return host[0] == '\0' || strcmp(host, "::") == 0 || strcmp(host, "0.0.0.0") == 0;
-}
-
 /* False if the system does not return the machine's addresses. Logs only the first failure. */
 static bool list_addresses(struct client_port *port, struct interfaces *out)
 {
@@ -180,7 +175,7 @@ static bool update_urls(struct client_port *port)
     if (options.advertise != NULL && options.advertise[0] != '\0' &&
         address_parse(bytes_of_str(options.advertise), number, &address, &error))
         add_url(&list, address.host, (unsigned)address.port);
-    else if (!is_any_address(options.host))
+    else if (!address_is_any(options.host))
         add_url(&list, options.host, number);
     else if (!list_addresses(port, &all))
         return false;

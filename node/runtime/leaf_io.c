@@ -5,6 +5,7 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/net/dialler.h"
+#include "lib/net/interfaces.h"
 #include "lib/settings/settings_url.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/broker/shard/broker.h"
@@ -477,6 +478,29 @@ bool leaf_io_init(struct leaf_io *leaf_io, struct worker *home)
     return leaf_io->resolver != NULL;
 }
 
+/* Uses leafnodes.advertise, else the address that the port listens on, else the first one of the machine. */
+static void choose_own_url(struct leaf_io *leaf_io, const struct options *options)
+{
+    struct address address = {.port = leaf_io->leafnodes.port};
+    const char *host = options->leafnode_host;
+    struct interfaces all;
+    struct net_error error;
+
+    if (options->leafnode_advertise != NULL && options->leafnode_advertise[0] != '\0') {
+        if (!address_parse(bytes_of_str(options->leafnode_advertise), leaf_io->leafnodes.port,
+                           &address, &error))
+            return;
+        host = address.host;
+    } else if (address_is_any(host)) {
+        if (!interfaces_list(strchr(host, ':') == NULL ? AF_INET : AF_UNSPEC, &all, &error) ||
+            all.count == 0)
+            return;
+        host = all.ips[0];
+    }
+    address_to_url(host, (unsigned)address.port, leaf_io->url);
+    leaf_io->home->shard.broker->leafnode_url = leaf_io->url;
+}
+
 bool leaf_io_start(struct leaf_io *leaf_io)
 {
     const struct options *options = leaf_io->home->shard.options;
@@ -486,6 +510,8 @@ bool leaf_io_start(struct leaf_io *leaf_io)
                            (int)options->leafnode_port, "leafnodes"))
             return false;
         leaf_io->leafnodes.port = (uint16_t)listener_port(leaf_io->acceptor.listener);
+        if (!options->leafnode_no_advertise)
+            choose_own_url(leaf_io, options);
         acceptor_serve(&leaf_io->acceptor, on_accepted, leaf_io);
     }
     for (struct leaf_dial *dial = leaf_io->dials; dial != NULL; dial = dial->next)

@@ -11,6 +11,7 @@
 #define NATTER_NODE_RUNTIME_LEAF_IO_H
 
 #include "lib/net/acceptor.h"
+#include "lib/net/address.h"
 #include "lib/net/resolver.h"
 #include "lib/net/tls_context.h"
 #include "node/broker/leafnode/leaf.h"
@@ -26,7 +27,8 @@ struct leaf_io {
     struct acceptor acceptor;
     struct tls_context *tls; /* for leaf nodes; NULL: not encrypted */
     struct resolver *resolver;
-    struct leaf_dial *dials; /* one for each hub */
+    struct leaf_dial *dials;    /* one for each hub */
+    char url[ADDRESS_URL_SIZE]; /* for broker.leafnode_url */
     bool is_stopped;
 };
 

@@ -348,19 +348,30 @@ Test(leafnodes, leaf_node_returns_when_its_hub_restarts)
 }
 
 /* The hub names the addresses of all its servers. */
-Test(leafnodes, leaf_node_connects_to_another_server_of_its_hub)
+static void connect_to_another_server(const char *kinds)
 {
     struct cluster *cluster;
     natsConnection *client;
 
     hub2_lines = "leafnodes { listen: \"127.0.0.1:-1\", authorization { user: site, password: "
                  "secret } }";
-    cluster = begin("nats nats natter");
+    cluster = begin(kinds);
     client = mixed_client(LEAF);
     mixed_settle(client, mixed_client(HUB2));
+    mixed_settle(mixed_client(HUB2), client); /* the address has come before this interest */
     cluster_kill(cluster, HUB);
     mixed_settle(client, mixed_client(HUB2));
     end();
+}
+
+Test(leafnodes, leaf_node_connects_to_another_server_of_its_hub)
+{
+    connect_to_another_server("nats natter natter");
+}
+
+Test(leafnodes, leaf_node_of_a_natter_hub_connects_to_another_server)
+{
+    connect_to_another_server("natter nats nats");
 }
 
 /* --- two servers without clusters ------------------------------------------------------------- */

@@ -115,6 +115,8 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         info.connect_urls = broker_urls_for(&broker->own_urls[PORT_NATS], route->peer.ip);
         info.ws_connect_urls = broker_urls_for(&broker->own_urls[PORT_WEBSOCKET], route->peer.ip);
     }
+    if (broker->leafnode_url != NULL)
+        info.leafnode_urls = (struct server_urls){.items = &broker->leafnode_url, .count = 1};
     if (options->cluster_advertise != NULL && options->cluster_advertise[0] != '\0' &&
         route_url_read(bytes_of_str(options->cluster_advertise), cluster->port, &url)) {
         route_url_write(url.host, url.port, url_text);

@@ -1,6 +1,7 @@
 #include "node/broker/leafnode/leaf.h"
 
 #include "lib/base/buffer.h"
+#include "lib/nats/route_url.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -424,6 +425,40 @@ struct account *leaf_or_client_account(struct peer *p)
     const struct client *client = client_of(p);
 
     return leaf != NULL ? leaf->account : client != NULL ? client->account : NULL;
+}
+
+/* --- addresses -------------------------------------------------------------------------------- */
+
+/* A loopback address only works on the same machine. */
+static bool can_dial(const char *ip, const char *text)
+{
+    struct route_url url;
+
+    return route_url_read(bytes_of_str(text), LEAF_PORT, &url) && strlen(text) < ROUTE_URL_SIZE &&
+           (!server_info_is_loopback(url.host) || server_info_is_loopback(ip));
+}
+
+struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const char *ip,
+                                       const char *items[LEAF_URLS_MAX])
+{
+    const struct broker *broker = leafnodes->home->broker;
+    size_t count = 0;
+
+    if (broker->leafnode_url == NULL)
+        return (struct server_urls){.items = items};
+    /* Older routes follow in the list, and replace newer ones. */
+    for (const struct route *r = broker->cluster == NULL ? NULL : broker->cluster->routes;
+         r != NULL; r = r->next) {
+        const struct server_urls *urls = &r->info.leafnode_urls;
+
+        if (cluster_has_node(r) && urls->count > 0 && can_dial(ip, urls->items[0]))
+            items[count++ % (LEAF_URLS_MAX - 1)] = urls->items[0];
+    }
+    if (count >= LEAF_URLS_MAX)
+        count = LEAF_URLS_MAX - 1;
+    if (can_dial(ip, broker->leafnode_url))
+        items[count++] = broker->leafnode_url;
+    return (struct server_urls){.items = items, .count = count};
 }
 
 /* --- counters --------------------------------------------------------------------------------- */

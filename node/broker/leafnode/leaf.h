@@ -112,8 +112,12 @@ struct leafnodes {
     struct leaf_callbacks callbacks;
     struct shard_stats past;  /* traffic of closed connections */
     uint16_t port;            /* that leaf nodes connect to; 0: none */
+    uint64_t urls_digest;     /* of the addresses that leaf nodes were told last */
     _Atomic bool has_changes; /* a leaf has something to learn: see leafnodes_sync() */
 };
+
+/* Addresses of this cluster that a leaf node learns. Each change costs a line for every leaf node, so large clusters name only some. */
+#define LEAF_URLS_MAX 16
 
 /* Returns NULL if the peer is none. */
 static inline struct leaf *leaf_of(struct peer *p)
@@ -168,6 +172,11 @@ struct shard_stats leafnodes_traffic(const struct leafnodes *leafnodes);
 /* Returns the connection to one of the addresses of <remote>, or NULL: it is down. */
 const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
                                       const struct leaf_remote *remote);
+
+/* Lists where a leaf node at <ip> can connect to this cluster: this node, and those that it has known longest. The strings are valid until
+ * a route changes. */
+struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const char *ip,
+                                       const char *items[LEAF_URLS_MAX]);
 
 /* Sends what the leafs have to learn of their accounts' interest. Call it at the end of a turn, and before a message: the reply may come
  * at once. */

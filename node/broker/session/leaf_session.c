@@ -64,12 +64,13 @@ static void copy_cluster_name(struct broker *broker, char out[SERVER_INFO_NAME_M
     broker_read_end(broker);
 }
 
-static void send_info(struct leaf *leaf)
+/* <is_accepted>: it answers CONNECT. Only leaf nodes that have logged in learn addresses. */
+static void send_info(struct leaf *leaf, bool is_accepted)
 {
     const struct broker *broker = leaf->peer.shard->broker;
     const struct options *options = leaf->peer.shard->options;
     const struct auth *auth = options_leaf_auth(options);
-    static const char *const no_urls[1];
+    const char *urls[LEAF_URLS_MAX];
     struct server_info info = {.server_id = broker->server_id,
                                .server_name = broker->server_name,
                                .version = NATTER_VERSION,
@@ -85,7 +86,7 @@ static void send_info(struct leaf *leaf)
                                .client_id = leaf->peer.cid,
                                .nonce = leaf->nonce,
                                .info_on_connect = true,
-                               .leafnode_urls = {.items = no_urls}};
+                               .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
     char line[SERVER_INFO_LINE_MAX];
     char *import = NULL;
@@ -95,9 +96,12 @@ static void send_info(struct leaf *leaf)
     copy_cluster_name(leaf->peer.shard->broker, cluster);
     info.cluster = cluster;
     if (leaf->account != NULL) {
+        info.leafnode_urls = leafnodes_list_urls(leaf->leafnodes, leaf->peer.ip, urls);
+        info.nonce = NULL;
+    }
+    if (leaf->account != NULL && is_accepted) {
         info.connect_info = true;
         info.remote_account = leaf->account->name;
-        info.nonce = NULL;
         info.import = import = leaf_permissions_write(&leaf->accepts);
         info.export = export = leaf_permissions_write(&leaf->sends);
     }
@@ -107,6 +111,23 @@ static void send_info(struct leaf *leaf)
     peer_send(&leaf->peer, bytes_of(line, len));
     free(import);
     free(export);
+}
+
+void leaf_session_update_urls(struct leafnodes *leafnodes)
+{
+    const char *items[LEAF_URLS_MAX];
+    struct server_urls urls = leafnodes_list_urls(leafnodes, "127.0.0.1", items);
+    uint64_t digest = 0;
+
+    for (size_t i = 0; i < urls.count; i++)
+        digest += bytes_digest(bytes_of_str(items[i]), 0);
+    if (digest == leafnodes->urls_digest)
+        return;
+    leafnodes->urls_digest = digest;
+    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+        if (l->account != NULL && l->dial == NULL)
+            send_info(l, false);
+    }
 }
 
 /* Writes the name of a leaf node's cluster as other nodes learn it: without blanks, and never empty. */
@@ -232,7 +253,7 @@ static enum status accept_leaf(struct leaf *leaf)
     close_duplicates(leaf);
     if (has_too_many_leafs(leaf->leafnodes, leaf->account))
         return STATUS_ACCOUNT_FULL;
-    send_info(leaf); /* before LS+ */
+    send_info(leaf, true); /* before LS+ */
     leaf_events_begin(leaf);
     leaf_login_end(leaf);
     return STATUS_OK;
@@ -848,7 +869,7 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
     else
         expect_greeting(leaf);
     if (dialled == NULL)
-        send_info(leaf);
+        send_info(leaf, false);
     return leaf;
 }
 

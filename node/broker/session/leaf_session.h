@@ -49,4 +49,7 @@ void leaf_session_handshake_failed(struct leaf *leaf, const char *reason);
 /* Reports the result of a password check: STATUS_OK, STATUS_NOT_AUTHORIZED, or STATUS_VERIFIER_FULL if it was not completed. */
 void leaf_session_verified(struct leaf *leaf, enum status verdict);
 
+/* Call it when routes have changed. Tells the leaf nodes if they can connect to other addresses now. */
+void leaf_session_update_urls(struct leafnodes *leafnodes);
+
 #endif

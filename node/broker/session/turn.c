@@ -7,6 +7,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/session/leaf_session.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
@@ -165,6 +166,8 @@ void turn_end(struct shard *shard)
     }
     if (cluster != NULL) {
         interest_sync_changes(cluster);
+        if (cluster->has_changed && leafnodes != NULL)
+            leaf_session_update_urls(leafnodes);
         membership_turn_end(cluster);
     }
     if (leafnodes != NULL)

@@ -69,6 +69,7 @@ struct broker {
 
     struct cluster *cluster;     /* used by the home shard only; NULL: no cluster */
     struct leafnodes *leafnodes; /* leafnode/leaf.h; NULL: none are configured */
+    const char *leafnode_url; /* "host:port" that leaf nodes learn; NULL: none. Set at the start */
 
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */

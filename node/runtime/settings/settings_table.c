@@ -386,6 +386,13 @@ static const struct option options_table[] = {
     {"leafnodes.port", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_INTEGER, FIELD(leafnode_port),
      .min = -1, .max = 65535, .default_label = "disabled",
      .help = "Listen for leaf nodes on this port; -1 picks a free one"},
+    {"leafnodes.advertise", "leafnode_advertise", NULL, NULL, SECTION_LEAFNODES, OPTION_ADDRESS,
+     FIELD(leafnode_advertise), .default_label = "the address it listens on",
+     .help = "Tell leaf nodes that they can also connect to this address. Leaf nodes of other "
+             "nodes are told, too"},
+    {"leafnodes.no_advertise", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL,
+     FIELD(leafnode_no_advertise),
+     .help = "Do not tell leaf nodes any addresses, for example behind a load balancer"},
     TLS_OPTIONS("leafnodes.tls.", SECTION_LEAFNODES, leafnode_tls, TLS_NO_FLAG),
     {"leafnodes.tls.handshake_first", "first immediate", NULL, NULL, SECTION_LEAFNODES,
      OPTION_DURATION, FIELD(leafnode_tls_first_ns), .min = 0, .max = DURATION_MAX,
@@ -505,8 +512,6 @@ static const struct unsupported_option unsupported_table[] = {
      "leafnodes.minimum_version",
      .feature = "this option of leaf nodes yet", .instead = "remove it"},
     {"leafnodes.compression", .ignored = "connections to leaf nodes and hubs are not compressed"},
-    {"leafnodes.advertise leafnodes.leafnode_advertise leafnodes.no_advertise",
-     .ignored = "leaf nodes are not told any addresses"},
     {"leafnodes.write_deadline leafnodes.write_timeout leafnodes.dial_timeout",
      .ignored = "write_deadline applies, and connecting has a limit of one second"},
 

@@ -124,7 +124,7 @@ describe("manifests", () => {
 
   it("connect leaf nodes with other clusters, in both directions", () => {
     const conf = find(rendered.leafnodes, "ConfigMap", "shop-natter-node").data["node.conf"];
-    assert.match(conf, /leafnodes: \{[^]*password: \$SITE_PASSWORD[^]*port: 7422[^]*reconnect: "5s"[^]*url: \$HUB_URL/);
+    assert.match(conf, /leafnodes: \{[^]*password: \$SITE_PASSWORD[^]*no_advertise: true[^]*port: 7422[^]*reconnect: "5s"[^]*url: \$HUB_URL/);
     for (const name of ["shop-natter", "shop-natter-external"])
       assert.ok(find(rendered.leafnodes, "Service", name).spec.ports.some(({ port, targetPort }) => port === 7422 && targetPort === "leafnodes"), name);
     const { egress } = find(rendered.leafnodes, "NetworkPolicy", "shop-natter-node").spec;

@@ -89,6 +89,7 @@ client_advertise: << $CLIENT_ADVERTISE >>
 leafnodes:
   {{- if .port }}
   port: 7422
+  no_advertise: true
   {{- end }}
   {{- with pick . "authorization" "remotes" }}
   {{- toYaml . | nindent 2 }}

@@ -222,3 +222,49 @@ Test(leaf_routing, hub_whose_cluster_is_also_a_leaf_node_is_a_ring)
     fake_hub_accepts(",\"cluster\":\"west\"");
     cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_A_SECOND);
 }
+
+/* --- addresses -------------------------------------------------------------------------------- */
+
+static struct fake_route *hub_node_joins(const char *name, const char *url)
+{
+    struct fake_route *n = fake_route_connects(name);
+
+    n->more = text_of(",\"leafnode_urls\":[\"%s\"]", url);
+    fake_route_introduces_itself(n);
+    return n;
+}
+
+Test(leaf_routing, leaf_nodes_learn_the_addresses_of_the_cluster_after_their_login)
+{
+    struct fake_route *b;
+    struct leaf *west;
+
+    fixture.broker.leafnode_url = "m:7422";
+    b = hub_node_joins("b", "b:7422");
+    cr_expect_eq(count_of(fake_route_heard(b), "\"leafnode_urls\":[\"m:7422\"]") > 0, true);
+    west = fake_leaf_connects();
+    cr_expect_eq(count_of(fake_leaf_heard(west), "\"leafnode_urls\":[]"), 1);
+    fake_leaf_say(west, "CONNECT {\"name\":\"w\"}\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(west), "[\"b:7422\",\"m:7422\"]"), 1);
+    fake_route_dials_in("c");
+    cr_expect_str_eq(fake_leaf_heard(west), "", "this node has no port for leaf nodes");
+    hub_node_joins("d", "127.0.0.1:7422");
+    cr_expect_eq(count_of(fake_leaf_heard(west), "127.0.0.1:7422"), 0);
+    fake_route_leaves(b);
+    cr_expect_eq(count_of(fake_leaf_heard(west), "\"leafnode_urls\":[\"m:7422\"]"), 1);
+}
+
+Test(leaf_routing, leaf_nodes_learn_nothing_of_further_nodes_in_a_large_cluster)
+{
+    static const char names[][2] = {"a", "b", "c", "d", "e", "f", "g", "h", "i",
+                                    "j", "k", "l", "n", "o", "p", "q", "r"};
+    struct leaf *west;
+
+    fixture.broker.leafnode_url = "m:7422";
+    fake_route_dials_in("z");
+    west = fake_leaf_joins("west");
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        hub_node_joins(names[i], names[i]);
+        cr_expect_eq(count_of(fake_leaf_heard(west), "INFO "), i + 1 < LEAF_URLS_MAX, "%zu", i);
+    }
+}
