@@ -15,7 +15,7 @@ enum { HUB, HUB2, LEAF, SERVERS, EACH = 200 };
 
 TestSuite(leafnodes, .fini = mixed_fini, .timeout = 90);
 
-static char hub_lines[1024];
+static char hub_lines[2048];
 static char leaf_lines[1024];
 static int port_holder, websocket_holder;
 static const char *hub2_lines;
@@ -28,14 +28,11 @@ static struct cluster *begin_with(const char *kinds, size_t hubs)
     struct cluster *cluster;
     unsigned port = node_hold_port(&port_holder);
     unsigned websocket_port = node_hold_port(&websocket_holder);
-    char websocket[64] = "";
+    char websocket[640] = "";
     char hub_tls[512] = "";
     char leaf_tls[512] = "";
 
     cr_assert_eq(mixed_kinds(kinds, places), SERVERS);
-    if (by_websocket)
-        snprintf(websocket, sizeof websocket,
-                 "websocket { listen: \"127.0.0.1:%u\", no_tls: true }", websocket_port);
     if (has_tls) {
         snprintf(hub_tls, sizeof hub_tls,
                  ", tls { cert_file: \"%s\", key_file: \"%s\", ca_file: \"%s\", verify: true }",
@@ -44,6 +41,9 @@ static struct cluster *begin_with(const char *kinds, size_t hubs)
                  ", tls { cert_file: \"%s\", key_file: \"%s\", ca_file: \"%s\" }",
                  key_file("client.pem"), key_file("client.key"), key_file("ca.pem"));
     }
+    if (by_websocket)
+        snprintf(websocket, sizeof websocket, "websocket { listen: \"127.0.0.1:%u\" %s }",
+                 websocket_port, has_tls ? hub_tls : ", no_tls: true");
     snprintf(hub_lines, sizeof hub_lines,
              "leafnodes { listen: \"127.0.0.1:%u\", authorization { user: site, password: secret } "
              "%s }\n%s",
@@ -51,7 +51,10 @@ static struct cluster *begin_with(const char *kinds, size_t hubs)
     snprintf(
         leaf_lines, sizeof leaf_lines,
         "leafnodes { reconnect: 1, remotes: [ { url: \"%s://site:secret@localhost:%u\" %s } ] }",
-        by_websocket ? "ws" : "nats-leaf", by_websocket ? websocket_port : port, leaf_tls);
+        !by_websocket ? "nats-leaf"
+        : has_tls     ? "wss"
+                      : "ws",
+        by_websocket ? websocket_port : port, leaf_tls);
     for (size_t i = 0; i < SERVERS; i++) {
         bool is_hub = i < hubs;
 
@@ -172,6 +175,14 @@ Test(leafnodes, requests_between_natter_nodes_are_answered_over_tls)
     answer_requests("natter natter natter");
 }
 
+Test(leafnodes, requests_are_answered_over_encrypted_websocket)
+{
+    by_websocket = true;
+    answer_requests("natter natter nats");
+    answer_requests("nats natter natter");
+    answer_requests("natter natter natter");
+}
+
 /* Members of the publisher's own cluster come first. The servers are connected by WebSocket. */
 static void share_work(const char *kinds)
 {
@@ -206,6 +217,47 @@ Test(leafnodes, queue_members_of_the_own_cluster_come_first)
 Test(leafnodes, queue_members_of_a_natter_leaf_node_come_first)
 {
     share_work("nats nats natter");
+}
+
+/* The publisher's server is alone in its cluster. Members leave on both nodes of the other cluster, while messages are on their way to them.
+ * <staying>: 1, or one on each node. */
+static void lose_no_work(const char *kinds, size_t hubs, size_t staying)
+{
+    enum { MEMBERS = 9, BEFORE_LEAVING = 5, MESSAGES = 2000 };
+    size_t alone = hubs == 1 ? HUB : LEAF;
+    natsSubscription *subs[MEMBERS];
+    natsConnection *publisher, *members[2];
+
+    begin_with(kinds, hubs);
+    publisher = mixed_client(alone);
+    members[0] = mixed_client(hubs == 1 ? LEAF : HUB2);
+    members[1] = mixed_client(hubs == 1 ? HUB2 : HUB);
+    for (size_t i = 0; i < MEMBERS; i++) {
+        subs[i] = mixed_subscribe_queue(members[i % 2], "work", "workers");
+        if (i >= staying)
+            OK(natsSubscription_AutoUnsubscribe(subs[i], BEFORE_LEAVING));
+    }
+    for (size_t i = 0; i < 2; i++) {
+        mixed_settle(members[i], publisher);
+        mixed_settle(members[i], members[1 - i]);
+    }
+    for (uint32_t i = 0; i < MESSAGES; i++)
+        mixed_publish_number(publisher, "work", 0, i);
+    mixed_wait_for_pending(subs, MEMBERS, MESSAGES);
+    end();
+}
+
+Test(leafnodes, queue_group_of_a_hub_loses_nothing_while_members_leave)
+{
+    lose_no_work("natter natter nats", 2, 1);
+    lose_no_work("natter natter natter", 2, 1);
+}
+
+Test(leafnodes, queue_group_of_leaf_nodes_loses_nothing_while_members_leave)
+{
+    /* nats-server can lose a message if the last member behind a connection leaves */
+    lose_no_work("nats natter natter", 1, 2);
+    lose_no_work("natter natter natter", 1, 1);
 }
 
 /* A cluster of two leaf nodes, each with its own connection to the hub, which is a single server. */

@@ -594,6 +594,19 @@ Test(leaf_session, node_signs_the_nonce_of_its_hub)
     user_key_fini(&fake_hub_key);
 }
 
+/* nats-server compresses only if the other side offers it, or answers its offer with INFO. */
+Test(leaf_session, compression_is_neither_offered_nor_accepted)
+{
+    struct leaf *hub = fake_hub_is_reached();
+    const char *text;
+
+    cr_expect_eq(count_of(fake_leaf_heard(fake_leaf_connects()), "compress"), 0);
+    fake_leaf_say(hub, "INFO {\"client_id\":3,\"leafnode_urls\":[],\"info_on_connect\":true,"
+                       "\"compression\":\"s2_auto\"}\r\n");
+    text = fake_leaf_heard(hub);
+    cr_expect(strncmp(text, "CONNECT ", 8) == 0 && count_of(text, "s2_") == 0, "%s", text);
+}
+
 Test(leaf_session, old_hub_sends_only_one_info)
 {
     struct leaf *hub = fake_hub_is_reached();
