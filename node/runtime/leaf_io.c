@@ -33,6 +33,7 @@ struct leaf_dial {
     const struct leaf_remote *remote; /* in the current options */
     struct seed_url url;              /* of the current attempt or connection */
     size_t url_index;                 /* the same: first those of <remote>, then <learned> */
+    uint64_t order_seed;              /* see leaf_io_next_url() */
     char host[ADDRESS_HOST_MAX + 1];  /* of <url> */
     struct address *learned;          /* from the hub; NULL: none */
     size_t learned_count;
@@ -67,6 +68,23 @@ static void choose_url(struct leaf_dial *dial, size_t index)
     snprintf(dial->host, sizeof dial->host, "%s",
              index < count ? dial->url.host : dial->learned[index - count].host);
     dial->url.host = dial->host; /* what is learned can change during a connection */
+}
+
+static uint64_t place_of_url(uint64_t seed, size_t index)
+{
+    return bytes_digest(bytes_of((const char *)&index, sizeof index), seed);
+}
+
+size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count)
+{
+    uint64_t after = place_of_url(seed, index) + 1;
+    size_t next = 0;
+
+    for (size_t i = 1; i < count; i++) {
+        if (place_of_url(seed, i) - after < place_of_url(seed, next) - after)
+            next = i;
+    }
+    return next;
 }
 
 static bool is_configured(const struct leaf_dial *dial, const struct address *address)
@@ -252,8 +270,8 @@ static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
-    choose_url(dial,
-               (dial->url_index + 1) % ((size_t)dial->remote->urls.count + dial->learned_count));
+    choose_url(dial, leaf_io_next_url(dial->order_seed, dial->url_index,
+                                      (size_t)dial->remote->urls.count + dial->learned_count));
     user_key_fini(&dial->key);
     if ((dial->tls != NULL || !dial->remote->needs_tls || load_dial_tls(dial, &error)) &&
         leaf_key_load(&dial->key, dial->remote, &error))
@@ -272,6 +290,7 @@ static bool add_dial(struct leaf_io *leaf_io, const struct leaf_remote *remote)
         return false;
     dial->leaf_io = leaf_io;
     dial->remote = remote;
+    dial->order_seed = random_next(&leaf_io->home->shard.random);
     choose_url(dial, random_below(&leaf_io->home->shard.random, (uint32_t)remote->urls.count));
     ev_timer_init(&dial->timer, connect_to_hub, 0, 0);
     dial->timer.data = dial;

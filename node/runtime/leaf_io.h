@@ -44,6 +44,10 @@ void leaf_io_reload(struct leaf_io *leaf_io);
 /* Listens and starts connecting. False on failure, which is logged. */
 bool leaf_io_start(struct leaf_io *leaf_io);
 
+/* Returns which of <count> URLs follows the one at <index>, in a circle whose order depends on <seed>. Otherwise all leaf nodes of a hub that
+ * fails would go to the same next one. */
+size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count);
+
 /* Closes the port and stops connecting. Existing connections stay until the worker closes them. */
 void leaf_io_stop(struct leaf_io *leaf_io);
 void leaf_io_fini(struct leaf_io *leaf_io); /* call it after all connections are closed */

@@ -21,3 +21,20 @@ Test(leaf_io, reload_while_stopping_ignores_old_remotes, .timeout = 60)
     cr_expect(is_loaded);
     stop_node();
 }
+
+Test(leaf_io, each_leaf_node_tries_all_urls_in_an_order_of_its_own)
+{
+    unsigned after_first = 0; /* a bit for each URL */
+
+    for (uint64_t seed = 0; seed < 50; seed++) {
+        unsigned tried = 0;
+
+        for (size_t i = 0, at = 0; i < 4; i++) {
+            at = leaf_io_next_url(seed, at, 4);
+            tried |= 1u << at;
+        }
+        cr_expect_eq(tried, 0xf);
+        after_first |= 1u << leaf_io_next_url(seed, 0, 4);
+    }
+    cr_expect_eq(after_first, 0xe);
+}
