@@ -30,9 +30,19 @@ static void on_arrival(struct deadline *deadline, uint64_t now_ns);
 
 void sim_network_init(struct sim_network *network)
 {
-    *network = (struct sim_network){.window = DEFAULT_WINDOW,
-                                    .latency_ns = DEFAULT_LATENCY_NS,
-                                    .default_bytes_a_second = DEFAULT_BYTES_A_SECOND};
+    network->window = DEFAULT_WINDOW;
+    network->latency_ns = DEFAULT_LATENCY_NS;
+    network->default_bytes_a_second = DEFAULT_BYTES_A_SECOND;
+}
+
+static struct sim_link **pair_of(struct sim_network *network, unsigned a, unsigned b)
+{
+    return a < b ? &network->pairs[a][b] : &network->pairs[b][a];
+}
+
+struct sim_link *sim_network_between(const struct sim *sim, unsigned a, unsigned b)
+{
+    return a < b ? sim->network.pairs[a][b] : sim->network.pairs[b][a];
 }
 
 static unsigned index_of(const struct sim_end *end)
@@ -149,23 +159,15 @@ void sim_end_send(struct sim_end *end, struct bytes text)
     send_bytes(to, text);
 }
 
-static void count_open(struct sim_link *link, int change)
-{
-    unsigned a = index_of(&link->ends[0]);
-    unsigned b = index_of(&link->ends[1]);
-    struct sim_network *network = &link->sim->network;
-
-    network->open_links[a][b] = (uint16_t)(network->open_links[a][b] + change);
-    network->open_links[b][a] = network->open_links[a][b];
-}
-
 static void leave_open(struct sim_end *end, enum sim_end_state state)
 {
+    struct sim_network *network = &end->link->sim->network;
+
     end->state = state;
     if (sim_end_other(end)->state == END_OPEN)
-        count_open(end->link, -1);
-    else
-        end->link->sim->network.closed_links++;
+        return;
+    end->link->next_closed = network->closed_links;
+    network->closed_links = end->link;
 }
 
 void sim_end_close(struct sim_end *end)
@@ -296,6 +298,7 @@ struct sim_link *sim_link_new(struct sim_host *dialler, struct sim_host *accepto
     struct sim *sim = dialler->sim;
     struct sim_link *link = calloc(1, sizeof *link);
     struct sim_network *network = &sim->network;
+    struct sim_link **pair = pair_of(network, dialler->index, acceptor->index);
 
     assert(link != NULL);
     link->sim = sim;
@@ -303,12 +306,19 @@ struct sim_link *sim_link_new(struct sim_host *dialler, struct sim_host *accepto
     init_end(link, 0, dialler);
     init_end(link, 1, acceptor);
     LIST_ADD(&network->links, link);
-    count_open(link, 1);
+    link->next_of_pair = *pair;
+    *pair = link;
     return link;
 }
 
 static void free_link(struct sim_link *link)
 {
+    struct sim_link **at =
+        pair_of(&link->sim->network, index_of(&link->ends[0]), index_of(&link->ends[1]));
+
+    while (*at != link)
+        at = &(*at)->next_of_pair;
+    *at = link->next_of_pair;
     for (int side = 0; side < 2; side++) {
         assert(link->ends[side].owner == NULL);
         drop_segments(&link->ends[side]);
@@ -320,13 +330,11 @@ static void free_link(struct sim_link *link)
 
 void sim_network_sweep(struct sim *sim)
 {
-    if (sim->network.closed_links == 0)
-        return;
-    sim->network.closed_links = 0;
-    for (struct sim_link *link = sim->network.links, *next; link != NULL; link = next) {
-        next = link->next;
-        if (link->ends[0].state != END_OPEN && link->ends[1].state != END_OPEN)
-            free_link(link);
+    struct sim_link *link;
+
+    while ((link = sim->network.closed_links) != NULL) {
+        sim->network.closed_links = link->next_closed;
+        free_link(link);
     }
 }
 
@@ -360,7 +368,12 @@ void sim_network_abandon(struct sim_host *host)
 
 unsigned sim_network_count(const struct sim *sim, unsigned a, unsigned b)
 {
-    return sim->network.open_links[a][b];
+    unsigned count = 0;
+
+    for (struct sim_link *link = sim_network_between(sim, a, b); link != NULL;
+         link = link->next_of_pair)
+        count += link->ends[0].state == END_OPEN && link->ends[1].state == END_OPEN;
+    return count;
 }
 
 /* --- faults ----------------------------------------------------------------------------------- */
@@ -376,7 +389,8 @@ void sim_network_heal(struct sim *sim, unsigned from, unsigned to)
     if (!sim->network.is_cut[from][to])
         return;
     sim->network.is_cut[from][to] = false;
-    for (struct sim_link *link = sim->network.links; link != NULL; link = link->next) {
+    for (struct sim_link *link = sim_network_between(sim, from, to); link != NULL;
+         link = link->next_of_pair) {
         for (int side = 0; side < 2; side++) {
             struct sim_end *end = &link->ends[side];
 

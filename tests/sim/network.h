@@ -54,7 +54,9 @@ struct sim_end {
 struct sim_link {
     struct sim *sim;
     struct sim_link *next;
-    struct sim_link **link; /* see list.h */
+    struct sim_link **link;        /* see list.h */
+    struct sim_link *next_of_pair; /* an older one between the same hosts */
+    struct sim_link *next_closed;
     uint64_t latency_ns;
     bool is_leaf;           /* between a leaf node and its hub: see leaf.h */
     struct sim_end ends[2]; /* the dialling side, the accepting side */
@@ -62,18 +64,18 @@ struct sim_link {
 
 struct sim_network {
     struct sim_link *links;
-    uint32_t closed_links;                             /* by both sides */
-    uint16_t open_links[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* between two hosts, in both orders */
-    size_t window;                                     /* bytes in flight in one direction */
-    uint64_t latency_ns;                               /* of new links, on average */
+    struct sim_link *closed_links;                        /* by both sides */
+    struct sim_link *pairs[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* see sim_network_between() */
+    size_t window;                                        /* bytes in flight in one direction */
+    uint64_t latency_ns;                                  /* of new links, on average */
     uint64_t default_bytes_a_second;
     uint64_t bytes_a_second[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* 0: the default */
     bool is_cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX];             /* from, to */
     uint64_t bytes_sent;
 };
 
-void sim_network_init(struct sim_network *network);
-void sim_network_fini(struct sim *sim); /* every host must be down */
+void sim_network_init(struct sim_network *network); /* it must be zeroed */
+void sim_network_fini(struct sim *sim);             /* every host must be down */
 
 /* Stops bytes from one host to another; lets them pass again. */
 void sim_network_cut(struct sim *sim, unsigned from, unsigned to);
@@ -113,6 +115,9 @@ void sim_network_reboot(struct sim_host *host);
 
 /* Frees links that both sides have closed. */
 void sim_network_sweep(struct sim *sim);
+
+/* The newest link between two hosts, whichever has dialled, or NULL. */
+struct sim_link *sim_network_between(const struct sim *sim, unsigned a, unsigned b);
 
 /* The number of open connections between two hosts. */
 unsigned sim_network_count(const struct sim *sim, unsigned a, unsigned b);
