@@ -317,22 +317,20 @@ uint64_t admission_due_ns(const struct cluster *cluster)
 void admission_hear(const struct route *route)
 {
     struct dial_targets *targets = &route->cluster->dial_targets;
+    struct dial_target *t = NULL;
 
-    for (struct dial_target *t = targets->first; t != NULL; t = t->next) {
-        if (dial_target_leads_to(t, route->info.server_id))
-            t->is_unready = route->info.unready;
-    }
+    while ((t = dial_targets_next_to(targets, route->info.server_id, t)) != NULL)
+        t->is_unready = route->info.unready;
 }
 
 void admission_accept(struct route *route)
 {
     struct dial_targets *targets = &route->cluster->dial_targets;
+    struct dial_target *t = NULL;
 
     route->is_accepted = true;
-    for (struct dial_target *t = targets->first; t != NULL; t = t->next) {
-        if (dial_target_leads_to(t, route->info.server_id))
-            t->answer = DIAL_TARGET_ACCEPTS;
-    }
+    while ((t = dial_targets_next_to(targets, route->info.server_id, t)) != NULL)
+        t->answer = DIAL_TARGET_ACCEPTS;
 }
 
 const char *admission_reason(enum admission_state state)

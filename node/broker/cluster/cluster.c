@@ -7,13 +7,49 @@
 #include <assert.h>
 #include <string.h>
 
+static const char *key_of(const struct route *route, enum route_key key)
+{
+    return key == ROUTE_BY_ID ? route->info.server_id : route_name(route);
+}
+
+static uint32_t bucket_of(const char *text)
+{
+    return bytes_hash(bytes_of_str(text)) % CLUSTER_BUCKETS;
+}
+
+void cluster_index_route(struct cluster *cluster, struct route *route)
+{
+    for (int key = 0; key < ROUTE_KEYS; key++) {
+        route->buckets[key] = bucket_of(key_of(route, (enum route_key)key));
+        route->next_by[key] = cluster->by[key][route->buckets[key]];
+        cluster->by[key][route->buckets[key]] = route;
+    }
+}
+
+void cluster_unindex_route(struct cluster *cluster, const struct route *route)
+{
+    for (int key = 0; key < ROUTE_KEYS; key++) {
+        struct route **at = &cluster->by[key][route->buckets[key]];
+
+        while (*at != route)
+            at = &(*at)->next_by[key];
+        *at = route->next_by[key];
+    }
+}
+
+struct route *cluster_next_route(const struct cluster *cluster, enum route_key key,
+                                 const char *text, const struct route *previous)
+{
+    struct route *r = previous == NULL ? cluster->by[key][bucket_of(text)] : previous->next_by[key];
+
+    while (r != NULL && (!r->is_registered || strcmp(key_of(r, key), text) != 0))
+        r = r->next_by[key];
+    return r;
+}
+
 struct route *cluster_find(const struct cluster *cluster, const char *server_id)
 {
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->is_registered && strcmp(r->info.server_id, server_id) == 0)
-            return r;
-    }
-    return NULL;
+    return cluster_next_route(cluster, ROUTE_BY_ID, server_id, NULL);
 }
 
 void cluster_flush(struct cluster *cluster)
@@ -56,6 +92,7 @@ void cluster_check(const struct cluster *cluster)
         assert(*r->link == r && r->cluster == cluster);
         assert(!r->is_registered || (r->info.server_id != NULL && !r->peer.is_closing));
         assert(!r->is_registered || r->dial_target == NULL);
+        assert(!r->is_registered || cluster_find(cluster, r->info.server_id) != NULL);
         count++;
         registered_count += cluster_has_node(r);
         lookupd_count += r->is_registered && r->is_lookupd;
@@ -63,5 +100,6 @@ void cluster_check(const struct cluster *cluster)
     assert(count == cluster->route_count);
     assert(registered_count == cluster->registered_count);
     assert(lookupd_count == cluster->lookupd_count);
+    assert(cluster->introducer == NULL || cluster_has_node(cluster->introducer));
     dial_targets_check(&cluster->dial_targets);
 }

@@ -22,6 +22,8 @@
 
 #define CLUSTER_NAME_MAX SERVER_INFO_NAME_MAX
 
+#define CLUSTER_BUCKETS 128
+
 struct cluster_callbacks {
     void *arg;
     /* Find all addresses of seed->url.host, then call membership_resolved(). */
@@ -44,11 +46,16 @@ struct cluster {
     bool is_named; /* the name is configured, so it never changes */
     uint16_t port; /* where it accepts routes; 0: it does not */
     struct route *routes;
+    struct route *by[ROUTE_KEYS][CLUSTER_BUCKETS]; /* registered ones, by the hash of each key */
+    struct route *introducer;                      /* see gossip.h; NULL: this node */
     uint32_t route_count;
-    uint32_t registered_count;         /* routes to nodes */
-    uint32_t lookupd_count;            /* routes to lookup daemons */
-    struct shard_stats past;           /* traffic of closed routes */
-    uint32_t info_number;              /* changes of this node's INFO for routes */
+    uint32_t registered_count; /* routes to nodes */
+    uint32_t lookupd_count;    /* routes to lookup daemons */
+    struct shard_stats past;   /* traffic of closed routes */
+    uint32_t info_number;      /* changes of this node's INFO for routes */
+    uint32_t sent_info_number; /* the last one that all registered routes know */
+    uint32_t review_count;     /* how often it has looked at all routes after changes */
+    uint64_t ticked_ns;
     bool has_become_ready;             /* the others do not know yet */
     bool has_changed;                  /* in this turn: see membership_turn_end() */
     bool client_urls_are_old;          /* nodes have changed that clients know, or should */
@@ -64,6 +71,14 @@ static inline bool cluster_has_node(const struct route *route)
 {
     return route->is_registered && !route->is_lookupd;
 }
+
+/* Adds a route to <by> when it is registered, and removes it. */
+void cluster_index_route(struct cluster *cluster, struct route *route);
+void cluster_unindex_route(struct cluster *cluster, const struct route *route);
+
+/* Returns the registered routes with this server id or name, one after another: begin with <previous> NULL, and stop at NULL. */
+struct route *cluster_next_route(const struct cluster *cluster, enum route_key key,
+                                 const char *text, const struct route *previous);
 
 /* Returns the registered route to the node or lookup daemon <server_id>, or NULL. */
 struct route *cluster_find(const struct cluster *cluster, const char *server_id);

@@ -55,6 +55,7 @@ struct seed;
 
 struct dial_target {
     struct dial_target *next;
+    struct dial_target *next_by_id;      /* see dial_targets_next_to() */
     char host[DIAL_TARGET_HOST_MAX + 1]; /* an IP address; from gossip, perhaps a name */
     uint16_t port;
     enum dial_target_state state;

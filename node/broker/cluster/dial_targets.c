@@ -137,11 +137,48 @@ static struct dial_target *add_target(struct dial_targets *targets, struct addre
     return target;
 }
 
+static uint32_t bucket_of(const char *server_id)
+{
+    return bytes_hash(bytes_of(server_id, strnlen(server_id, DIAL_TARGET_ID_MAX))) %
+           DIAL_TARGETS_BUCKETS;
+}
+
+/* <server_id> may be empty. */
+static void set_server_id(struct dial_targets *targets, struct dial_target *target,
+                          const char *server_id)
+{
+    struct dial_target **at = &targets->by_id[bucket_of(target->server_id)];
+
+    if (target->server_id[0] != '\0') {
+        while (*at != target)
+            at = &(*at)->next_by_id;
+        *at = target->next_by_id;
+    }
+    dial_target_set_id(target, server_id);
+    if (server_id[0] != '\0') {
+        at = &targets->by_id[bucket_of(server_id)];
+        target->next_by_id = *at;
+        *at = target;
+    }
+}
+
+struct dial_target *dial_targets_next_to(const struct dial_targets *targets, const char *server_id,
+                                         const struct dial_target *previous)
+{
+    struct dial_target *target =
+        previous == NULL ? targets->by_id[bucket_of(server_id)] : previous->next_by_id;
+
+    while (target != NULL && !dial_target_leads_to(target, server_id))
+        target = target->next_by_id;
+    return target;
+}
+
 static void free_target(struct dial_targets *targets, struct dial_target **link)
 {
     struct dial_target *target = *link;
 
     assert(target->seed == NULL);
+    set_server_id(targets, target, "");
     *link = target->next;
     targets->count--;
     table_remove(&targets->by_address, address_hash(address_of(target)), target);
@@ -150,8 +187,8 @@ static void free_target(struct dial_targets *targets, struct dial_target **link)
 
 static bool has_route_to(const struct dial_targets *targets, const char *server_id)
 {
-    for (const struct dial_target *target = targets->first; target != NULL; target = target->next) {
-        if (dial_target_leads_to(target, server_id) && dial_target_has_route(target))
+    for (struct dial_target *t = NULL; (t = dial_targets_next_to(targets, server_id, t)) != NULL;) {
+        if (dial_target_has_route(t))
             return true;
     }
     return false;
@@ -289,6 +326,7 @@ void dial_targets_fini(struct dial_targets *targets)
         free(target);
     }
     targets->count = 0;
+    memset((void *)targets->by_id, 0, sizeof targets->by_id);
     table_fini(&targets->by_address);
 }
 
@@ -510,7 +548,7 @@ static void change_server_id(struct dial_targets *targets, struct dial_target *t
     bool was_known = target->server_id[0] != '\0';
     bool has_route = has_route_to(targets, server_id);
 
-    dial_target_set_id(target, server_id);
+    set_server_id(targets, target, server_id);
     target->no_route_since_ns = now_ns;
     if (has_route)
         dial_target_route_opened(target, now_ns);
@@ -548,6 +586,7 @@ void dial_targets_add_from_gossip(struct dial_targets *targets, const char *host
 void dial_targets_connected(struct dial_targets *targets, struct dial_target *target,
                             const char *server_id, uint64_t now_ns)
 {
+    set_server_id(targets, target, server_id);
     dial_target_connected(target, server_id, now_ns);
     dial_targets_route_opened(targets, server_id, now_ns);
 }
@@ -558,7 +597,7 @@ void dial_targets_found_self(struct dial_targets *targets, struct dial_target *t
     assert(target->state == DIAL_TARGET_DIALLING);
     target->state = DIAL_TARGET_SELF;
     target->has_other_route = false;
-    target->server_id[0] = '\0';
+    set_server_id(targets, target, "");
     target->failures++;
     target->due_ns =
         now_ns + DIAL_TARGET_SELF_BACKOFFS * dial_target_backoff_ns(&targets->random,
@@ -595,10 +634,9 @@ void dial_targets_login_refused(struct dial_targets *targets, struct dial_target
 
 void dial_targets_route_closed(struct dial_targets *targets, const char *server_id, uint64_t now_ns)
 {
-    for (struct dial_target *target = targets->first; target != NULL; target = target->next) {
-        if (dial_target_leads_to(target, server_id) && target->state != DIAL_TARGET_WAITING)
-            dial_target_route_closed(target, &targets->random, last_backoff_ns(target->seed),
-                                     now_ns);
+    for (struct dial_target *t = NULL; (t = dial_targets_next_to(targets, server_id, t)) != NULL;) {
+        if (t->state != DIAL_TARGET_WAITING)
+            dial_target_route_closed(t, &targets->random, last_backoff_ns(t->seed), now_ns);
     }
     resolve_seeds_soon(targets, now_ns);
 }
@@ -626,10 +664,8 @@ void dial_targets_abandon(struct dial_targets *targets, const char *server_id)
 
 void dial_targets_route_opened(struct dial_targets *targets, const char *server_id, uint64_t now_ns)
 {
-    for (struct dial_target *target = targets->first; target != NULL; target = target->next) {
-        if (dial_target_leads_to(target, server_id))
-            dial_target_route_opened(target, now_ns);
-    }
+    for (struct dial_target *t = NULL; (t = dial_targets_next_to(targets, server_id, t)) != NULL;)
+        dial_target_route_opened(t, now_ns);
 }
 
 bool dial_targets_are_tried(const struct dial_targets *targets)

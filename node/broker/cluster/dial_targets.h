@@ -44,6 +44,7 @@
 /* New addresses from gossip that are dialled at the same time. If hundreds of nodes start together, each handshake would
  * otherwise wait for all others, and many would take too long. */
 #define DIAL_TARGETS_AT_ONCE 32
+#define DIAL_TARGETS_BUCKETS 128
 /* Targets that stay when they may be the only way back to the cluster. */
 #define DIAL_TARGETS_KEPT 8
 
@@ -76,7 +77,8 @@ struct dial_targets {
     struct seed *seeds;
     struct dial_target *first;
     uint32_t count;
-    struct table by_address; /* struct dial_target by host and port */
+    struct table by_address;                         /* struct dial_target by host and port */
+    struct dial_target *by_id[DIAL_TARGETS_BUCKETS]; /* those with a server id, by its hash */
 };
 
 /* <options> must stay valid until they are replaced. Seeds are resolved at the next tick. Two seeds with the
@@ -159,6 +161,10 @@ bool dial_targets_are_tried(const struct dial_targets *targets);
  * for nodes where none has ever answered counts as a node. Lookup daemons do not count. */
 uint32_t dial_targets_count_unreachable(const struct dial_targets *targets);
 
+/* Returns the targets that lead to <server_id>, one after another: begin with <previous> NULL, and stop at NULL. */
+struct dial_target *dial_targets_next_to(const struct dial_targets *targets, const char *server_id,
+                                         const struct dial_target *previous);
+
 /* Returns the target at this address, or NULL. */
 struct dial_target *dial_targets_find(const struct dial_targets *targets, const char *host,
                                       uint16_t port);
@@ -170,7 +176,7 @@ struct dial_target *dial_targets_find(const struct dial_targets *targets, const 
 struct dial_target_names dial_targets_names_of(const struct dial_targets *targets,
                                                const struct dial_target *target);
 
-/* Asserts the invariants. Allocates temporarily, and checks less when out of memory. */
+/* Asserts the invariants. */
 void dial_targets_check(const struct dial_targets *targets);
 
 #endif

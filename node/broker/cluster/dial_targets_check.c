@@ -1,9 +1,7 @@
 /* dial_targets_check(), and what it needs. */
-#include "lib/base/bytes.h"
 #include "node/broker/cluster/dial_targets.h"
 
 #include <assert.h>
-#include <string.h>
 
 static void check_target(const struct dial_target *target)
 {
@@ -16,29 +14,14 @@ static void check_target(const struct dial_target *target)
     assert(!target->is_abandoned || (target->seed == NULL && !dial_target_has_route(target)));
 }
 
-static bool is_same_node(const void *item, const void *key)
+/* Also asserts that the addresses of one node agree on whether there is a route to it. */
+static bool is_found_by_id(const struct dial_targets *targets, const struct dial_target *target)
 {
-    return strcmp(((const struct dial_target *)item)->server_id, key) == 0;
-}
+    const struct dial_target *t = NULL;
 
-/* Asserts that all addresses of one node agree on whether there is a route to it. */
-static void check_agreement(const struct dial_targets *targets)
-{
-    struct table by_id;
-
-    table_init(&by_id);
-    for (struct dial_target *target = targets->first; target != NULL; target = target->next) {
-        uint32_t hash = bytes_hash(bytes_of_str(target->server_id));
-        const struct dial_target *other = table_find(&by_id, hash, is_same_node, target->server_id);
-
-        if (target->server_id[0] == '\0')
-            continue;
-        if (other != NULL)
-            assert(dial_target_has_route(target) == dial_target_has_route(other));
-        else if (!table_add(&by_id, hash, target))
-            break; /* out of memory: skip the rest */
-    }
-    table_fini(&by_id);
+    while ((t = dial_targets_next_to(targets, target->server_id, t)) != NULL && t != target)
+        assert(dial_target_has_route(t) == dial_target_has_route(target));
+    return t != NULL;
 }
 
 /* Returns how many of its addresses belong to this seed. */
@@ -75,11 +58,11 @@ void dial_targets_check(const struct dial_targets *targets)
     for (const struct dial_target *target = targets->first; target != NULL; target = target->next) {
         check_target(target);
         assert(dial_targets_find(targets, target->host, target->port) == target);
+        assert(target->server_id[0] == '\0' || is_found_by_id(targets, target));
         count++;
     }
     assert(count == targets->count && count <= DIAL_TARGETS_MAX);
     assert(count == table_count(&targets->by_address));
     table_check(&targets->by_address);
     check_seeds(targets);
-    check_agreement(targets);
 }

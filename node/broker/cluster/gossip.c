@@ -143,6 +143,9 @@ void gossip_request_interest(struct cluster *cluster, struct route *route)
 
 void gossip_send_changed_info(struct cluster *cluster)
 {
+    if (cluster->sent_info_number == cluster->info_number)
+        return;
+    cluster->sent_info_number = cluster->info_number;
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
         if (r->is_registered && r->info_number != cluster->info_number)
             gossip_send_info(cluster, r);
@@ -214,7 +217,7 @@ void gossip_introduce(struct route *node, struct route *to)
         announce_to(to, node);
 }
 
-struct route *gossip_find_introducer(const struct cluster *cluster, const struct route *except)
+static struct route *search_introducer(const struct cluster *cluster, const struct route *except)
 {
     const char *smallest_id = cluster->home->broker->server_id;
     struct route *found = NULL;
@@ -228,6 +231,22 @@ struct route *gossip_find_introducer(const struct cluster *cluster, const struct
         }
     }
     return found;
+}
+
+void gossip_update_introducer(struct cluster *cluster, const struct route *changed)
+{
+    const char *id = cluster->introducer == NULL ? cluster->home->broker->server_id
+                                                 : cluster->introducer->info.server_id;
+
+    if (strcmp(changed->info.server_id, id) <= 0)
+        cluster->introducer = search_introducer(cluster, NULL);
+}
+
+struct route *gossip_find_introducer(const struct cluster *cluster, const struct route *except)
+{
+    if (cluster->introducer != NULL && except != NULL && same_node(cluster->introducer, except))
+        return search_introducer(cluster, except);
+    return cluster->introducer;
 }
 
 void gossip_announce_node(struct cluster *cluster, struct route *route)

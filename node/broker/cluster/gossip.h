@@ -57,6 +57,9 @@ void gossip_introduce(struct route *node, struct route *to);
  * not count. */
 struct route *gossip_find_introducer(const struct cluster *cluster, const struct route *except);
 
+/* Call it when a route has been registered, or is no longer. */
+void gossip_update_introducer(struct cluster *cluster, const struct route *changed);
+
 /* Sends an INFO that is not about this node. False if the line is too long, or when out of memory. */
 bool gossip_write_info(struct route *to, const struct server_info *info);
 

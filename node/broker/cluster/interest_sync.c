@@ -17,11 +17,24 @@ enum origins { ANY_ORIGINS, WITH_ORIGINS, WITHOUT_ORIGINS, ORIGIN_KINDS };
 
 /* Lines to send, for each kind of receiver. */
 struct interest_lines {
+    struct route *only; /* NULL: they are for all routes */
     struct buffer to[RECEIVER_KINDS][ORIGIN_KINDS];
 };
 
-static void init_lines(struct interest_lines *lines)
+/* Go through all routes, or only through one. */
+static struct route *first_route(const struct cluster *cluster, struct route *only)
 {
+    return only != NULL ? only : cluster->routes;
+}
+
+static struct route *next_route(const struct route *route, const struct route *only)
+{
+    return only != NULL ? NULL : route->next;
+}
+
+static void init_lines(struct interest_lines *lines, struct route *only)
+{
+    lines->only = only;
     for (int kind = 0; kind < RECEIVER_KINDS; kind++) {
         for (int origins = 0; origins < ORIGIN_KINDS; origins++)
             buffer_init(&lines->to[kind][origins], SIZE_MAX);
@@ -93,10 +106,11 @@ static struct bytes take_lines(struct bytes *text)
 }
 
 /* Appends text in the shard's writer to the routes that receive lines. */
-static void append_to_routes(struct cluster *cluster, const struct account *account,
-                             enum receivers receivers, enum origins origins, struct bytes lines)
+static void append_to_routes(struct cluster *cluster, struct route *only,
+                             const struct account *account, enum receivers receivers,
+                             enum origins origins, struct bytes lines)
 {
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
+    for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
         if (r->interest_form != INTEREST_AS_LINES || !is_receiver(r, receivers, origins))
             continue;
         if (!route_queue_add_interest(&r->queue, &r->peer, account, lines))
@@ -105,32 +119,32 @@ static void append_to_routes(struct cluster *cluster, const struct account *acco
     }
 }
 
-static void lose_interest(struct cluster *cluster)
+static void lose_interest(struct cluster *cluster, struct route *only)
 {
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
+    for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
         if (r->interest_form != INTEREST_NOT_SENT)
             r->interest_form = INTEREST_LOST;
     }
 }
 
-static void send_buffer(struct cluster *cluster, const struct account *account,
+static void send_buffer(struct cluster *cluster, struct route *only, const struct account *account,
                         enum receivers receivers, enum origins origins, const struct buffer *text)
 {
     struct writer *writer = &cluster->home->writer;
     struct bytes rest = buffer_bytes(text);
 
     if (text->has_failed)
-        lose_interest(cluster);
+        lose_interest(cluster, only);
     while (rest.len > 0) {
         struct bytes lines = take_lines(&rest);
         char *copy = writer_reserve(writer, lines.len);
 
         if (copy == NULL) {
-            lose_interest(cluster);
+            lose_interest(cluster, only);
             return;
         }
         memcpy(copy, lines.data, lines.len);
-        append_to_routes(cluster, account, receivers, origins, bytes_of(copy, lines.len));
+        append_to_routes(cluster, only, account, receivers, origins, bytes_of(copy, lines.len));
         writer_commit(writer, lines.len);
     }
 }
@@ -143,16 +157,17 @@ static void send_lines(struct cluster *cluster, const struct account *account,
         for (int origins = 0; origins < ORIGIN_KINDS; origins++) {
             struct buffer *text = &lines->to[kind][origins];
 
-            send_buffer(cluster, account, (enum receivers)kind, (enum origins)origins, text);
+            send_buffer(cluster, lines->only, account, (enum receivers)kind, (enum origins)origins,
+                        text);
             buffer_fini(text);
         }
     }
 }
 
 /* Closes the routes that have missed a change. This takes the lock of all accounts. */
-static void close_lost_routes(struct cluster *cluster)
+static void close_lost_routes(struct cluster *cluster, struct route *only)
 {
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
+    for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
         if (r->interest_form == INTEREST_LOST)
             peer_close(&r->peer, STATUS_OUT_OF_MEMORY);
     }
@@ -218,7 +233,7 @@ static void sync_account(struct cluster *cluster, struct account *account)
     struct interest_change change;
     uint64_t count = 0;
 
-    init_lines(&lines);
+    init_lines(&lines, NULL);
     for (; local_interest_take_change(&account->local_interest, &change); count++) {
         write_interest(&lines, cluster, account, &change);
         if (some_are_slow)
@@ -239,16 +254,16 @@ void interest_sync_changes(struct cluster *cluster)
     while ((account = accounts_take_changed(&broker->accounts)) != NULL)
         sync_account(cluster, account);
     broker_unlock(broker);
-    close_lost_routes(cluster);
+    close_lost_routes(cluster, NULL);
 }
 
 /* --- all interest ----------------------------------------------------------------------------- */
 
 /* Prepares to send all interest as lines, to one route or to all. They follow the changes that wait. */
-static void begin_with_lines(struct cluster *cluster, const struct route *only)
+static void begin_with_lines(struct cluster *cluster, struct route *only)
 {
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (!r->is_registered || r->peer.is_closing || (only != NULL && r != only))
+    for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
+        if (!r->is_registered || r->peer.is_closing)
             r->interest_form = INTEREST_NOT_SENT;
         else if (route_queue_write_interest(&r->queue, &r->peer))
             r->interest_form = INTEREST_AS_LINES;
@@ -278,7 +293,7 @@ static void update_account(struct cluster *cluster, struct account *account)
     struct interest_lines lines;
     struct interest_change change;
 
-    init_lines(&lines);
+    init_lines(&lines, NULL);
     while (local_interest_take_change(&account->local_interest, &change))
         update_interest(&lines, cluster, account, &change);
     for (uint32_t at = 0; local_interest_next(&account->local_interest, &at, &change);)
@@ -295,15 +310,15 @@ void interest_sync_permissions(struct cluster *cluster)
     for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a))
         update_account(cluster, a);
     broker_unlock(broker);
-    close_lost_routes(cluster);
+    close_lost_routes(cluster, NULL);
 }
 
-static void send_all_interest(struct cluster *cluster, struct account *account)
+static void send_all_interest(struct cluster *cluster, struct route *route, struct account *account)
 {
     struct interest_lines lines;
     struct interest_change change;
 
-    init_lines(&lines);
+    init_lines(&lines, route);
     account_read(account);
     for (uint32_t at = 0; !lines.to[ALL_NODES][ANY_ORIGINS].has_failed &&
                           local_interest_next(&account->local_interest, &at, &change);)
@@ -316,6 +331,6 @@ void interest_sync_all(struct cluster *cluster, struct route *route)
 {
     begin_with_lines(cluster, route);
     for (struct account *a = cluster->home->broker->accounts.first; a != NULL; a = accounts_next(a))
-        send_all_interest(cluster, a);
-    close_lost_routes(cluster);
+        send_all_interest(cluster, route, a);
+    close_lost_routes(cluster, route);
 }

@@ -43,6 +43,25 @@ static uint64_t route_due(const struct route *r)
                                                   : UINT64_MAX;
 }
 
+/* Returns the time between two ticks. */
+static uint64_t tick_pause_ns(const struct cluster *cluster)
+{
+    uint32_t targets = cluster->dial_targets.count;
+    uint32_t count = cluster->route_count > targets ? cluster->route_count : targets;
+
+    return count <= CLUSTER_SMALL_MAX ? 0 : count * CLUSTER_TICK_NS_A_NODE;
+}
+
+/* Lets the timer fire at <due_ns>, or after the pause. */
+static void set_timer(struct cluster *cluster, uint64_t due_ns)
+{
+    uint64_t pause_ns = tick_pause_ns(cluster);
+
+    if (pause_ns > 0 && due_ns < cluster->ticked_ns + pause_ns)
+        due_ns = cluster->ticked_ns + pause_ns;
+    timers_set(&cluster->home->timers, &cluster->deadline.timer, due_ns);
+}
+
 /* Sets the timer to the earliest time when something is due. */
 static void set_deadline(struct cluster *cluster)
 {
@@ -61,7 +80,14 @@ static void set_deadline(struct cluster *cluster)
     if (due == UINT64_MAX)
         timers_cancel(&cluster->home->timers, &cluster->deadline.timer);
     else
-        timers_set(&cluster->home->timers, &cluster->deadline.timer, due);
+        set_timer(cluster, due);
+}
+
+static void review(struct cluster *cluster)
+{
+    cluster->review_count++;
+    gossip_update_client_urls(cluster);
+    set_deadline(cluster);
 }
 
 void membership_turn_end(struct cluster *cluster)
@@ -69,17 +95,19 @@ void membership_turn_end(struct cluster *cluster)
     if (!cluster->has_changed)
         return;
     cluster->has_changed = false;
-    gossip_update_client_urls(cluster);
-    set_deadline(cluster);
+    if (tick_pause_ns(cluster) == 0)
+        review(cluster);
+    else
+        set_timer(cluster, now_of(cluster));
 }
 
 static bool has_duplicate(const struct cluster *cluster, const struct route *route)
 {
-    for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r != route && r->is_registered && strcmp(r->info.server_id, route->info.server_id) == 0)
-            return true;
-    }
-    return false;
+    const char *id = route->info.server_id;
+    const struct route *first = cluster_find(cluster, id);
+
+    return first != route ? first != NULL
+                          : cluster_next_route(cluster, ROUTE_BY_ID, id, first) != NULL;
 }
 
 static void expire_duplicate(struct cluster *cluster, struct route *r, uint64_t now_ns)
@@ -106,7 +134,8 @@ void membership_tick(struct cluster *cluster, uint64_t now_ns)
     }
     node_sync_tick(cluster, now_ns);
     dial_targets_tick(&cluster->dial_targets, now_ns);
-    set_deadline(cluster);
+    cluster->ticked_ns = now_ns;
+    review(cluster);
 }
 
 static void on_deadline(struct deadline *deadline, uint64_t now_ns)
@@ -334,6 +363,8 @@ static void limit_unauthenticated(const struct cluster *cluster)
     struct peer *peers[CLUSTER_UNAUTHENTICATED_MAX];
     size_t count = 0;
 
+    if (cluster->route_count - cluster->registered_count < CLUSTER_UNAUTHENTICATED_MAX)
+        return;
     for (struct route *r = cluster->routes; r != NULL && count < CLUSTER_UNAUTHENTICATED_MAX;
          r = r->next) {
         if (!r->peer.is_closing && r->peer.kind->is_unauthenticated(&r->peer))
@@ -401,11 +432,11 @@ enum status membership_check_connect(struct cluster *cluster, struct route *rout
 
 static struct route *find_by_name(const struct cluster *cluster, const char *name)
 {
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (cluster_has_node(r) && strcmp(route_name(r), name) == 0)
-            return r;
-    }
-    return NULL;
+    struct route *r = cluster_next_route(cluster, ROUTE_BY_NAME, name, NULL);
+
+    while (r != NULL && r->is_lookupd)
+        r = cluster_next_route(cluster, ROUTE_BY_NAME, name, r);
+    return r;
 }
 
 /* Whether the other side decides which of several routes to keep: of two natter nodes the one
@@ -470,18 +501,18 @@ void membership_close_duplicates(struct cluster *cluster, struct route *route)
     route->is_duplicate = false;
     if (MUTATED(MUTATION_KEEP_DUPLICATE_ROUTE))
         return;
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r != route && r->is_registered && strcmp(r->info.server_id, route->info.server_id) == 0)
+    /* A closed route keeps its pointer to the next one. */
+    for (struct route *r = cluster_find(cluster, route->info.server_id); r != NULL;
+         r = cluster_next_route(cluster, ROUTE_BY_ID, route->info.server_id, r)) {
+        if (r != route)
             peer_close(&r->peer, STATUS_DUPLICATE_ROUTE);
     }
 }
 
 void membership_accepted(struct route *route)
 {
-    struct shard *home = route->cluster->home;
-
     admission_accept(route);
-    timers_set(&home->timers, &route->cluster->deadline.timer, home->now_ns);
+    set_timer(route->cluster, now_of(route->cluster));
 }
 
 /* Rejects a route for a single account. Recent nats-servers try to open these and continue
@@ -539,6 +570,8 @@ static void register_route(struct cluster *cluster, struct route *route)
         zone != NULL && zone[0] != '\0' && info->zone != NULL && strcmp(zone, info->zone) == 0;
     route->peer.headers = info->headers && !options_of(cluster)->no_header_support;
     (*registered_count(cluster, route))++;
+    cluster_index_route(cluster, route);
+    gossip_update_introducer(cluster, route);
     if (route->dial_target != NULL)
         dial_targets_connected(&cluster->dial_targets, route->dial_target, info->server_id,
                                now_of(cluster));
@@ -573,7 +606,9 @@ enum status membership_register(struct cluster *cluster, struct route *route)
     if (route->peer.is_closing)
         return STATUS_OUT_OF_MEMORY;
     register_route(cluster, route);
-    gossip_send_changed_info(cluster); /* it may have changed during the handshake */
+    gossip_send_changed_info(cluster);
+    if (route->info_number != cluster->info_number)
+        gossip_send_info(cluster, route); /* it has changed during the handshake */
     interest_sync_all(cluster, route);
     if (!route->is_duplicate)
         gossip_announce_node(cluster, route);
@@ -589,6 +624,8 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     route->is_registered = false;
     cluster->client_urls_are_old = true;
     (*registered_count(cluster, route))--;
+    cluster_unindex_route(cluster, route);
+    gossip_update_introducer(cluster, route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
     log_event(LOG_INFO, route->is_lookupd ? "lookupd.left" : "cluster.left",
               "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",

@@ -32,6 +32,11 @@
  * start together, some wait for a processor for seconds. If their connections were closed, they would have even more to do. */
 #define CLUSTER_PATIENCE 10
 
+/* A tick looks at all routes and dial targets. With more than CLUSTER_SMALL_MAX, changes wait for the next tick, and ticks are so far apart
+ * for each of them. Otherwise the work of forming a cluster would grow with the cube of its nodes. */
+#define CLUSTER_SMALL_MAX 40
+#define CLUSTER_TICK_NS_A_NODE (UINT64_C(200) * 1000)
+
 /* Interval between random gossip messages. */
 #define CLUSTER_GOSSIP_NS (UINT64_C(5) * 1000 * 1000 * 1000)
 
@@ -48,7 +53,7 @@ void membership_start(struct cluster *cluster, uint16_t port, uint64_t now_ns);
 void membership_tick(struct cluster *cluster, uint64_t now_ns);
 
 /* Call it at the end of each turn. Some consequences of a change need a look at all routes and addresses, so this does them once for all
- * changes in a turn. */
+ * changes in a turn, or leaves them to the next tick: see CLUSTER_SMALL_MAX. */
 void membership_turn_end(struct cluster *cluster);
 
 /* Reports that a dial, which callbacks.dial() started, has failed. <answer>: DIAL_TARGET_ABSENT if nothing listens there, otherwise

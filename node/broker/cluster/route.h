@@ -70,11 +70,16 @@ enum interest_form {
     INTEREST_LOST        /* out of memory: the route must close */
 };
 
+/* What registered routes can be found by: see cluster_next_route(). */
+enum route_key { ROUTE_BY_ID, ROUTE_BY_NAME, ROUTE_KEYS };
+
 struct route {
     struct peer peer; /* first */
     struct cluster *cluster;
     struct route *next;
     struct route **link; /* see list.h */
+    struct route *next_by[ROUTE_KEYS];
+    uint32_t buckets[ROUTE_KEYS];
     /* the address that was dialled; NULL: accepted, or the result was reported */
     struct dial_target *dial_target;
     bool is_dialled;            /* by this node */

@@ -113,6 +113,7 @@ struct leafnodes {
     struct shard_stats past;  /* traffic of closed connections */
     uint16_t port;            /* that leaf nodes connect to; 0: none */
     uint64_t urls_digest;     /* of the addresses that leaf nodes were told last */
+    uint32_t cluster_reviews; /* cluster->review_count when they were compared */
     _Atomic bool has_changes; /* a leaf has something to learn: see leafnodes_sync() */
 };
 

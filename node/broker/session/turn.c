@@ -166,9 +166,11 @@ void turn_end(struct shard *shard)
     }
     if (cluster != NULL) {
         interest_sync_changes(cluster);
-        if (cluster->has_changed && leafnodes != NULL)
-            leaf_session_update_urls(leafnodes);
         membership_turn_end(cluster);
+        if (leafnodes != NULL && leafnodes->cluster_reviews != cluster->review_count) {
+            leafnodes->cluster_reviews = cluster->review_count;
+            leaf_session_update_urls(leafnodes);
+        }
     }
     if (leafnodes != NULL)
         leafnodes_sync(leafnodes);

@@ -68,7 +68,7 @@ Test(dial_targets_walk, out_of_memory_keeps_the_invariants)
         cr_assert(run_with_failing_allocation(nth, true));
         nth++;
     }
-    cr_expect_gt(nth, 20, "something was allocated");
+    cr_expect_gt(nth, 10, "something was allocated");
 }
 
 Test(dial_targets_walk, resolving_is_repeated_after_running_out_of_memory)

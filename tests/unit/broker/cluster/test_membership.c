@@ -1,4 +1,5 @@
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 
 #include "lib/base/clock.h"
@@ -197,6 +198,24 @@ Test(membership, lost_node_that_had_dialled_us_is_dialled)
     fake_route_leaves(fake_route_dials_in("b"));
     pass(0.2);
     cr_expect_str_eq(asked_to_dial(), "10.0.0.2:6222");
+}
+
+/* Otherwise the work of forming a cluster would grow with the cube of its nodes. */
+Test(membership, large_cluster_looks_at_all_routes_once_for_many_changes)
+{
+    struct fake_route *b = fake_route_dials_in("b");
+    uint32_t reviews;
+
+    for (int i = 0; i < CLUSTER_SMALL_MAX; i++)
+        fake_route_connects("c");
+    reviews = test_cluster.review_count;
+    for (int i = 0; i < 300; i++)
+        fake_route_connects("d");
+    fake_route_leaves(b);
+    cr_expect_eq(test_cluster.review_count, reviews);
+    pass(0.2);
+    cr_expect_str_eq(asked_to_dial(), "10.0.0.2:6222");
+    cr_expect_leq(test_cluster.review_count, reviews + 3);
 }
 
 /* --- duplicates ------------------------------------------------------------------------------- */
