@@ -8,6 +8,7 @@
 #include "tests/sim/workload.h"
 
 #include <getopt.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -207,6 +208,8 @@ int main(int argc, char **argv)
     struct arguments args = read_arguments(argc, argv);
     struct sums sums = {0};
 
+    mallopt(M_MXFAST,
+            0); /* hundreds of nodes in one heap: merging fastbins would take much of the time */
     if (args.is_leaf_figure) {
         figure_leafs();
         return 0;

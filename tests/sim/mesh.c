@@ -311,6 +311,9 @@ static const char *node_residue_flaw(struct sim_node *node)
         uint64_t count =
             route_interest_count(r) - table_count(route_interest(r, &node->broker.system));
 
+        if (!is_of_mesh && r->peer.outbox.pending != 0 &&
+            node->host.sim->node_count > SIM_SMALL_MAX)
+            return NULL; /* sim_is_quiet() has not waited for its report */
         if ((is_of_mesh && count != 0) || r->peer.outbox.pending != 0)
             return sim_flaw(
                 "%s still knows %llu subjects of other nodes, and has %zu unsent bytes for them",

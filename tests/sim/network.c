@@ -136,6 +136,17 @@ bool sim_end_is_reading(struct sim_end *end, uint64_t *before)
     return is_other && to->in_flight > 0;
 }
 
+bool sim_end_awaits_data(const struct sim_end *end)
+{
+    for (const struct sim_segment *s = end->first; s != NULL; s = s->next) {
+        struct bytes text = bytes_of(s->data, s->len);
+
+        if (!bytes_equal_str(text, "PING\r\n") && !bytes_equal_str(text, "PONG\r\n"))
+            return true;
+    }
+    return false;
+}
+
 /* Splits the bytes so that a slow line delivers them gradually. */
 static void send_bytes(struct sim_end *to, struct bytes text)
 {

@@ -97,6 +97,9 @@ void sim_end_send(struct sim_end *end, struct bytes text);
  * which stored its count in <*before>. */
 bool sim_end_is_reading(struct sim_end *end, uint64_t *before);
 
+/* Whether more than a PING or a PONG is on its way to <end>. */
+bool sim_end_awaits_data(const struct sim_end *end);
+
 /* Closes a connection after everything sent before has arrived; loses it, because its host has crashed. */
 void sim_end_close(struct sim_end *end);
 void sim_end_lose(struct sim_end *end);

@@ -60,18 +60,28 @@ double sim_run_until(struct sim *sim, bool (*is_true)(struct sim *sim), double s
 {
     uint64_t begin = sim->now_ns;
     uint64_t end = begin + (uint64_t)(seconds * 1e9);
+    uint64_t poll_ns =
+        POLL_NS * (1 + sim->node_count / (SIM_SMALL_MAX + 1)); /* a look takes long */
 
     while (!is_true(sim)) {
         if (sim->now_ns >= end)
             return -1;
-        sim_run(sim, POLL_NS);
+        sim_run(sim, poll_ns);
     }
     return (double)(sim->now_ns - begin) / 1e9;
 }
 
+/* Among hundreds of nodes, some PING is always in flight, and some report to a lookup daemon. */
 static bool is_under_way(const struct sim_end *end)
 {
-    return end->first != NULL || (end->owner != NULL && end->host->program->has_output(end));
+    const struct sim_link *link = end->link;
+    unsigned nodes = link->sim->node_count;
+
+    if (nodes > SIM_SMALL_MAX &&
+        (link->ends[0].host->index >= nodes || link->ends[1].host->index >= nodes))
+        return false;
+    return (nodes > SIM_SMALL_MAX ? sim_end_awaits_data(end) : end->first != NULL) ||
+           (end->owner != NULL && end->host->program->has_output(end));
 }
 
 bool sim_is_quiet(struct sim *sim)

@@ -38,6 +38,9 @@
 #define SIM_MS_NS UINT64_C(1000000)
 #define SIM_US_NS UINT64_C(1000)
 
+/* Nodes. Larger clusters are looked at less often. */
+#define SIM_SMALL_MAX 32
+
 /* A set of hosts, one bit each: nodes first, then lookup daemons. */
 typedef uint64_t sim_hosts;
 #define SIM_BITS 64

@@ -57,7 +57,8 @@ void sim_log(struct sim_trace *trace, const char *format, ...)
 {
     char *line = trace->lines[trace->count++ % SIM_TRACE_LINES];
     va_list args;
-    int n = snprintf(line, SIM_TRACE_LINE, "%11.6f ", (double)*trace->now_ns / 1e9);
+    unsigned long long us = *trace->now_ns / 1000; /* %f is slow */
+    int n = snprintf(line, SIM_TRACE_LINE, "%4llu.%06llu ", us / 1000000, us % 1000000);
 
     va_start(args, format);
     vsnprintf(line + n, SIM_TRACE_LINE - (size_t)n, format, args);

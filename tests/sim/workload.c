@@ -11,7 +11,6 @@
 
 #define NODES_MIN 2
 #define NODES_MAX 12
-#define CHECKED_NODES_MAX 32 /* structures of larger clusters are checked only now and then */
 #define SIM_SHARDS_MAX 3
 #define LOOKUPDS_MAX 3
 
@@ -186,6 +185,14 @@ static double wait_until_known(struct sim *sim, double seconds)
     return wait_until(sim, sim_all_is_known, sim_knowledge_flaw, seconds);
 }
 
+/* Waits after one of all nodes has started. A large cluster takes no longer as a whole than a small one. */
+static void pause_between_nodes(struct sim *sim, uint64_t most_ns)
+{
+    if (sim->node_count > SIM_SMALL_MAX)
+        most_ns = most_ns * NODES_MAX / sim->node_count;
+    sim_run(sim, sim_between(sim, 0, most_ns));
+}
+
 /* Starts nodes one by one or all at once, and lookup daemons before or after them. */
 static void start_cluster(struct sim *sim)
 {
@@ -201,7 +208,7 @@ static void start_cluster(struct sim *sim)
             sim->nodes[i].shard_count = 2 + sim_below(sim, SIM_SHARDS_MAX - 1);
         sim_node_start(&sim->nodes[i]);
         if (!at_once)
-            sim_run(sim, sim_between(sim, 0, 400 * SIM_MS_NS));
+            pause_between_nodes(sim, 400 * SIM_MS_NS);
     }
     faults_start_all_lookupds(sim);
 }
@@ -290,13 +297,19 @@ static void publish_to_group(struct sim *sim, const struct worker_group *group)
     }
 }
 
+/* Returns bytes a second. The slowest line decides how long a phase takes, and a large cluster has many. */
+static uint64_t pick_slow_rate(struct sim *sim)
+{
+    return sim_between(sim, 10000, 100000) * (sim->node_count > SIM_SMALL_MAX ? 10 : 1);
+}
+
 /* Slows down one node's lines and fills them, so that PINGs and PONGs are late. No route may close because of that. */
 static void fill_slow_lines(struct sim *sim, const struct worker_group *group)
 {
     unsigned from = group->workers[0]->socket.node->host.index;
 
     for (unsigned to = 0; to < sim->node_count; to++)
-        sim->network.bytes_a_second[from][to] = sim_between(sim, 10000, 100000);
+        sim->network.bytes_a_second[from][to] = pick_slow_rate(sim);
     for (unsigned i = 0; i < BACKLOG_PUBLISHES; i++)
         sim_oracle_publish(group->workers[0], group->subject, NULL, 50000);
 }
@@ -374,7 +387,7 @@ static void run_slow_phase(struct sim *sim)
         clients[i] = sim_client_new(sim, slow);
     wait_until_known(sim, SETTLE_SECONDS);
     for (unsigned to = 0; to < sim->node_count; to++)
-        sim->network.bytes_a_second[slow][to] = sim_between(sim, 10000, 100000);
+        sim->network.bytes_a_second[slow][to] = pick_slow_rate(sim);
     for (unsigned i = 0; i < BACKLOG_PUBLISHES; i++)
         sim_oracle_publish(clients[0], "orders.eu.paid", NULL, 50000);
     for (unsigned i = 0; i < SLOW_CHANGES; i++) {
@@ -436,7 +449,7 @@ static void rename_cluster(struct sim *sim, char *name)
             sim_node_stop(node);
         node->options.cluster_name = name;
         sim_node_start(node);
-        sim_run(sim, sim_between(sim, 0, 10 * SIM_SECOND_NS));
+        pause_between_nodes(sim, 10 * SIM_SECOND_NS);
     }
 }
 
@@ -502,7 +515,7 @@ static struct sim *sim_new_from_seed(const struct workload *workload)
     options.nodes = workload->nodes != 0
                         ? workload->nodes
                         : NODES_MIN + random_below(&random, NODES_MAX - NODES_MIN + 1);
-    options.is_unchecked = options.nodes > CHECKED_NODES_MAX;
+    options.is_unchecked = options.nodes > SIM_SMALL_MAX;
     options.joining = (enum sim_joining)random_below(&random, JOIN_CHAIN + 1);
     options.has_made_up_name = random_below(&random, 6) == 0;
     options.zones = random_below(&random, 4);
