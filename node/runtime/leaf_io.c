@@ -24,6 +24,7 @@
 #define RETRY_NS_MIN CLOCK_NS_A_SECOND
 #define FAILURES_KEPT 8
 #define LEARNED_MAX 64
+#define ADDRESSES_MAX 4 /* of one name, in one attempt; the next attempt may try others */
 
 /* A hub, and the attempt to connect to it. */
 struct leaf_dial {
@@ -40,6 +41,8 @@ struct leaf_dial {
     ev_timer timer; /* starts the next attempt */
     struct resolver_request *request;
     struct dialler dialler;
+    char addresses[ADDRESSES_MAX][ADDRESS_IP_SIZE]; /* still to dial */
+    size_t address_count;
     struct user_key key;              /* of the current connection */
     struct tls_context *tls;          /* NULL: not needed so far */
     uint64_t failures[FAILURES_KEPT]; /* digests of those in the log since the last connection */
@@ -228,6 +231,8 @@ static struct peer *make_dialled_leaf(void *arg, const struct peer_setup *setup)
     return leaf == NULL ? NULL : &leaf->peer;
 }
 
+static void dial_next_address(struct leaf_dial *dial);
+
 static void on_dialled(void *arg, const struct dialler_result *result)
 {
     struct leaf_dial *dial = arg;
@@ -239,28 +244,40 @@ static void on_dialled(void *arg, const struct dialler_result *result)
                                      .arg = dial,
                                      .terms = begins_with_handshake ? &terms : NULL};
 
-    if (result->fd < 0)
+    if (result->fd < 0 && dial->address_count > 0)
+        dial_next_address(dial);
+    else if (result->fd < 0)
         fail(dial, result->error.text);
     else if (!connection_open(dial->leaf_io->home, &setup))
         fail(dial, "out of memory");
 }
 
-/* Connects to one of the addresses, at random. The next attempt may choose another. */
+static void dial_next_address(struct leaf_dial *dial)
+{
+    struct address_ip address = {.port = dial->url.port};
+
+    memcpy(address.ip, dial->addresses[--dial->address_count], sizeof address.ip);
+    dialler_start(&dial->dialler, dial->leaf_io->home->loop, &address, DIAL_SECONDS, on_dialled,
+                  dial);
+}
+
+/* Dials the addresses of the name, from a random one on, until one accepts. */
 static void on_resolved(void *arg, const char *const *addresses, size_t count,
                         const struct net_error *error)
 {
     struct leaf_dial *dial = arg;
-    struct worker *home = dial->leaf_io->home;
-    struct address_ip address = {.port = dial->url.port};
+    size_t first;
 
     dial->request = NULL;
     if (count == 0) {
         fail(dial, error->text);
         return;
     }
-    snprintf(address.ip, sizeof address.ip, "%s",
-             addresses[random_below(&home->shard.random, (uint32_t)count)]);
-    dialler_start(&dial->dialler, home->loop, &address, DIAL_SECONDS, on_dialled, dial);
+    first = random_below(&dial->leaf_io->home->shard.random, (uint32_t)count);
+    dial->address_count = count < ADDRESSES_MAX ? count : ADDRESSES_MAX;
+    for (size_t i = 0; i < dial->address_count; i++)
+        snprintf(dial->addresses[i], ADDRESS_IP_SIZE, "%s", addresses[(first + i) % count]);
+    dial_next_address(dial);
 }
 
 static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)

@@ -471,6 +471,33 @@ static void reload(struct node *node, const char *config, int reloads)
     await(node, "reload.done", reloads);
 }
 
+/* Usually localhost is also ::1, where the hub does not listen. */
+Test(leafnodes, leaf_node_tries_all_addresses_of_a_name_at_once)
+{
+    enum { REMOTES = 12 };
+    unsigned port = node_hold_port(&port_holder);
+    char config[2048], accounts[512] = "", remotes[1024] = "";
+    struct node *hub, *leaf;
+
+    if (node_is_reference())
+        return; /* its log is different */
+    snprintf(config, sizeof config, "leafnodes { listen: \"127.0.0.1:%u\" }", port);
+    hub = node_start(config);
+    for (int i = 0; i < REMOTES; i++) {
+        snprintf(accounts + strlen(accounts), sizeof accounts - strlen(accounts), "A%d {}\n", i);
+        snprintf(remotes + strlen(remotes), sizeof remotes - strlen(remotes),
+                 "{ url: \"nats://localhost:%u\", account: A%d }\n", port, i);
+    }
+    snprintf(config, sizeof config, "accounts { %s }\nleafnodes { remotes: [ %s ] }", accounts,
+             remotes);
+    leaf = node_start(config);
+    await(leaf, "leafnode.connected", REMOTES);
+    cr_expect_eq(node_log_count(leaf, "leafnode.unreachable"), 0);
+    cr_expect(node_stop(leaf));
+    cr_expect(node_stop(hub));
+    close(port_holder);
+}
+
 Test(leafnodes, reload_changes_only_remotes_that_differ)
 {
     unsigned port = node_hold_port(&port_holder);
