@@ -6,7 +6,8 @@
 
 #include <criterion/criterion.h>
 
-/* Messages between leaf nodes and hubs that are mapped, reach other accounts, or find no member of their queue group. */
+/* Messages between leaf nodes and hubs that are mapped, reach other accounts, are denied, or find no member of their queue group.
+ * Also rings, and the addresses that leaf nodes learn. */
 
 static void one_shard(void)
 {
@@ -196,7 +197,110 @@ Test(leaf_routing, denied_subject_cannot_be_reached_indirectly)
     cr_expect_eq(count_of(heard(ali), "HMSG stock.7 "), 1);
 }
 
+/* --- permissions ------------------------------------------------------------------------------ */
+
+Test(leaf_routing, hub_permissions_are_obeyed)
+{
+    struct leaf *hub =
+        fake_hub_accepts(",\"import\":{\"allow\":[\"down.>\"]},"
+                         "\"export\":{\"allow\":[\"up.>\"],\"deny\":[\"up.secret\"]}");
+    struct client *a = join(0);
+
+    say(a, "SUB down.1 1\r\nSUB other 2\r\nSUB > 3\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LS+ down.1\r\nLS+ >\r\n");
+    fake_leaf_say(hub, "LS+ >\r\n");
+    say(a, "PUB up.1 1\r\nx\r\nPUB up.secret 1\r\nx\r\nPUB down.1 1\r\nx\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LMSG up.1 1\r\nx\r\n");
+}
+
+Test(leaf_routing, hub_learns_the_interest_that_its_new_permissions_allow)
+{
+    struct leaf *hub = fake_hub_accepts(",\"import\":{\"allow\":[\"old\",\"both\"]}");
+
+    say(join(0), "SUB old 1\r\nSUB both 2\r\nSUB new q 3\r\nSUB never 4\r\nSUB > 5\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LS+ old\r\nLS+ both\r\nLS+ >\r\n");
+    fake_leaf_say(hub, "INFO {\"import\":{\"allow\":[\"both\",\"new\"]}}\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LS- old\r\nLS+ new q 1\r\n");
+}
+
+Test(leaf_routing, denied_imports_and_exports_do_not_cross)
+{
+    struct leaf *hub;
+    struct client *a = join(0);
+
+    fake_hub_remote.denied_imports = (char *)(uintptr_t)"in.secret in.x ";
+    fake_hub_remote.denied_exports = (char *)(uintptr_t)"out.secret ";
+    hub = fake_hub_is_reached();
+    fake_leaf_say(hub, fake_hub_info);
+    cr_expect_eq(count_of(fake_leaf_heard(hub), "\"deny_pub\":[\"in.secret\",\"in.x\"]"), 1);
+    fake_leaf_say(hub, "INFO {\"connect_info\":true}\r\n");
+    fake_leaf_heard(hub);
+    say(a, "SUB in.* 1\r\nSUB in.secret 2\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LS+ in.*\r\n");
+    fake_leaf_say(hub, "LS+ >\r\nLMSG in.secret 1\r\nx\r\nLMSG in.1 1\r\nx\r\n");
+    cr_expect_str_eq(heard(a), "MSG in.1 1 1\r\nx\r\n");
+    say(a, "PUB out.secret 1\r\nx\r\nPUB out.1 1\r\nx\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LMSG out.1 1\r\nx\r\n");
+}
+
+Test(leaf_routing, subjects_that_a_leaf_node_denies_are_not_sent)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"deny_pub\":[\"secret.>\",\"x\"]}\r\nLS+ >\r\n");
+    fake_leaf_heard(leaf);
+    say(join(0), "PUB secret.1 1\r\nx\r\nPUB x 1\r\nx\r\nPUB y 1\r\nx\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG y 1\r\nx\r\n");
+}
+
+Test(leaf_routing, denied_subject_has_no_responders_there)
+{
+    struct leaf *west = fake_leaf_connects();
+    struct leaf *north = fake_leaf_joins("north");
+    struct client *a = join_saying(
+        0, "{\"verbose\":false,\"headers\":true,\"no_responders\":true,\"protocol\":1}");
+
+    fake_leaf_say(west, "CONNECT {\"name\":\"w\",\"deny_pub\":[\"work\"]}\r\nLS+ * q 1000\r\n");
+    fake_leaf_heard(west);
+    heard(a);
+    say(a, "SUB in 1\r\nPUB work in 0\r\n\r\n");
+    cr_expect_eq(count_of(heard(a), "NATS/1.0 503"), 1);
+    fake_leaf_say(north, "LS+ work q 1\r\n");
+    fake_leaf_heard(north);
+    say(a, "PUB work in 0\r\n\r\nPUB work in 0\r\n\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(north), "LMSG work + in q 0\r\n"), 2);
+}
+
 /* --- rings ------------------------------------------------------------------------------------ */
+
+Test(leaf_routing, ring_of_connections_is_broken)
+{
+    struct leaf *hub = fake_hub_accepts("");
+    struct leaf *leaf = fake_leaf_connects();
+    const char *text;
+    char subject[LEAF_LOOP_SUBJECT_LEN + 1] = {0};
+
+    fake_leaf_heard(leaf);
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\"}\r\n");
+    text = fake_leaf_heard(leaf);
+    cr_assert_neq(strstr(text, "LS+ $LDS."), NULL);
+    memcpy(subject, strstr(text, "$LDS."), LEAF_LOOP_SUBJECT_LEN);
+    fake_leaf_say(hub, text_of("LS+ %s\r\n", subject));
+    cr_expect_eq(hub->peer.status, STATUS_LEAF_LOOP);
+    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_A_SECOND);
+    cr_expect_eq(count_of(fake_leaf_heard(hub), "-ERR 'Loop detected for leafnode account=\"$G\"."),
+                 1);
+}
+
+Test(leaf_routing, hub_that_finds_a_ring_is_left_alone_for_a_while)
+{
+    struct leaf *hub = fake_hub_accepts("");
+
+    fake_leaf_say(hub, "-ERR 'Loop detected for leafnode account=\"$G\".'\r\n");
+    cr_expect(!hub->peer.is_closing);
+    peer_close(&hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_A_SECOND);
+}
 
 /* nats-server 2.9 would pass it to the other nodes of the cluster that it comes from. */
 Test(leaf_routing, nats_servers_do_not_learn_ring_subjects)
