@@ -705,8 +705,6 @@ Test(leaf_session, node_can_connect_as_a_hub)
     cr_expect_str_eq(fake_leaf_heard(leaf), "LS+ news\r\n");
 }
 
-/* --- rings ------------------------------------------------------------------------------------ */
-
 /* --- limits ----------------------------------------------------------------------------------- */
 
 Test(leaf_session, slow_leaf_node_loses_messages_but_stays_connected)
