@@ -69,8 +69,7 @@ static bool is_dropped(struct bytes line, const struct headers_change *change)
     return false;
 }
 
-/* Whether this line continues the header before it. */
-static bool is_folded(struct bytes line)
+bool headers_is_folded(struct bytes line)
 {
     return line.data[0] == ' ' || (line.data[0] >= '\t' && line.data[0] <= '\r');
 }
@@ -98,9 +97,9 @@ char *headers_rewrite(struct bytes block, const struct headers_change *change, c
     while (headers_take_line(&block, &line)) {
         if (is_dropped(line, change))
             is_kept = false;
-        else if (!is_folded(line))
+        else if (!headers_is_folded(line))
             is_kept = memchr(line.data, ':', line.len) != NULL;
-        if (is_kept && !is_folded(line))
+        if (is_kept && !headers_is_folded(line))
             out = append_text(out, bytes_of_str("\r\n"));
         if (is_kept)
             out = append_text(out, line);

@@ -21,6 +21,9 @@ bool headers_take_line(struct bytes *block, struct bytes *line);
 /* Splits a line at its first colon, and removes the blanks around the value. False if the name or the value is empty. */
 bool headers_split(struct bytes line, struct bytes *name, struct bytes *value);
 
+/* Whether this line, which is not empty, continues the header before it. */
+bool headers_is_folded(struct bytes line);
+
 /* Whether any client library would read <line> as a header with this name. A <name> that ends with '-' stands for all that begin with
  * it. Some libraries ignore case, trim blanks and control characters around the name, or end a line at a single CR. */
 bool headers_may_be_named(struct bytes line, const char *name);

@@ -28,15 +28,33 @@ static bool split_whole_line(struct bytes whole, struct bytes *name, struct byte
     return headers_take_line(&whole, &line) && headers_split(line, name, value);
 }
 
+static bool is_about_traces(struct bytes line)
+{
+    return bytes_start_with(line, bytes_of_str("Nats-Trace-"));
+}
+
+static bool is_empty(struct bytes whole)
+{
+    struct bytes line;
+
+    return !headers_take_line(&whole, &line);
+}
+
 struct trace_headers trace_headers_read(struct bytes block)
 {
     struct trace_headers found = {0};
     struct bytes line;
     struct bytes name;
     struct bytes value;
+    bool has_ended;
 
     take_whole_line(&block, &line); /* the version */
+    has_ended = is_empty(line) || is_about_traces(line);
     while (take_whole_line(&block, &line)) {
+        has_ended |= is_empty(line);
+        /* headers_rewrite() would drop this line, or join the next one to it. */
+        if (is_about_traces(line) && (has_ended || (!is_empty(block) && headers_is_folded(block))))
+            found.is_ambiguous = true;
         if (!split_whole_line(line, &name, &value))
             continue;
         if (bytes_equal_str(name, TRACE_HEADER_DEST) && found.dest.len == 0)

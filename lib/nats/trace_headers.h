@@ -42,7 +42,8 @@ struct trace_headers {
     struct bytes dest; /* empty: none, or TRACE_DISABLED */
     struct bytes hop;  /* empty: none */
     bool is_only;
-    /* Servers may disagree about the destination: there are several, or it is in another account, as nats-server 2.11 allows. */
+    /* Servers may disagree about the destination: there are several, or it is in another account, as nats-server 2.11 allows. Or a
+     * header for traces is continued on another line, or stands behind the end of the block. */
     bool is_ambiguous;
 };
 

@@ -502,13 +502,14 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
 
 /* --- other accounts --------------------------------------------------------------------------- */
 
-/* Returns a destination in the other account, from which events come back to <dest>. Empty when out of memory. */
-static struct bytes add_way_back(struct shard *shard, struct account *here, struct account *there,
-                                 struct bytes dest, char out[SERVICE_REPLY_SUBJECT_LEN])
+/* Returns a destination in the other account, from which events come back to the one that tracing_begin() has checked. Empty when out of
+ * memory. */
+static struct bytes add_way_back(struct shard *shard, struct account *there,
+                                 char out[SERVICE_REPLY_SUBJECT_LEN])
 {
     struct service_reply return_path = {.from = there,
-                                        .to = here,
-                                        .reply = dest,
+                                        .to = shard->trace->account,
+                                        .reply = shard->trace->dest,
                                         .kind = RESPONSE_STREAM,
                                         .threshold_ns = EVENTS_WAIT_NS};
 
@@ -532,7 +533,7 @@ uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing
     if (headers.dest.len == 0)
         return delivery_publish_at_once(shard, there, e, holder);
     if (shard->trace != NULL && crossing->allows_trace)
-        dest = add_way_back(shard, crossing->from, there->account, headers.dest, way_back);
+        dest = add_way_back(shard, there->account, way_back);
     if (shard->trace != NULL) {
         add_entry(shard, &(struct trace_entry){.step = TRACE_SERVICE_IMPORT,
                                                .account = account_name(there->account),

@@ -513,6 +513,35 @@ Test(tracing, events_of_other_nodes_return_from_the_exporting_account)
     cr_expect_str_eq(heard(web), "MSG trace 99 1\r\n1\r\nMSG trace 99 1\r\n2\r\n");
 }
 
+/* A request gets new headers, in which continued lines are joined. A destination with blanks would close the route that its events take. */
+Test(tracing, request_cannot_change_its_destination_or_be_delivered_by_malformed_headers)
+{
+    static const char *const with_other_destination[] = {"Nats-Trace-Dest:\r\n secret\r\n" DEST,
+                                                         DEST " a b c\r\n"};
+    static const char *const only[] = {"\r\n" ONLY, DEST "\r\nNats-Trace-Only: true\r\n",
+                                       ONLY " x\r\n"};
+    struct fake_route *b;
+    struct client *web;
+
+    cluster_open(1);
+    configure(SERVICES);
+    b = tracing_node("b");
+    web = join_as(0, "web");
+    fake_route_say(b, "RS+ SHOP open\r\n");
+    for (size_t i = 0; i < sizeof with_other_destination / sizeof *with_other_destination; i++) {
+        const char *text;
+
+        say(web, with_headers("HPUB ask", with_other_destination[i]));
+        text = fake_route_heard(b);
+        cr_expect_eq(count_of(text, "HMSG SHOP open"), 1, "%s", text);
+        cr_expect_eq(count_of(text, "Nats-Trace-Dest"), 0, "%s", text);
+    }
+    for (size_t i = 0; i < sizeof only / sizeof *only; i++) {
+        say(web, with_headers("HPUB ask", only[i]));
+        cr_expect_eq(count_of(fake_route_heard(b), "HMSG"), 0, "%s", only[i]);
+    }
+}
+
 Test(tracing, response_does_not_take_its_destination_into_the_other_account)
 {
     struct client *shop;
