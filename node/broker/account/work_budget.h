@@ -31,6 +31,10 @@
 #define WORK_NS_A_MATCH UINT64_C(200)    /* adding a subscription to a plan */
 #define WORK_NS_A_DELIVERY UINT64_C(150) /* rendering one message for one subscriber */
 
+/* For each byte of a message that gets other headers. Headers may consist of very short lines. */
+#define WORK_NS_A_HEADER_BYTE UINT64_C(20)
+#define WORK_PAYLOAD_BYTES_A_NS 4
+
 #define WORK_NS_A_COLLISION UINT64_C(100) /* comparing names that have the same hash */
 
 #define WORK_NS_AN_OPERATION UINT64_C(4000)       /* SUB, UNSUB and others, but not PUB */
@@ -61,6 +65,12 @@ struct work_budget {
     uint64_t asked_cid;
     uint64_t asked_until_ns;
 };
+
+/* Estimates the work for a copy of a message with other headers. <size> includes the headers. */
+static inline uint64_t work_ns_of_rewrite(uint64_t header_len, uint64_t size)
+{
+    return header_len * WORK_NS_A_HEADER_BYTE + size / WORK_PAYLOAD_BYTES_A_NS;
+}
 
 /* Charges heavy work that began at <now_ns>, or since then. */
 void work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t work_ns);

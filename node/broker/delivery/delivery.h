@@ -114,8 +114,9 @@ struct delivery {
     uint64_t work_ns; /* estimated work since the last turn_input() began: see work_budget.h */
 
     /* see tracing.h */
-    uint64_t trace_work_ns; /* not charged yet */
-    char *trace_copy;       /* the current message with other headers, or NULL */
+    uint64_t trace_work_ns;   /* not charged yet */
+    uint64_t trace_copies_ns; /* the same, for copies to other servers */
+    char *trace_copy;         /* the current message with other headers, or NULL */
 
     /* for pacing, since the last delivery_note_receivers() */
     size_t least_pending;     /* bytes in the shortest outbox reached; SIZE_MAX: none was reached */

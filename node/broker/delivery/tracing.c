@@ -24,6 +24,9 @@
 #define WORK_NS_AN_EVENT UINT64_C(10000)
 #define WORK_NS_AN_ENTRY UINT64_C(1000)
 
+/* The most work for the copies of one message that have a hop. Untraced messages share their bytes among all receivers. */
+#define COPIES_WORK_MAX_NS (5 * (uint64_t)CLOCK_NS_A_MS)
+
 /* How long events of other servers can return from another account. */
 #define EVENTS_WAIT_NS (10 * (int64_t)CLOCK_NS_A_SECOND)
 
@@ -37,6 +40,9 @@
 #define ERROR_OLD_SENT                                                                             \
     "Message delivered but remote does not support message tracing so no trace event generated "   \
     "from there"
+
+#define ERROR_LARGE_NOT_SENT "Not delivered because the message is too large to be traced there"
+#define ERROR_LARGE_SENT "Message delivered but it is too large to be traced there"
 
 /* --- entries ---------------------------------------------------------------------------------- */
 
@@ -161,6 +167,7 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e)
     const char *obstacle;
 
     delivery_flush(shard);
+    delivery_charge(shard, account, 2 * WORK_NS_A_HEADER_BYTE * e->header_len);
     if (headers.dest.len == 0)
         return true;
     obstacle = find_obstacle(from, account, e, &headers);
@@ -209,8 +216,9 @@ void tracing_end(struct shard *shard)
     if (shard->last_loss != LOSS_NONE)
         trace->loss = shard->last_loss;
     shard->trace = NULL;
-    delivery_charge(shard, trace->account, d->trace_work_ns + WORK_NS_AN_EVENT);
-    d->trace_work_ns = 0;
+    delivery_charge(shard, trace->account,
+                    d->trace_work_ns + d->trace_copies_ns + WORK_NS_AN_EVENT);
+    d->trace_work_ns = d->trace_copies_ns = 0;
     if (!message_trace_unref(trace))
         return;
     publish_event(shard, trace);
@@ -439,9 +447,13 @@ static char *add_hop(struct shard *shard, const struct peer *to, struct bytes ho
     struct delivery *d = shard->delivery;
     struct message m = d->batch.messages[0];
     struct event e = event_of(&m);
-    char *copy = rewrite(&e, trace_headers_read(headers_of(&e)).dest, hop);
     char *tail = NULL;
+    char *copy;
 
+    if (d->trace_copies_ns >= COPIES_WORK_MAX_NS)
+        return NULL;
+    d->trace_copies_ns += work_ns_of_rewrite(m.header_len, m.size);
+    copy = rewrite(&e, trace_headers_read(headers_of(&e)).dest, hop);
     if (copy != NULL &&
         (to->type != PEER_LEAF ||
          e.payload.len <= account_payload_max(d->account, shard->options->max_payload)))
@@ -480,7 +492,8 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
         entry.queue = bytes_of(queues.data, queues.len - 1);
     entry.pending = to->outbox.pending + (to->type == PEER_ROUTE ? route_of(to)->queue.pending : 0);
     if (tail == NULL && shard->trace->is_only) {
-        set_error(&entry, ERROR_OLD_NOT_SENT, TRACE_NOT_TRACED);
+        set_error(&entry, is_tracing_server(to) ? ERROR_LARGE_NOT_SENT : ERROR_OLD_NOT_SENT,
+                  TRACE_NOT_TRACED);
         add_entry(shard, &entry);
         return;
     }
@@ -489,7 +502,8 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
     if (to->out_msgs == sent_before) {
         take_loss(shard, &entry);
     } else if (tail == NULL) {
-        set_error(&entry, ERROR_OLD_SENT, TRACE_NOT_TRACED);
+        set_error(&entry, is_tracing_server(to) ? ERROR_LARGE_SENT : ERROR_OLD_SENT,
+                  TRACE_NOT_TRACED);
     } else {
         entry.hop = hop;
         shard->trace->hops++;

@@ -11,7 +11,6 @@
 /* Estimated work: to compare a subject with one entry of the option, and for a copy. */
 #define WORK_NS_AN_ENTRY UINT64_C(20)
 #define WORK_NS_A_COPY UINT64_C(500)
-#define WORK_BYTES_A_NS 4
 
 /* Writes the payload of the copy into the writer's block, without committing it. False when out of memory. */
 static bool write_payload(struct client *c, const struct event *e, bool is_whole,
@@ -50,7 +49,8 @@ static void publish_copy(struct client *c, const struct event *e, struct bytes s
     struct block *held;
 
     delivery_flush(shard);
-    delivery_charge(shard, c->account, WORK_NS_A_COPY + e->payload.len / WORK_BYTES_A_NS);
+    delivery_charge(shard, c->account,
+                    WORK_NS_A_COPY + work_ns_of_rewrite(e->header_len, e->payload.len));
     if (!write_payload(c, e, true, &copy) ||
         (copy.payload.len > max && !write_payload(c, e, false, &copy)) || copy.payload.len > max)
         return;

@@ -465,6 +465,34 @@ Test(tracing, throttled_account_gets_no_events_for_messages_from_other_nodes)
     cr_expect_str_eq(heard(bob), with_headers("HMSG a 1", ""));
 }
 
+Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pays)
+{
+    enum { LEAFS = 8, FILL = 100000 };
+    struct leaf *leafs[LEAFS];
+    size_t len = strlen("NATS/1.0\r\n" DEST "K: \r\n\r\n") + FILL;
+    struct client *ann;
+    const char *steps;
+
+    fixture_open(1);
+    fake_leafs_begin();
+    for (size_t i = 0; i < LEAFS; i++) {
+        leafs[i] = fake_leaf_joins((char[]){(char)('a' + i), '\0'});
+        leafs[i]->proto = 3;
+        fake_leaf_say(leafs[i], "LS+ a\r\n");
+    }
+    ann = join(0);
+    say(ann, "SUB trace 1\r\n");
+    fixture.broker.global.work_budget.heavy_ns = 0;
+    sayf(ann, "HPUB a %zu %zu\r\nNATS/1.0\r\n" DEST "K: %s\r\n\r\n\r\n", len, len,
+         large('x', FILL));
+    steps = steps_in(heard(ann));
+    cr_expect_eq(count_of(steps, " hop="), 3, "%s", steps);
+    cr_expect_eq(count_of(steps, "reason=not_traced"), LEAFS - 3, "%s", steps);
+    for (size_t i = 0; i < LEAFS; i++)
+        cr_expect_eq(leafs[i]->peer.out_msgs, 1);
+    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 3 * work_ns_of_rewrite(len, len));
+}
+
 /* --- other accounts --------------------------------------------------------------------------- */
 
 #define SERVICES                                                                                   \

@@ -155,6 +155,14 @@ Test(unrouted, large_copies_are_charged_to_the_account_of_the_sender)
     cr_expect_gt(sender->account->work_budget.heavy_ns, 0);
 }
 
+Test(unrouted, headers_cost_more_than_payload)
+{
+    fixture_open(1);
+    begin(ORDERS);
+    sayf(sender, "HPUB orders.a 4000 4000\r\n%s\r\n", large('x', 4000));
+    cr_expect_gt(sender->account->work_budget.heavy_ns, 0);
+}
+
 Test(unrouted, flood_of_small_messages_lets_others_have_their_turn)
 {
     static char flood[5000 * 18];
