@@ -20,9 +20,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Estimated work, in nanoseconds: for an event, and for each of its entries. */
-#define WORK_NS_AN_EVENT UINT64_C(10000)
+/* Estimated work, in nanoseconds: for an event, and for each of its entries and bytes. An event always counts as heavy: a route has no
+ * other way to slow down the account. */
+#define WORK_NS_AN_EVENT WORK_HEAVY_NS
 #define WORK_NS_AN_ENTRY UINT64_C(1000)
+#define WORK_NS_AN_EVENT_BYTE UINT64_C(10)
 
 /* The most work for the copies of one message that have a hop. Untraced messages share their bytes among all receivers. */
 #define COPIES_WORK_MAX_NS (5 * (uint64_t)CLOCK_NS_A_MS)
@@ -197,6 +199,7 @@ static void publish_event(struct shard *shard, struct message_trace *trace)
     if (text == NULL)
         return;
     event.payload = bytes_of_str(text);
+    delivery_charge(shard, trace->account, event.payload.len * WORK_NS_AN_EVENT_BYTE);
     /* A larger one would close the connection to a leaf node. */
     if (event.payload.len <= account_payload_max(trace->account, shard->options->max_payload))
         delivery_publish_own(shard, trace->account, &event);

@@ -493,6 +493,29 @@ Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pay
     cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 3 * work_ns_of_rewrite(len, len));
 }
 
+Test(tracing, flood_of_small_traces_from_another_node_throttles_their_account)
+{
+    struct fake_route *b;
+
+    cluster_open(1);
+    b = tracing_node("b");
+    for (unsigned i = 0; i < 200; i++)
+        fake_route_say(b, with_headers("HMSG $G a", ONLY));
+    cr_expect_gt(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns), 0);
+}
+
+Test(tracing, long_event_costs_its_account_more)
+{
+    struct client *bob;
+
+    fixture_open(1);
+    bob = join(0);
+    for (unsigned i = 0; i < 30; i++)
+        sayf(bob, "SUB a %03000u 1%u\r\n", i, i);
+    say(join(0), with_headers("HPUB a", ONLY));
+    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 1000 * 1000);
+}
+
 /* --- other accounts --------------------------------------------------------------------------- */
 
 #define SERVICES                                                                                   \
