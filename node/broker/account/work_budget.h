@@ -31,6 +31,8 @@
 #define WORK_NS_A_MATCH UINT64_C(200)    /* adding a subscription to a plan */
 #define WORK_NS_A_DELIVERY UINT64_C(150) /* rendering one message for one subscriber */
 
+#define WORK_NS_A_LISTED_BYTE UINT64_C(4) /* checking the permissions of a leaf node */
+
 /* For each byte of a message that gets other headers. Headers may consist of very short lines. */
 #define WORK_NS_A_HEADER_BYTE UINT64_C(20)
 #define WORK_PAYLOAD_BYTES_A_NS 4

@@ -84,9 +84,6 @@ void plan_cache_fini(struct plan_cache *cache)
 #define RECENT_NAMES 16
 #define RECENT_LEAFS 16
 
-/* Comparing a subject with the permissions of a leaf node or hub, in estimated nanoseconds for each byte of these. */
-#define WORK_NS_A_LISTED_BYTE UINT64_C(4)
-
 #define COPIES_MIN 1000 /* fewer deliveries are never heavy work */
 #define COPIES_SEEN_BITS 65536
 

@@ -321,8 +321,10 @@ struct others {
     struct shard *shard;
     const struct publisher *from;
     struct bytes subject;
-    uint64_t denied_cid; /* the last server that may not receive it */
-    uint64_t looked_at;  /* subscriptions */
+    uint64_t checked_cid; /* the last server whose permissions were checked */
+    const char *denial;   /* the result */
+    size_t listed_bytes;  /* of the permissions of leaf nodes that were checked */
+    uint64_t looked_at;   /* subscriptions */
 };
 
 /* <sub> belongs to a client, which knows the message as <subject>. */
@@ -360,11 +362,12 @@ static void note_other_importer(struct others *others, const struct stream_impor
 }
 
 /* Returns the option that keeps the message from another server, or NULL. */
-static const char *find_server_denial(const struct others *others, struct peer *to)
+static const char *find_server_denial(struct others *others, struct peer *to)
 {
     const struct account *account = others->from->account;
 
     if (to->type == PEER_LEAF) {
+        others->listed_bytes += leaf_permissions_bytes(&leaf_of(to)->accepts);
         return leaf_permissions_allow(&leaf_of(to)->accepts, others->subject)
                    ? NULL
                    : "deny_exports, deny_imports, or the permissions of the leaf node's user";
@@ -380,17 +383,18 @@ static void note_other_server(struct others *others, const struct subscription *
 {
     enum delivery_scope scope = others->from->scope;
     struct trace_entry entry = entry_for_subscriber(others->shard, TRACE_MEMBER, sub);
-    const char *rule;
+    bool is_checked = sub->peer->cid == others->checked_cid;
 
-    if (sub->peer == others->from->peer || sub->peer->cid == others->denied_cid ||
+    if (sub->peer == others->from->peer || (is_checked && others->denial != NULL) ||
         (sub->peer->type == PEER_ROUTE && scope != DELIVER_TO_ALL && scope != DELIVER_FROM_LEAF))
         return;
-    rule = find_server_denial(others, sub->peer);
-    if (rule != NULL) {
+    if (!is_checked)
+        others->denial = find_server_denial(others, sub->peer);
+    others->checked_cid = sub->peer->cid;
+    if (others->denial != NULL) {
         entry = entry_for(TRACE_EGRESS, sub->peer);
         set_error(&entry, ERROR_DENIED, TRACE_RECEIVE_DENIED);
-        entry.rule = bytes_of_str(rule);
-        others->denied_cid = sub->peer->cid;
+        entry.rule = bytes_of_str(others->denial);
     } else if (subscription_is_plain(sub)) {
         return;
     } else {
@@ -410,7 +414,8 @@ static bool note_other(struct interest_entry *entry, void *arg)
         note_other_client(others, sub, others->subject);
     else if (sub->peer->type == PEER_CLIENT)
         note_other_importer(others, sub->stream_import);
-    return ++others->looked_at < TRACING_OTHERS_MAX;
+    return ++others->looked_at < TRACING_OTHERS_MAX &&
+           others->listed_bytes < TRACING_LISTED_BYTES_MAX;
 }
 
 void tracing_note_others(struct shard *shard, const struct publisher *from, struct bytes subject)
@@ -423,7 +428,9 @@ void tracing_note_others(struct shard *shard, const struct publisher *from, stru
     account_read(from->account);
     interest_match(&from->account->interest, subject, note_other, &others, &visited);
     account_read_end(from->account);
-    shard->delivery->trace_work_ns += visited * WORK_NS_A_NODE + others.looked_at * WORK_NS_A_MATCH;
+    shard->delivery->trace_work_ns += visited * WORK_NS_A_NODE +
+                                      others.looked_at * WORK_NS_A_MATCH +
+                                      others.listed_bytes * WORK_NS_A_LISTED_BYTE;
 }
 
 /* --- other servers ---------------------------------------------------------------------------- */

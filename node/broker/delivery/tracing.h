@@ -25,8 +25,9 @@
 #include "lib/nats/parser.h"
 #include "node/broker/shard/shard.h"
 
-/* tracing_note_others() looks at this many subscriptions at most. */
+/* tracing_note_others() looks at this many subscriptions at most, and at this much of the permissions of leaf nodes. */
 #define TRACING_OTHERS_MAX 500
+#define TRACING_LISTED_BYTES_MAX ((size_t)128 << 10)
 
 struct account;
 struct block;

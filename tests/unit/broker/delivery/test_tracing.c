@@ -516,6 +516,24 @@ Test(tracing, long_event_costs_its_account_more)
     cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 1000 * 1000);
 }
 
+/* A leaf node chooses its own list of denied subjects. */
+Test(tracing, search_for_members_ends_if_the_permissions_of_leaf_nodes_are_long)
+{
+    enum { LEAFS = 4 };
+    const char *steps;
+
+    fixture_open(1);
+    fake_leafs_begin();
+    for (size_t i = 0; i < LEAFS; i++) {
+        struct leaf *leaf = fake_leaf_joins((char[]){(char)('a' + i), '\0'});
+
+        cr_assert(leaf_permissions_deny(&leaf->accepts, large('x', TRACING_LISTED_BYTES_MAX / 2)));
+        fake_leaf_say(leaf, "LS+ a w 1\r\n");
+    }
+    steps = trace(join(0), "a", ONLY);
+    cr_expect_eq(count_of(steps, "member "), 2, "%s", steps);
+}
+
 /* --- other accounts --------------------------------------------------------------------------- */
 
 #define SERVICES                                                                                   \
