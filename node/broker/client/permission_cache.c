@@ -227,6 +227,16 @@ bool permission_cache_may_publish(struct permission_cache *cache, struct bytes s
     return check_publish(cache, subject) || use_reply(cache, subject, now_ns);
 }
 
+bool permission_cache_would_allow(struct permission_cache *cache, struct bytes subject,
+                                  uint64_t now_ns)
+{
+    const struct allowed_reply *allowed = find_reply(cache, subject);
+
+    return check_publish(cache, subject) ||
+           (allowed != NULL && allowed->due_ns > now_ns &&
+            !permissions_deny_by_name(cache->permissions, subject));
+}
+
 bool permission_cache_is_steady(const struct permission_cache *cache)
 {
     return !cache->permissions->has_responses;

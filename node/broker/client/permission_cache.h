@@ -38,6 +38,10 @@ size_t permission_cache_bytes(const struct permission_cache *cache);
 bool permission_cache_may_publish(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns);
 
+/* The same, but a response does not count. */
+bool permission_cache_would_allow(struct permission_cache *cache, struct bytes subject,
+                                  uint64_t now_ns);
+
 /* Whether the result for a subject never changes. False with allow_responses. */
 bool permission_cache_is_steady(const struct permission_cache *cache);
 

@@ -171,6 +171,16 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
     return false;
 }
 
+/* A message that is only a trace does not use up the permission to respond. */
+static bool is_permitted(struct client *c, struct bytes subject)
+{
+    const struct shard *shard = c->peer.shard;
+
+    return tracing_is_only(shard)
+               ? permission_cache_would_allow(c->permission_cache, subject, shard->now_ns)
+               : permission_cache_may_publish(c->permission_cache, subject, shard->now_ns);
+}
+
 /* Checks a publish against quotas, mappings, permissions and reserved subjects. False if it must not
  * be delivered; the client has been answered. Not inlined, to keep on_publish() small. */
 __attribute__((noinline)) static bool check_publish(struct client *c, struct event *e)
@@ -190,8 +200,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     if (mappings != NULL && !map_subject(c, mappings, e))
         return false;
     if ((may_be_reserved(e->subject) && is_reserved_subject(e->subject)) ||
-        (c->permission_cache != NULL &&
-         !permission_cache_may_publish(c->permission_cache, e->subject, c->peer.shard->now_ns))) {
+        (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
         deny_publish(c, "Publish to", e->subject);
         return false;
     }

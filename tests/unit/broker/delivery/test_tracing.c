@@ -154,6 +154,24 @@ Test(tracing, trace_only_reaches_nobody_and_uses_up_nothing)
     cr_expect_str_eq(heard(bob), "MSG a 1 0\r\n\r\n");
 }
 
+Test(tracing, trace_only_leaves_the_permission_to_respond)
+{
+    struct client *ann;
+    struct client *bob;
+
+    fixture_open(1);
+    configure("authorization { users: [ {user: ann, password: x}\n"
+              "{user: bob, password: x, permissions: {publish: trace, allow_responses: true}} ] }");
+    ann = join_as(0, "ann");
+    bob = join_as(0, "bob");
+    say(bob, "SUB ask 1\r\n");
+    say(ann, "SUB inbox 1\r\nPUB ask inbox 0\r\n\r\n");
+    cr_expect_str_eq(trace(bob, "inbox", ONLY), "in acc=$G subj=inbox; eg sub=inbox");
+    say(bob, "PUB inbox 0\r\n\r\n");
+    cr_expect_str_eq(heard(ann), "MSG inbox 1 0\r\n\r\n");
+    cr_expect_eq(count_of(trace(bob, "inbox", ONLY), "reason=publish_denied"), 1);
+}
+
 Test(tracing, traced_message_keeps_its_place_among_others)
 {
     struct client *bob;
