@@ -2,7 +2,6 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
-#include "lib/nats/request_info.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 #include "node/auth/imports.h"
@@ -126,18 +125,9 @@ static bool is_tracing_server(struct peer *p)
            (p->type == PEER_LEAF ? leaf_of(p)->proto : route_of(p)->info.proto) >= TRACE_PROTOCOL;
 }
 
-/* A server that does not trace leaves the destination as it is when a request enters another account. */
-static bool may_name_other_account(struct peer *from, const struct event *e)
-{
-    return from->type == PEER_ROUTE && !is_tracing_server(from) &&
-           (bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX)) ||
-            memmem(e->payload.data, e->header_len, REQUEST_INFO_HEADER,
-                   sizeof REQUEST_INFO_HEADER - 1) != NULL);
-}
-
 /* Returns why the message is not traced, or NULL. */
 static const char *find_obstacle(struct peer *from, const struct account *account,
-                                 const struct event *e, const struct trace_headers *headers)
+                                 const struct trace_headers *headers)
 {
     struct bytes dest = headers->dest;
     struct bytes word;
@@ -146,8 +136,11 @@ static const char *find_obstacle(struct peer *from, const struct account *accoun
         subject_check_publish(dest) != STATUS_OK || !bytes_take_word(&dest, &word) ||
         word.len != headers->dest.len || memchr(word.data, '\r', word.len) != NULL)
         return "its destination is not a valid subject";
-    if (headers->is_ambiguous || may_name_other_account(from, e))
+    if (headers->is_ambiguous)
         return "its destination is ambiguous";
+    /* It has not checked its client's permission, nor changed the destination if the message has entered another account. */
+    if (from->type == PEER_ROUTE && !is_tracing_server(from))
+        return "it comes from a server that does not trace";
     if (from->type == PEER_LEAF && !leaf_permissions_allow(&leaf_of(from)->sends, headers->dest))
         return "the leaf node may not publish to its destination";
     if (from->type == PEER_ROUTE &&
@@ -172,7 +165,7 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e)
     delivery_charge(shard, account, 2 * WORK_NS_A_HEADER_BYTE * e->header_len);
     if (headers.dest.len == 0)
         return true;
-    obstacle = find_obstacle(from, account, e, &headers);
+    obstacle = find_obstacle(from, account, &headers);
     ingress.wall_ns = broker_wall_ns(shard);
     ingress.account = account_name(account);
     ingress.subject = e->subject;

@@ -651,16 +651,15 @@ Test(tracing, response_does_not_take_its_destination_into_the_other_account)
     cr_expect_str_eq(heard(web), with_headers("HMSG inbox 1", ""));
 }
 
-/* nats-server 2.10 leaves the destination as the client of the other account has named it. */
-Test(tracing, request_from_another_account_is_not_traced_if_an_old_node_sends_it)
+/* nats-server 2.10 has not checked whether its client may publish to the destination, in this account. */
+Test(tracing, message_from_an_old_node_is_not_traced)
 {
     struct client *bob;
 
     cluster_open(1);
     bob = join(0);
     say(bob, "SUB trace 1\r\n");
-    fake_route_say(fake_route_dials_in("b"),
-                   with_headers("HMSG $G a", "Nats-Request-Info: {}\r\n" DEST));
+    fake_route_say(fake_route_dials_in("b"), with_headers("HMSG $G a", DEST));
     cr_expect_eq(count_of(heard(bob), "MSG"), 0);
 }
 
