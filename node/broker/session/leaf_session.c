@@ -517,14 +517,15 @@ static enum status on_message(struct leaf *leaf, const struct route_event *e, st
                                                             .subject = e->message.subject,
                                                             .size = e->message.payload.len});
     }
-    if (!leaf_permissions_allow(&leaf->sends, e->message.subject)) /* old hubs do not filter */
+    if (!leaf_permissions_allow(&leaf->sends, e->message.subject)) { /* old hubs do not filter */
         delivery_refuse_routed(&leaf->peer, leaf->account,
                                leaf->is_hub ? LOSS_ROUTE_DENIED : LOSS_PUBLISH_DENIED, &e->message);
-    else if (!spend_rate_limit(leaf, e->message.payload.len))
+    } else if (!spend_rate_limit(leaf, e->message.payload.len)) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
-    else
+    } else {
         delivery_publish_routed(&leaf->peer, leaf->account,
                                 leaf->is_hub ? DELIVER_FROM_HUB : DELIVER_FROM_LEAF, e, holder);
+    }
     return STATUS_OK;
 }
 
