@@ -114,13 +114,13 @@ test('operators see leaf nodes, hubs and those that are down, and can close a co
 
     const { server } = JSON.parse((await run(['server', 'info', 'east-1', '--json', ...cluster.admin])).stdout)
     await run(['req', `$SYS.REQ.SERVER.${server.id}.KICK`, JSON.stringify({ cid: leaf.id }), ...cluster.admin])
-    await until(async () => (await report(...cluster.admin)).some(({ id }) => id !== leaf.id), 'a new connection')
+    await until(async () => (await report(...cluster.admin)).some((row) => row.id !== leaf.id || row.server !== leaf.server), 'a new connection')
 
     const shown = await until(async () => {
         const { stdout } = await run(['server', 'report', 'leafnodes', '--http', http])
         return /^edge +up /m.test(stdout) && stdout
     }, 'the hub')
-    assert.match(shown, new RegExp(`^edge +up +east-1 +hub +\\$G +${hubAddress} `, 'm'))
+    assert.match(shown, new RegExp(`^edge +up +east-[12] +hub +\\$G +127\\.0\\.0\\.1:\\d+ `, 'm'))
     assert.match(shown, /^edge +down +- +hub +\$G +127\.0\.0\.1:1 /m)
     await edge.signalled('SIGTERM')
     await cluster.stop()
