@@ -300,7 +300,7 @@ static enum status on_traced(struct client *c, const struct event *e, struct blo
         client_send_ok(c);
         delivery_publish_alone(c, &event, NULL);
     }
-    if (traffic_is_sample(&c->peer))
+    if (!tracing_is_only(c->peer.shard) && traffic_is_sample(&c->peer))
         count_sample(c, e->subject, e->payload.len);
     tracing_end(c->peer.shard);
     return STATUS_OK;

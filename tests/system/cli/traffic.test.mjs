@@ -25,6 +25,14 @@ test('the report adds up subjects over the cluster, and names who publishes with
         assert.match(unheard, new RegExp(`ordres\\.paid +SHOP +[\\d.]+ +3 +natter pub +\\d+ +${name} +ann +127\\.0\\.0\\.1`))
 })
 
+test('a message that is only traced does not count', async () => {
+    await run(['trace', 'only.traced', '-s', cluster.servers[0].url])
+    await run(['trace', 'delivered', '--deliver', '-s', cluster.servers[0].url])
+    const { stdout } = await run(['server', 'report', 'traffic', '--top', '100', '--http', cluster.http])
+    assert.match(stdout, /^delivered /m)
+    assert.doesNotMatch(stdout, /only\.traced/)
+})
+
 test('a system user sees all accounts, and other users only their own', async () => {
     const all = await run(['server', 'report', 'traffic', '--json', ...cluster.admin])
     assert.ok(JSON.parse(all.stdout).subjects.some(({ subject }) => subject === 'of.admin'), all.stdout)
