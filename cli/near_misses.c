@@ -1,11 +1,13 @@
 #include "cli/near_misses.h"
 
 #include "cli/output.h"
+#include "cli/quantity.h"
 #include "cli/server_source.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -16,11 +18,13 @@
 #define TOKENS_MAX 16       /* of a subject that are compared */
 #define TOKEN_SIZE 48
 #define SCORE_MATCH 1000
+#define RECENT_MS 60000 /* a client that was disconnected before that is no explanation */
 #define TEXT_SIZE 768
 #define FALSE_WILDCARDS "*>#+%"
 
 struct candidate {
     int score;
+    bool is_cause; /* the text says why the message misses it */
     char text[TEXT_SIZE];
 };
 
@@ -157,8 +161,30 @@ static void compare(struct search *s, const char *pattern, const char *client)
         }
     }
     place = make_room(s->similar, score);
-    if (place != NULL)
+    if (place != NULL) {
+        place->is_cause = *why != '\0';
         snprintf(place->text, TEXT_SIZE, "%.200s of %s%s", pattern, client, why);
+    }
+}
+
+/* Notes a client that a server has disconnected. The latest come first. */
+static void add_closed(struct search *s, const json_t *client, const char *text)
+{
+    int64_t now_ms = (int64_t)(clock_wall_ns() / CLOCK_NS_A_MS);
+    int64_t stop_ms = now_ms;
+    char age[QUANTITY_SIZE];
+    struct candidate *place;
+    int64_t age_ms;
+
+    quantity_read_time(bytes_of_str(tracer_text(client, "stop")), &stop_ms);
+    age_ms = now_ms > stop_ms ? now_ms - stop_ms : 0;
+    place = make_room(s->closed, age_ms < INT_MAX ? INT_MAX - (int)age_ms : 1);
+    if (place == NULL)
+        return;
+    quantity_write_duration(age, age_ms);
+    place->is_cause = age_ms < RECENT_MS;
+    snprintf(place->text, TEXT_SIZE, "%s, %s ago: %.100s", text, age,
+             tracer_text(client, "reason"));
 }
 
 static void read_client(struct search *s, const json_t *client, const char *server)
@@ -169,16 +195,9 @@ static void read_client(struct search *s, const json_t *client, const char *serv
 
     describe_client(text, client, server);
     if (*reason != '\0') {
-        struct candidate *place = strstr(reason, "Slow Consumer") != NULL ||
-                                          strstr(reason, "Stale") != NULL ||
-                                          strstr(reason, "emory") != NULL
-                                      ? make_room(s->closed, 1)
-                                      : NULL;
-
-        if (place != NULL) {
-            snprintf(place->text, TEXT_SIZE, "%s, on %.19s: %.100s", text,
-                     tracer_text(client, "stop"), reason);
-        }
+        if (strstr(reason, "Slow Consumer") != NULL || strstr(reason, "Stale") != NULL ||
+            strstr(reason, "emory") != NULL)
+            add_closed(s, client, text);
         return;
     }
     for (size_t i = 0; i < json_array_size(patterns); i++) {
@@ -277,24 +296,43 @@ static void print_servers(json_t *servers)
                 names, json_object_size(servers) > count ? " and more" : "");
 }
 
-void near_misses_print(const struct tracer *t, const char *account, const char *published,
-                       const char *subject)
+/* What to try if no cause was found. */
+static void print_hints(const struct search *s, const json_t *event, const char *account)
 {
-    struct search s = {.published = published, .subject = subject, .servers = json_object()};
+    bool is_alone = json_is_true(json_object_get(event, "no_routes"));
 
-    ask_servers(t, &s);
-    print_list("Similar subscriptions:", s.similar);
-    if (s.similar[0].score == 0 && json_object_size(s.servers) > 0) {
-        output_line(2, "- No subscription in account %.100s is similar%s.", account,
-                    s.is_partial ? ", among the first ones" : "");
+    if (is_alone) {
+        output_line(2,
+                    "- %.100s has no routes to other servers. If the subscriber uses another one, "
+                    "'natter server report routes' says why.",
+                    tracer_text(json_object_get(event, "server"), "name"));
     }
-    print_list("Disconnected by a server:", s.closed);
-    print_servers(s.servers);
+    if (s->similar[0].score == 0 && json_object_size(s->servers) > 0) {
+        output_line(2, "- No subscription in account %.100s is similar%s.", account,
+                    s->is_partial ? ", among the first ones" : "");
+    }
     output_line(2,
                 "- A subscriber in another account needs an export of %.100s and an import. As a "
                 "system user, 'natter server report connections --subject %.200s' shows its "
-                "account.",
-                account, published);
+                "account, and 'natter server account NAME' the imports and exports.",
+                account, s->published);
+    if (!is_alone)
+        print_servers(s->servers);
     output_line(2, "- 'natter server report lost' counts the messages that servers have dropped.");
+}
+
+void near_misses_print(const struct tracer *t, const struct trace *trace, const char *account,
+                       const char *subject)
+{
+    struct search s = {.published = trace->subject, .subject = subject, .servers = json_object()};
+
+    ask_servers(t, &s);
+    if (s.closed[0].is_cause)
+        print_list("Disconnected by a server:", s.closed);
+    print_list("Similar subscriptions:", s.similar);
+    if (!s.closed[0].is_cause)
+        print_list("Disconnected by a server earlier:", s.closed);
+    if (!s.closed[0].is_cause && !s.similar[0].is_cause)
+        print_hints(&s, json_object_get(trace->events, ""), account);
     json_decref(s.servers);
 }

@@ -21,6 +21,7 @@
 #define GROUPS_MAX 20 /* queue groups of one server whose other members are shown */
 #define BEHIND_BYTES (128 << 10)
 #define DELAYED_NS (500 * CLOCK_NS_A_MS)
+#define SLOW_HOP_NS (250 * CLOCK_NS_A_MS)
 #define TIME_WIDTH 10
 
 /* "kind" in events. */
@@ -43,6 +44,7 @@ struct tree {
     struct line *lines;
     uint32_t line_count;
     uint32_t line_cap;
+    bool is_after_jam;         /* the current event came over a connection that is slow or behind */
     bool is_cut;               /* lines are missing */
     size_t counts[MARK_COUNT]; /* ends of the path, also those without a line */
     size_t silent_count;       /* servers whose event is missing */
@@ -108,6 +110,31 @@ static bool has(const json_t *object, const char *key)
 static bool is(const json_t *object, const char *key, const char *text)
 {
     return strcmp(tracer_text(object, key), text) == 0;
+}
+
+/* --- times ----------------------------------------------------------------------------------- */
+
+/* Reads a time with up to nine digits after the point. */
+static bool read_time(const char *text, int64_t *ms, int64_t *more_ns)
+{
+    const char *point = strchr(text, '.');
+    size_t digits = point == NULL ? 0 : strspn(point + 1, "0123456789");
+
+    *more_ns = 0;
+    for (size_t i = 4; i <= 9; i++)
+        *more_ns = *more_ns * 10 + (i <= digits ? point[i] - '0' : 0);
+    return quantity_read_time(bytes_of_str(text), ms);
+}
+
+/* Sets *<ns> to the time from <start> to <ts>, which is negative if it makes no sense. False if one of them is no time. */
+static bool measure(const char *start, const char *ts, int64_t *ns)
+{
+    int64_t start_ms, start_ns, ms;
+
+    if (!read_time(start, &start_ms, &start_ns) || !read_time(ts, &ms, ns))
+        return false;
+    *ns = llabs(ms - start_ms) < 100000 ? (ms - start_ms) * 1000000 + *ns - start_ns : -1;
+    return true;
 }
 
 /* --- reasons ---------------------------------------------------------------------------------- */
@@ -196,18 +223,55 @@ static bool is_behind(const struct visit *v, const json_t *entry)
            pending - BEHIND_BYTES >= tracer_number(json_object_get(v->event, "request"), "msgsize");
 }
 
+static void advise_on_jam(struct tree *t)
+{
+    advise(t, "A connection between servers is too slow, or the server behind it stalls. Messages "
+              "are late, and are dropped when it is full: 'natter server report routes' or "
+              "'leafnodes'.");
+}
+
 static void append_pending(struct tree *t, char text[TEXT_SIZE], const json_t *entry)
 {
     char size[QUANTITY_SIZE];
 
     quantity_write_bytes(size, (uint64_t)tracer_number(entry, "pending"));
     append(text, "; it is behind: %s wait for it", size);
-    advise(t, tracer_number(entry, "kind") == KIND_CLIENT
-                  ? "A subscriber reads too slowly. Its messages are late, and at max_pending the "
-                    "server disconnects it: 'natter server report connections --sort pending'."
-                  : "A connection between servers is too slow. Its messages are late, and the "
-                    "server drops them when it is full: 'natter server report routes' or "
-                    "'leafnodes'.");
+    if (tracer_number(entry, "kind") != KIND_CLIENT) {
+        advise_on_jam(t);
+    } else {
+        advise(t, "A subscriber reads too slowly. Its messages are late, and at max_pending the "
+                  "server disconnects it: 'natter server report connections --sort pending'.");
+    }
+}
+
+static void append_dropped(struct tree *t, char text[TEXT_SIZE], const struct visit *v,
+                           const json_t *entry)
+{
+    long long dropped = tracer_number(entry, "dropped");
+    char count[QUANTITY_SIZE];
+
+    quantity_write_count(count, (uint64_t)dropped);
+    append(text, "; full %s of %.100s have dropped %s message%s of this account so far",
+           tracer_number(entry, "kind") == KIND_LEAF ? "leaf connections" : "routes",
+           tracer_text(json_object_get(v->event, "server"), "name"), count, REPORT_PLURAL(dropped));
+    advise(t, "A server has dropped messages for another one since it started. 'natter server "
+              "report lost' counts them: see whether the number still grows.");
+}
+
+/* Appends how long the way from <entry> to <in> took, if it was slow. Clocks differ, so our own must agree. */
+static bool append_slowness(struct tree *t, char text[TEXT_SIZE], const json_t *entry,
+                            const json_t *in)
+{
+    char time[QUANTITY_SIZE];
+    int64_t ns;
+
+    if (t->trace->took_ns < SLOW_HOP_NS ||
+        !measure(tracer_text(entry, "ts"), tracer_text(in, "ts"), &ns) || ns < (int64_t)SLOW_HOP_NS)
+        return false;
+    quantity_write_latency(time, (uint64_t)ns);
+    append(text, "; it is slow: the message took %s", time);
+    advise_on_jam(t);
+    return true;
 }
 
 static void add_event(struct tree *t, const json_t *event, unsigned depth);
@@ -219,7 +283,11 @@ static void add_hop(struct tree *t, const struct visit *v, const json_t *entry,
     const char *hop = tracer_next_hop(entry);
     const json_t *event = json_object_get(t->unvisited, hop);
     const json_t *in = json_array_get(json_object_get(event, "events"), 0);
+    bool was_after_jam = t->is_after_jam;
+    bool is_slow = append_slowness(t, text, entry, in);
 
+    if (tracer_number(entry, "dropped") > 0)
+        append_dropped(t, text, v, entry);
     if (event == NULL || v->depth > SERVERS_IN_A_ROW_MAX) {
         add_line(t, v->depth, MARK_UNKNOWN, entry, "%s: no trace from there", text);
         t->silent_count++;
@@ -232,7 +300,9 @@ static void add_hop(struct tree *t, const struct visit *v, const json_t *entry,
     if (!is(in, "subj", v->subject) || !is(in, "acc", tracer_text(v->in, "acc")))
         append(text, ": %.200s in account %.100s", tracer_text(in, "subj"), tracer_text(in, "acc"));
     add_line(t, v->depth, MARK_NONE, in, "%s", text);
+    t->is_after_jam |= is_slow || is_behind(v, entry);
     add_event(t, event, v->depth + 1);
+    t->is_after_jam = was_after_jam;
 }
 
 static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
@@ -251,8 +321,11 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
         append(text, ": ");
         append_reason(t, text, entry);
     }
-    if (is_behind(v, entry))
+    /* What a server gets all at once after a jam is not the fault of its subscribers. */
+    if (is_behind(v, entry) && !(is_client && t->is_after_jam))
         append_pending(t, text, entry);
+    if (tracer_next_hop(entry) == NULL && tracer_number(entry, "dropped") > 0)
+        append_dropped(t, text, v, entry);
     if (tracer_next_hop(entry) != NULL)
         add_hop(t, v, entry, text);
     else if (is_client && !is_behind(v, entry) && ++v->clients[mark] > TRACE_TREE_CLIENTS_MAX)
@@ -324,11 +397,13 @@ static void add_group(struct tree *t, const struct visit *v, const char *group)
                      "not chosen this time in queue group %.200s:", group);
             advise_on_members(t, v);
         }
-        if (tracer_number(member, "kind") == KIND_CLIENT)
+        if (tracer_number(member, "kind") == KIND_CLIENT) {
             append_receiver(text, member);
-        else
+            append(text, ", at %.100s", tracer_text(json_object_get(v->event, "server"), "name"));
+        } else {
             append(text, "%lld member%s at %.100s", there, REPORT_PLURAL(there),
                    tracer_text(member, "name"));
+        }
         add_line(t, v->depth + 1, MARK_NONE, NULL, "%s", text);
     }
     if (count > TRACE_TREE_CLIENTS_MAX)
@@ -476,27 +551,14 @@ static void add_event(struct tree *t, const json_t *event, unsigned depth)
 
 /* --- printing --------------------------------------------------------------------------------- */
 
-/* Reads a time with up to nine digits after the point. */
-static bool read_time(const char *text, int64_t *ms, int64_t *more_ns)
-{
-    const char *point = strchr(text, '.');
-    size_t digits = point == NULL ? 0 : strspn(point + 1, "0123456789");
-
-    *more_ns = 0;
-    for (size_t i = 4; i <= 9; i++)
-        *more_ns = *more_ns * 10 + (i <= digits ? point[i] - '0' : 0);
-    return quantity_read_time(bytes_of_str(text), ms);
-}
-
 /* Writes the time from <start> to <ts>; "?" if the clocks of two servers differ too much. */
 static void write_time(char out[QUANTITY_SIZE], const char *start, const char *ts)
 {
-    int64_t start_ms, start_ns, ms, ns;
+    int64_t ns;
 
     *out = '\0';
-    if (!read_time(start, &start_ms, &start_ns) || !read_time(ts, &ms, &ns))
+    if (!measure(start, ts, &ns))
         return;
-    ns = llabs(ms - start_ms) < 100000 ? (ms - start_ms) * 1000000 + ns - start_ns : -1;
     if (ns >= 0)
         quantity_write_latency(out, (uint64_t)ns);
     else
@@ -607,7 +669,7 @@ static bool print_text(struct tree *t, const struct tracer *tracer, const json_t
                     waited);
     }
     if (t->unmatched != NULL && output_flush())
-        near_misses_print(tracer, tracer_text(in, "acc"), t->trace->subject, t->unmatched);
+        near_misses_print(tracer, t->trace, tracer_text(in, "acc"), t->unmatched);
     if (output_flush())
         return true;
     output_explain_failure();

@@ -254,6 +254,7 @@ enum command_status tracer_send(struct tracer *t, const struct outgoing *out, bo
         status = connection_failed(t->connection, s, "send the message");
     } else {
         s = collect(t, sub, sent_ns, trace);
+        trace->took_ns = clock_now_ns() - sent_ns;
         if (json_object_get(trace->events, "") == NULL)
             status = report_no_event(t, s);
     }

@@ -30,6 +30,7 @@ struct trace {
     bool is_delivered;  /* false: the servers only report where the message would go */
     json_t *events;     /* an object: the event for each hop; "" is that of the first server */
     uint64_t waited_ns; /* for the event of the first server */
+    uint64_t took_ns;   /* for all events */
 };
 
 /* Reports an invalid prefix, or a header that belongs to the tracer, and returns false. */

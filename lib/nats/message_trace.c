@@ -73,6 +73,7 @@ static void put_entry(struct buffer *out, const struct trace_entry *e)
     put_text(out, "sub", e->pattern);
     put_text(out, "queue", e->queue);
     put_number(out, "pending", e->pending);
+    put_number(out, "dropped", e->dropped);
     put_number(out, "count", e->count);
     put_error(out, e);
     if (e->is_hidden)
@@ -292,7 +293,7 @@ char *message_trace_write(struct message_trace *trace, const struct event_source
         buffer_put_str(&out, "]");
     put_number(&out, "hops", trace->hops);
     put_number(&out, "omitted", trace->omitted);
-    buffer_put_str(&out, "}");
+    buffer_put_str(&out, trace->has_no_routes ? ",\"no_routes\":true}" : "}");
     if (!out.has_failed && !trace->head.has_failed)
         text = bytes_dup(buffer_bytes(&out));
     buffer_fini(&out);

@@ -60,6 +60,7 @@ struct trace_entry {
     struct bytes reason; /* a name from loss.h, or from the list above */
     struct bytes rule;   /* the entry of the permissions that has decided */
     uint64_t pending;    /* bytes that wait for the connection */
+    uint64_t dropped;    /* messages of the account so far, because such connections were full */
     uint64_t count;      /* members of the queue group behind another server */
     bool is_hidden;      /* the other account does not allow tracing */
 };
@@ -72,6 +73,7 @@ struct message_trace {
     struct bytes dest;       /* the subject for the event */
     struct bytes hop;        /* of the message; may be empty */
     bool is_only;
+    bool has_no_routes;     /* this server; set it before the event is written */
     uint32_t hops;          /* copies for other servers; only one thread sends these */
     _Atomic enum loss loss; /* set it if the message is lost elsewhere than on its way out */
 

@@ -570,6 +570,7 @@ static void register_route(struct cluster *cluster, struct route *route)
         zone != NULL && zone[0] != '\0' && info->zone != NULL && strcmp(zone, info->zone) == 0;
     route->peer.headers = info->headers && !options_of(cluster)->no_header_support;
     (*registered_count(cluster, route))++;
+    atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
     cluster_index_route(cluster, route);
     gossip_update_introducer(cluster, route);
     if (route->dial_target != NULL)
@@ -624,6 +625,7 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     route->is_registered = false;
     cluster->client_urls_are_old = true;
     (*registered_count(cluster, route))--;
+    atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
     cluster_unindex_route(cluster, route);
     gossip_update_introducer(cluster, route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));

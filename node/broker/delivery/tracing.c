@@ -186,9 +186,11 @@ static void publish_event(struct shard *shard, struct message_trace *trace)
 {
     char cluster[SERVER_INFO_NAME_MAX + 1];
     struct event_source source = broker_event_source(shard, cluster);
-    char *text = message_trace_write(trace, &source);
     struct event event = {.kind = EVENT_PUBLISH, .subject = trace->dest};
+    char *text;
 
+    trace->has_no_routes = !atomic_load(&shard->broker->has_routes);
+    text = message_trace_write(trace, &source);
     if (text == NULL)
         return;
     event.payload = bytes_of_str(text);
@@ -489,11 +491,14 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
     char number[2 * MESSAGE_TRACE_HOP_MAX];
     struct bytes hop = next_hop(shard->trace, number);
     char *tail = is_tracing_server(to) ? add_hop(shard, to, hop) : NULL;
+    enum loss when_full = to->type == PEER_ROUTE ? LOSS_ROUTE_FULL : LOSS_LEAFNODE_FULL;
     uint64_t sent_before = to->out_msgs;
 
     if (queues.len > 0)
         entry.queue = bytes_of(queues.data, queues.len - 1);
     entry.pending = to->outbox.pending + (to->type == PEER_ROUTE ? route_of(to)->queue.pending : 0);
+    /* The connection's own counter includes other accounts. */
+    entry.dropped = atomic_load(&shard->trace->account->losses.by_reason[when_full]);
     if (tail == NULL && shard->trace->is_only) {
         set_error(&entry, is_tracing_server(to) ? ERROR_LARGE_NOT_SENT : ERROR_OLD_NOT_SENT,
                   TRACE_NOT_TRACED);

@@ -82,6 +82,7 @@ struct broker {
     _Atomic bool has_system_changes;    /* other shards have some: see struct shard */
     _Atomic uint64_t event_seq;         /* number of the last event in the system account */
     _Atomic bool lacks_jetstream; /* it was logged that no server in the cluster has JetStream */
+    _Atomic bool has_routes;      /* to other nodes; for shards that may not read <cluster> */
     _Atomic bool is_lame_duck;
     /* In lame duck mode: how many of each BROKER_MOVE_ALL clients are asked to use another node. */
     _Atomic uint32_t move_share;

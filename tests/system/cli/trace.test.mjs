@@ -99,7 +99,7 @@ The message would reach 2 subscribers. It was not delivered; --deliver does that
         for (const sub of [near, far]) assert.equal((await sub.ends()).stdout, 'one\ntwo\n')
     })
 
-    test('without a subscriber it names the account, similar subscriptions and the servers', async () => {
+    test('without a subscriber it names the account and similar subscriptions', async () => {
         await listen(n1, 'orders.*', 'Orders.eu.paid', 'orders>', 'odrers.eu.paid', 'unrelated.paid.x.y.z.w')
         const confirmed = await natter('pub', 'orders.eu.paid', 'x', '--confirm')
         assert.equal(confirmed.status, 4)
@@ -110,7 +110,19 @@ The message would reach 2 subscribers. It was not delivered; --deliver does that
         assert.match(text, /^ {4}orders> of .*: only \* and > are wildcards/m)
         assert.match(text, /^ {4}odrers\.eu\.paid of /m)
         assert.doesNotMatch(text, /unrelated/)
-        assert.match(text, /that answered: n[12]/)
+        assert.doesNotMatch(text, /that answered|another account|report lost/)
+    })
+
+    test('without a cause it names the servers and what to try', async () => {
+        const { stdout } = await natter('trace', 'zzz')
+        assert.match(stdout, /'natter server account NAME'[^]*that answered: n[12]/)
+        assert.doesNotMatch(stdout, /has no routes/)
+    })
+
+    test('a server without routes is named first', { skip: !isNatter }, async () => {
+        const alone = await startServer('n3', [])
+        assert.match((await run(['trace', 'zzz', '-s', alone.url])).stdout, /nobody\.\n- n3 has no routes to other servers/)
+        await alone.program.signalled('SIGTERM')
     })
 
     test('it names a subscription that a mapping keeps the message from', async () => {
@@ -162,7 +174,7 @@ The message would reach 2 subscribers. It was not delivered; --deliver does that
     test('members of a queue group that were not chosen are listed', { skip: !isNatter }, async () => {
         for (let i = 0; i < 2; i++) await listen(n1, 'jobs', '--queue', 'workers')
         const text = plain(await natter('trace', 'jobs'))
-        assert.match(text, /├─ ✓ client .*, for queue group workers\n└─ not chosen this time in queue group workers:\n {3}└─ client "natter sub" \(cid\), subscribed to jobs\n\n/)
+        assert.match(text, /├─ ✓ client .*, for queue group workers\n└─ not chosen this time in queue group workers:\n {3}└─ client "natter sub" \(cid\), subscribed to jobs, at n1\n\n/)
     })
 
     test('lines fit on a terminal', async () => {
@@ -238,6 +250,17 @@ test('reasons, slow receivers and members elsewhere are explained', async () => 
     assert.match(stdout, /✗ route to n3: from_the_future/)
     assert.match(stdout, /and 4 more/)
     assert.match(stdout, /queue group q:\n +└─ 3 members at n2\n/)
+})
+
+test('a slow route is blamed, not the subscriber behind it', async () => {
+    const far = event('1', [{ kind: 0, cid: 7, pending: 900_000 }])
+    far.events[0].ts = '2026-01-01T00:00:00.800Z'
+    const route = { kind: 1, name: 'n2', hop: '1', ts: '2026-01-01T00:00:00.000Z' }
+    const silent = { kind: 1, name: 'n3', hop: '2' } // makes the trace take that long
+    const { stdout } = await withEvents([event('', [{ ...route, dropped: 1200 }, silent]), far], ['trace', 'a', '-t', '1s'])
+    assert.match(stdout, /route to n2; it is slow: the message took 800\.0 ms; full routes of f have dropped 1,200 messages of this account/)
+    assert.match(stdout, /report routes[^]*report lost/)
+    assert.doesNotMatch(stdout, /is behind|reads too slowly/)
 })
 
 test('hostile events neither control the terminal nor flood it', async () => {

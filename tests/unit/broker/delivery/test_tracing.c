@@ -446,7 +446,7 @@ Test(tracing, full_route_and_slow_subscriber_are_the_reasons_of_their_entries)
     while (fixture.broker.losses.by_reason[LOSS_ROUTE_FULL] == 0)
         say(ann, "PUB far 1\r\nx\r\n");
     cr_expect_str_eq(trace(ann, "far", DEST),
-                     "in acc=$G subj=far; eg kind=1 name=b reason=route_full");
+                     "in acc=$G subj=far; eg kind=1 name=b dropped=1 reason=route_full");
     say(bob, "SUB near 1\r\n");
     while (bob->peer.outbox.pending < 1970)
         say(ann, "PUB near 1\r\nx\r\n");
