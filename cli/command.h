@@ -35,6 +35,7 @@
     X(tombstone)                                                                                   \
     X(server_list)                                                                                 \
     X(server_info)                                                                                 \
+    X(server_account)                                                                              \
     X(server_ping)                                                                                 \
     X(server_check_connection)                                                                     \
     X(server_check_server)                                                                         \
@@ -72,7 +73,8 @@ enum command_peer {
 #define COMMAND_GROUPS(X)                                                                          \
     X("bench", NULL, COMMAND_OF_SERVER, "measure the speed of a server")                           \
     X("server", "srv", COMMAND_OF_SYSTEM, "list, ping, check and report on servers")               \
-    X("server report", "rep", COMMAND_OF_SYSTEM, "connections, accounts, routes and leaf nodes")   \
+    X("server report", "rep", COMMAND_OF_SYSTEM,                                                   \
+      "conns, accounts, routes, leafnodes, traffic, lost")                                         \
     X("server check", NULL, COMMAND_OF_SYSTEM,                                                     \
       "health of a server, for Nagios, Icinga and others")                                         \
     X("context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them")

@@ -1,4 +1,5 @@
 /* natter server report connections, accounts, routes, leafnodes, lost. */
+#include "cli/missing_routes.h"
 #include "cli/output.h"
 #include "cli/report.h"
 #include "cli/rows.h"
@@ -38,8 +39,28 @@ struct report {
     const char *sort; /* the default of --sort */
     const struct table_column *columns;
     size_t column_count;
-    const char *none; /* the text for an empty list */
+    const char *none;                   /* the text for an empty list */
+    bool (*is_last)(const json_t *row); /* in the default order; may be NULL */
 };
+
+/* Sorts the rows, and keeps the first ones. */
+static void sort_rows(const struct report *report, const struct report_options *o, json_t *rows)
+{
+    json_t *last = json_array();
+
+    rows_sort(rows, rows_find_key(report->keys, o->sort != NULL ? o->sort : report->sort),
+              o->is_reversed, 0);
+    for (size_t i = json_array_size(rows); o->sort == NULL && report->is_last != NULL && i-- > 0;) {
+        if (report->is_last(json_array_get(rows, i))) {
+            json_array_insert(last, 0, json_array_get(rows, i));
+            json_array_remove(rows, i);
+        }
+    }
+    json_array_extend(rows, last);
+    json_decref(last);
+    while (o->top > 0 && json_array_size(rows) > o->top)
+        json_array_remove(rows, json_array_size(rows) - 1);
+}
 
 /* Sorts and prints the rows, and frees them. */
 static enum command_status print_report(const struct report *report, const struct report_options *o,
@@ -48,8 +69,7 @@ static enum command_status print_report(const struct report *report, const struc
     size_t count = json_array_size(rows);
     bool is_printed = true;
 
-    rows_sort(rows, rows_find_key(report->keys, o->sort != NULL ? o->sort : report->sort),
-              o->is_reversed, o->top);
+    sort_rows(report, o, rows);
     if (o->server.common.is_json)
         is_printed = output_document(rows);
     else if (count == 0)
@@ -100,6 +120,7 @@ static const struct table_column open_columns[] = {
     {"BYTES OUT", "out_bytes", TABLE_BYTES, 6},
     {"RTT", "rtt", TABLE_RTT, 7},
     {"CLIENT", "client", TABLE_TEXT, 8},
+    {"CLOSED", "reason", TABLE_LONG, 0}, /* only with --state all */
 };
 
 /* With --subject: one row for each subscription. */
@@ -114,6 +135,7 @@ static const struct table_column interest_columns[] = {
     {"PENDING", "pending_bytes", TABLE_BYTES, 2},
     {"SUBSCRIPTION", "subscription", TABLE_LONG, 0},
     {"QUEUE", "queue", TABLE_LONG, 0},
+    {"CLOSED", "reason", TABLE_LONG, 0}, /* only with --state all */
 };
 
 static const struct table_column closed_columns[] = {
@@ -143,7 +165,7 @@ static const struct rows_key connection_keys[] = {
     {NULL, NULL},
 };
 
-/* Adds a row for each subscription of <connection> that receives <subject>. */
+/* Adds a row for each subscription of <connection> that matches <subject>. */
 static void add_interest(json_t *rows, json_t *connection, const char *subject)
 {
     const json_t *list = json_object_get(connection, "subscriptions_list_detail");
@@ -248,6 +270,17 @@ static int read_state(const char *state)
     return -1;
 }
 
+static enum command_status print_connections(const struct report *report,
+                                             const struct report_options *o, json_t *rows)
+{
+    bool has_matches = o->subject != NULL && json_array_size(rows) > 0;
+    enum command_status status = print_report(report, o, rows);
+
+    if (status == COMMAND_DONE && has_matches && !o->server.common.is_json)
+        report_notice("accounts are separate; 'natter server account NAME' shows imports");
+    return status;
+}
+
 static enum command_status run_connections(const void *options)
 {
     const struct report_options *o = options;
@@ -290,7 +323,8 @@ static enum command_status run_connections(const void *options)
         report.columns = open_columns;
         report.column_count = sizeof open_columns / sizeof open_columns[0];
     }
-    return print_report(&report, o, rows);
+    report.column_count -= state == 0;
+    return print_connections(&report, o, rows);
 }
 
 static const struct args_option connection_rows[] = {
@@ -299,7 +333,7 @@ static const struct args_option connection_rows[] = {
     {0, "account", "NAME", ARGS_TEXT, 0, FIELD(account), "only connections of this account"},
     {0, "username", "NAME", ARGS_TEXT, 0, FIELD(user), "only connections of this user"},
     {0, "subject", "SUBJECT", ARGS_TEXT, 0, FIELD(subject),
-     "only subscriptions that receive it, with their queue\ngroups"},
+     "only subscriptions that match it, with their queue\ngroups"},
     {0, "state", "STATE", ARGS_TEXT, 0, FIELD(state), "open (default), closed or all"},
 };
 static const struct args_group connection_group = ARGS_GROUP("Order and filters", connection_rows);
@@ -311,7 +345,8 @@ const struct command command_server_report_connections = {
     .summary = "clients, their traffic and pending data",
     .details = "PENDING data waits for a client that does not read fast enough. MSGS IN counts\n"
                "messages that the client has published. With --state closed, REASON says why a\n"
-               "connection ended.\n",
+               "connection ended; with --state all, CLOSED does. --subject looks in all\n"
+               "accounts, but a message stays in its own unless another one imports it.\n",
     .examples = "  natter server report connections --sort pending --top 10\n"
                 "  natter server report connections --subject orders.paid\n"
                 "  natter server report connections --state closed\n",
@@ -397,9 +432,12 @@ static json_t *sum_accounts(const json_t *answers, const char *only)
 
 static enum command_status run_accounts(const void *options)
 {
-    static const struct report report = {account_keys, "subs", account_columns,
+    static const struct report report = {account_keys,
+                                         "subs",
+                                         account_columns,
                                          sizeof account_columns / sizeof account_columns[0],
-                                         "no accounts with clients"};
+                                         "no accounts with clients",
+                                         NULL};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
@@ -455,15 +493,15 @@ static const struct table_column route_columns[] = {
     {"RTT", "rtt", TABLE_RTT, 0},
     {"SUBS", "subscriptions", TABLE_NUMBER, 0},
     {"PENDING", "pending_size", TABLE_BYTES, 0},
-    {"BYTES IN", "in_bytes", TABLE_BYTES, 0},
-    {"BYTES OUT", "out_bytes", TABLE_BYTES, 0},
+    {"BYTES IN", "in_bytes", TABLE_BYTES, 3},
+    {"BYTES OUT", "out_bytes", TABLE_BYTES, 3},
+    {"DROPPED", "dropped_msgs", TABLE_ALARM, 0},
 };
 
 static const struct rows_key route_keys[] = {
-    {"server", "server"},        {"name", "remote_name"},
-    {"cluster", "cluster"},      {"subs", "subscriptions"},
-    {"pending", "pending_size"}, {"in-bytes", "in_bytes"},
-    {"out-bytes", "out_bytes"},  {NULL, NULL},
+    {"server", "server"},       {"name", "remote_name"},     {"cluster", "cluster"},
+    {"subs", "subscriptions"},  {"pending", "pending_size"}, {"in-bytes", "in_bytes"},
+    {"out-bytes", "out_bytes"}, {"dropped", "dropped_msgs"}, {NULL, NULL},
 };
 
 /* nats-server 2.9 sends only the other server's ID. */
@@ -510,9 +548,9 @@ static json_t *list_routes(const json_t *answers)
 
 static enum command_status run_routes(const void *options)
 {
-    static const struct report report = {route_keys, "server", route_columns,
-                                         sizeof route_columns / sizeof route_columns[0],
-                                         "no routes: each server is alone"};
+    static const struct report report = {
+        route_keys,  "server", route_columns, sizeof route_columns / sizeof route_columns[0],
+        "no routes", NULL};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
@@ -524,12 +562,15 @@ static enum command_status run_routes(const void *options)
         return status;
     server_source_close(&source);
     rows = list_routes(answers);
+    status = print_report(&report, o, rows);
+    if (status == COMMAND_DONE && !o->server.common.is_json && !missing_routes_print(answers))
+        status = COMMAND_FAILED;
     json_decref(answers);
-    return print_report(&report, o, rows);
+    return status;
 }
 
 static const struct args_option route_rows[] = {
-    ORDER_ROWS("server (default), name, cluster, subs, pending,\nin-bytes or out-bytes"),
+    ORDER_ROWS("server (default), name, cluster, subs, pending,\nin-bytes, out-bytes or dropped"),
 };
 static const struct args_group route_group = {"Order", route_rows, 3};
 
@@ -539,7 +580,8 @@ const struct command command_server_report_routes = {
     .peer = COMMAND_OF_SYSTEM,
     .summary = "connections between servers",
     .details = "Each server should have a route to each other server of its cluster. PENDING\n"
-               "data waits for a server that does not read fast enough.\n",
+               "data waits for a server that does not read fast enough, and DROPPED messages\n"
+               "could not be sent in time. natter-nodes also say why a route is missing.\n",
     .examples = "  natter server report routes --user admin\n"
                 "  natter server report routes --sort pending\n",
     .groups = (const struct args_group *const[]){&route_group, &server_filter_group,
@@ -615,9 +657,12 @@ static void add_remotes_down(json_t *rows, const json_t *answer, const char *onl
 
 static enum command_status run_leafnodes(const void *options)
 {
-    static const struct report report = {leaf_keys, "server", leaf_columns,
+    static const struct report report = {leaf_keys,
+                                         "server",
+                                         leaf_columns,
                                          sizeof leaf_columns / sizeof leaf_columns[0],
-                                         "no leaf nodes or hubs"};
+                                         "no leaf nodes or hubs",
+                                         NULL};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
@@ -679,6 +724,11 @@ static const struct rows_key lost_keys[] = {
     {"reason", "reason"},     {NULL, NULL},
 };
 
+static bool is_perhaps_lost(const json_t *row)
+{
+    return is_text(json_object_get(row, "reason"), PERHAPS_LOST);
+}
+
 /* A newer node may have reasons that this program cannot explain. */
 static void add_loss(json_t *rows, const json_t *answer, const json_t *account, const char *name,
                      json_t *count)
@@ -691,7 +741,7 @@ static void add_loss(json_t *rows, const json_t *answer, const json_t *account, 
         return;
     if (strcmp(name, PERHAPS_LOST) == 0) {
         text = "it was written to a connection that broke";
-        advice = "Most of these have probably arrived. Find out why the connection broke.";
+        advice = "Nobody knows which of these were read. Find out why the connection broke.";
     }
     json_array_append_new(rows, json_pack("{s:O?, s:O?, s:s, s:O, s:s, s:s}", "server",
                                           rows_find(answer, "server.name"), "account",
@@ -756,9 +806,10 @@ static bool print_advice(const json_t *rows)
 
 static enum command_status run_lost(const void *options)
 {
-    static const struct report report = {lost_keys, "messages", lost_columns,
-                                         sizeof lost_columns / sizeof lost_columns[0],
-                                         "no lost messages"};
+    static const struct report report = {
+        lost_keys,          "messages",
+        lost_columns,       sizeof lost_columns / sizeof lost_columns[0],
+        "no lost messages", is_perhaps_lost};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
@@ -794,7 +845,7 @@ const struct command command_server_report_lost = {
     .summary = "lost messages, why, and what to do",
     .details = "Each node counts since it started. A message without subscribers is not lost.\n"
                "perhaps_lost counts what was written to a connection since its last PONG, if\n"
-               "it broke. Rows without an account are about routes.\n",
+               "it broke. ACCOUNT is the one of the messages; it is - if the node cannot tell.\n",
     .examples = "  natter server report lost\n"
                 "  natter server report lost SHOP --user admin\n",
     .groups = (const struct args_group *const[]){&lost_group, &server_filter_group,

@@ -82,6 +82,8 @@ static json_t *fetch(const struct server_source *s, const char *url, struct daem
         failure->status = COMMAND_FAILED;
         snprintf(failure->text, sizeof failure->text,
                  "HTTP status %ld; is it the monitoring port of a server?", http_status);
+        if (http_status == 400 && bytes_start_with(buffer_bytes(&body), bytes_of_str("Account ")))
+            snprintf(failure->text, sizeof failure->text, "the account does not exist");
     }
     buffer_fini(&body);
     curl_easy_cleanup(curl);
@@ -109,6 +111,8 @@ static void put_query(struct buffer *url, const json_t *options)
             text = number;
         if (strcmp(name, "subscriptions_detail") == 0)
             daemon_url_put_argument(url, "subs", json_is_true(value) ? "detail" : NULL);
+        else if (strcmp(name, "account") == 0)
+            daemon_url_put_argument(url, "acc", text);
         else if (strcmp(name, "include_unused") == 0)
             daemon_url_put_argument(url, "unused", text);
         else

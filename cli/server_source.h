@@ -41,7 +41,7 @@ struct server_source {
 };
 
 struct server_question {
-    const char *page;      /* "VARZ", "CONNZ", "ROUTEZ", "LEAFZ", "TRAFFICZ" or "ACCSTATZ" */
+    const char *page;      /* "VARZ", "CONNZ", "ROUTEZ", "LEAFZ", "ACCOUNTZ" and so on */
     const json_t *options; /* members as in the system account; NULL: none */
     const char *id;        /* the ID of the only server to ask; NULL: all that the user wants */
     bool is_hurried; /* SERVER_SOURCE_SILENCE_MS ends the wait, since some servers never answer */

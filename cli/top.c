@@ -543,6 +543,8 @@ static enum command_status run_once(const struct top_options *o)
         bool is_printed =
             o->server.common.is_json ? output_document(rows) : print_rows(&views[t.view], rows);
 
+        if (!o->server.common.is_json && json_array_size(rows) == 0 && t.view == NO_SUBSCRIBERS)
+            report_notice("no messages without subscribers in the last %.0f s", t.seconds);
         json_decref(rows);
         status = is_printed ? COMMAND_DONE : COMMAND_FAILED;
     }

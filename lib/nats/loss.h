@@ -13,7 +13,8 @@
 #define LOSS_TABLE(X)                                                                              \
     X(LOSS_PUBLISH_DENIED, "publish_denied", "the sender may not publish to the subject",          \
       "Allow the subject in the publish permissions of the sender.")                               \
-    X(LOSS_RATE_LIMIT, "rate_limit", "the sender has exceeded its rate limit",                     \
+    X(LOSS_RATE_LIMIT, "rate_limit",                                                               \
+      "the sender's user or account has exceeded a rate limit, which all its connections share",   \
       "Publish less, or raise max_messages_per_second or max_bytes_per_second.")                   \
     X(LOSS_MAPPING, "mapping", "a subject mapping drops it",                                       \
       "Let the weights of the mapping add up to 100, and check its destination.")                  \
@@ -39,7 +40,8 @@
       "its request from another account was answered or has expired",                              \
       "Respond once and sooner, or set response_type and response_threshold of the export.")       \
     X(LOSS_ROUTE_FULL, "route_full", "too much waits for another node",                            \
-      "Check the other node and the network to it, or raise cluster.max_pending.")                 \
+      "Check the other node ('natter server report routes' names it) and the network, or raise "   \
+      "cluster.max_pending.")                                                                      \
     X(LOSS_LEAFNODE_FULL, "leafnode_full", "too much waits for a leaf node or hub",                \
       "Check the leaf node or hub and the network to it, or raise max_pending.")                   \
     X(LOSS_ROUTE_CLOSED, "route_closed",                                                           \

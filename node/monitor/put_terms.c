@@ -165,6 +165,19 @@ static void put_imports(struct page *page, const struct imports *imports)
     page_close(page, ']');
 }
 
+/* --- limits ------------------------------------------------------------------------------------ */
+
+/* Only in natter. The values are texts, as in the configuration. */
+static void put_limits(struct page *page, const struct conf_value *limits)
+{
+    if (limits == NULL)
+        return;
+    page_open(page, "limits", '{');
+    for (const struct conf_value *limit = limits->first; limit != NULL; limit = limit->next)
+        put_conf_text(page, limit->key, limit);
+    page_close(page, '}');
+}
+
 void put_terms(struct page *page, const struct options *options, const struct account *account)
 {
     const struct conf_value *block = find_block(options, account->name);
@@ -172,4 +185,5 @@ void put_terms(struct page *page, const struct options *options, const struct ac
     put_mappings(page, find_mappings(options, account->name, block));
     put_exports(page, block == NULL ? NULL : conf_find(block, "exports"));
     put_imports(page, atomic_load(&account->imports));
+    put_limits(page, block == NULL ? NULL : conf_find(block, "limits"));
 }

@@ -1,4 +1,4 @@
-/* put_terms: writes the exports, imports and mappings of an account, for /accountz.
+/* put_terms: writes the exports, imports, mappings and limits of an account, for /accountz.
  *
  * Exports and mappings come from the configuration, which has already been validated. Imports are those in use.
  *
@@ -11,7 +11,7 @@
 struct account;
 struct options;
 
-/* Writes "mappings", "exports" and "imports". Leaves out those that are empty. */
+/* Writes "mappings", "exports", "imports" and "limits". Leaves out those that are empty. */
 void put_terms(struct page *page, const struct options *options, const struct account *account);
 
 #endif

@@ -50,7 +50,63 @@ static void begin_route(struct page *page, const struct route *route)
     page_number(page, "pending_size",
                 peer->outbox.pending + route->queue.pending + route->queue.lines_pending);
     page_number(page, "subscriptions", route_interest_count(route));
+    page_number(page, "dropped_msgs", route->dropped); /* only in natter */
 }
+
+/* --- routes that are missing: only in natter ---------------------------------------------------- */
+
+#define ROUTES_DOWN_MAX 32
+
+static void put_route_down(struct page *page, const char *host, uint16_t port,
+                           const struct seed *seed, const char *error)
+{
+    char address[PAGE_ADDRESS_SIZE];
+
+    page_write_address(host, port, address);
+    page_open(page, NULL, '{');
+    page_str(page, "address", address);
+    page_str(page, "source", seed == NULL ? "gossip" : seed->is_lookupd ? "lookupd" : "routes");
+    page_str(page, "error", error);
+    page_close(page, '}');
+}
+
+static bool is_down(const struct dial_target *target)
+{
+    return !dial_target_has_route(target) && target->answer != DIAL_TARGET_IS_SELF &&
+           (target->seed != NULL || dial_target_is_unreachable(target));
+}
+
+static void put_routes_down(struct page *page, const struct cluster *cluster)
+{
+    static const char *const errors[] = {[DIAL_TARGET_UNTRIED] = "connecting",
+                                         [DIAL_TARGET_ACCEPTS] = "connecting",
+                                         [DIAL_TARGET_REFUSES] = "rejected",
+                                         [DIAL_TARGET_ABSENT] = "not_listening",
+                                         [DIAL_TARGET_SILENT] = "no_answer"};
+    const struct dial_targets *targets = cluster == NULL ? NULL : &cluster->dial_targets;
+    uint64_t seeds = 0;
+    size_t count = 0;
+
+    if (targets == NULL) {
+        page_flag(page, "no_cluster", true);
+        return;
+    }
+    page_open(page, "routes_down", '[');
+    for (const struct seed *seed = targets->seeds; seed != NULL; seed = seed->next) {
+        seeds += !seed->is_gone;
+        if (!seed->is_gone && seed->named_count == 0 && seed->failures > 0 &&
+            count++ < ROUTES_DOWN_MAX)
+            put_route_down(page, seed->url.host, seed->url.port, seed, "not_resolved");
+    }
+    for (const struct dial_target *t = targets->first; t != NULL; t = t->next) {
+        if (is_down(t) && count++ < ROUTES_DOWN_MAX)
+            put_route_down(page, t->host, t->port, t->seed, errors[t->answer]);
+    }
+    page_close(page, ']');
+    page_number(page, "num_seeds", seeds);
+}
+
+/* --- the page ---------------------------------------------------------------------------------- */
 
 struct routez {
     enum subscription_detail detail;
@@ -128,6 +184,7 @@ void routez_write(struct request *request)
     request_begin(request);
     page_str(page, "server_name", request->facts.server_name);
     page_number(page, "num_routes", request->facts.routes);
+    put_routes_down(page, request->facts.broker->cluster);
     page_open(page, "routes", '[');
     request_visit(request, HOME_SHARD, put_routes, end_routes);
 }

@@ -1,6 +1,7 @@
 // natter server list, info, ping, report and check, with real clusters.
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
+import { createServer } from 'node:http'
 import path from 'node:path'
 import { after, test } from 'node:test'
 import { freePort, until } from '../support.js'
@@ -55,11 +56,16 @@ async function checkReports(cluster, how) {
     assert.match(routes[1], /^east-1 +east-2 +east /)
     assert.match(routes[2], /^east-2 +east-1 +east /)
 
+    assert.match(routes[0], / DROPPED$/)
+    assert.equal(routes.length, 3)
+    assert.match((await ask('account', 'SHOP')).stdout, /^Account SHOP at east-1\n[^]*^Exports: none$/m)
+
     for (const listener of listeners) await listener.signalled('SIGTERM')
     await until(async () => {
         const closed = await ask('report', 'connections', '--state', 'closed', '--account', 'SHOP')
         return /natter sub +east-1 .* Client Closed/.test(closed.stdout)
     }, 'the end of the connections')
+    assert.match((await ask('report', 'connections', '--state', 'all')).stdout, / CLOSED\n[^]*natter sub +east-1 .* Client Closed/)
 }
 
 /** Each report fits a terminal of 80 columns. */
@@ -141,6 +147,37 @@ test('lost messages are reported with advice, and each account sees only its own
     assert.match(all, /^SERVER +ACCOUNT +REASON +MESSAGES\neast-2 +SHOP +too_large +1\neast-2 +SYS +too_large +1\n\ntoo_large: .*\n  Send smaller messages.*\n$/)
     assert.equal(await report('--http', cluster.http), all)
     assert.deepEqual(JSON.parse(await report('-s', one.url, '--json')).map((row) => [row.account, row.messages]), [['SHOP', 1]])
+    await cluster.stop()
+})
+
+test('perhaps_lost comes after the real reasons', async () => {
+    const page = { server_name: 'n', server_id: 'N', account_statz: [{ acc: 'A', lost_msgs: { slow_consumer: 1 }, perhaps_lost_msgs: 9 }] }
+    const http = createServer((_, response) => response.end(JSON.stringify(page)))
+    await new Promise((resolve) => http.listen(0, '127.0.0.1', resolve))
+    const { stdout } = await run(['server', 'report', 'lost', '--http', `127.0.0.1:${http.address().port}`])
+    http.close()
+    assert.match(stdout, /slow_consumer +1\n.*perhaps_lost +9\n/)
+})
+
+test('a server without routes says why, and an account shows its terms', async () => {
+    const cluster = await Cluster.start(natterNode)
+    const lost = await cluster.startServer(natterNode, 'lost', ['nats://127.0.0.1:1'], `accounts {
+        SYS {}, SHOP { users: [{ user: ann, password: pw }], exports: [{ stream: "us.>", accounts: [WEB] }] }
+        WEB { imports: [{ stream: { account: SHOP, subject: "us.>" }, prefix: shop }], mappings: { a: b }, limits: { max_payload: 1KB } } }`)
+    const alone = await cluster.startServer(natterNode, 'alone', [], '')
+    cluster.servers.push(lost, alone)
+    const ask = (http, ...args) => run(['server', ...args, '--http', http])
+    assert.match((await ask(alone.http, 'report', 'routes')).stdout, /^alone has no routes: neither cluster\.routes nor lookupd is set/)
+    await until(async () => /^lost cannot reach 127\.0\.0\.1:1 \(from routes\): nothing listens/m.test((await ask(lost.http, 'report', 'routes')).stdout), 'the failed attempt')
+
+    assert.match((await ask(lost.http, 'account', 'WEB')).stdout, /^stream +SHOP +us\.> +shop\.us\.>\n\nExports: none\n[^]*^a +b +100 [^]*^max_payload +1KB$/m)
+    const shop = await ask(`${alone.http},${lost.http}`, 'account', 'SHOP')
+    assert.equal(shop.stderr, 'natter: lost has other exports; --host shows them\n')
+    assert.match((await ask(lost.http, 'account', 'SHOP')).stdout, /^stream +us\.> +WEB$/m)
+    for (const how of [cluster.admin, ['--http', lost.http]]) assert.match((await run(['server', 'account', 'NONE', ...how])).stderr, /does not exist/)
+    assert.equal((await run(['server', 'account', 'SYS', '-s', cluster.servers[0].url])).status, 1, 'only for system users')
+    const top = await run(['top', '--no-subscribers', '--http', alone.http])
+    assert.match(top.stderr, /no messages without subscribers/)
     await cluster.stop()
 })
 

@@ -127,7 +127,7 @@ const errors = [
     [['node'], /unknown command 'node' \(did you mean 'nodes'\?\); see/],
     [['contxt', 'list'], /unknown command 'contxt' \(did you mean 'context'\?\); see 'natter --help'/],
     [['context'], /'context' is followed by add, list, .*, remove; see 'natter context --help'/],
-    [['server'], /'server' is followed by list, info, ping, check, report; see 'natter server --help'/],
+    [['server'], /'server' is followed by list, info, account, ping, check, report; see 'natter server --help'/],
     [['context', 'lsit'], /unknown command 'context lsit' \(did you mean 'context list'\?\); see 'natter context --help'/],
     [['context', 'list', 'x'], /unexpected argument 'x'; see 'natter context list --help'/],
     [['x'.repeat(1000)], /unknown command 'x+/],
