@@ -21,6 +21,7 @@ static const char *const shown[] = {
     "system_account",
     "accounts",
     "mappings",
+    "unrouted",
     "cluster.permissions",
     "cluster.authorization.permissions",
     NULL,
