@@ -138,6 +138,7 @@ static BIO *new_input(void)
 static void perform_handshake(struct tls *tls, int fd)
 {
     int result;
+    char byte;
 
     while ((result = SSL_connect(tls->ssl)) != 1) {
         if (!wants_input(tls, result))
@@ -147,8 +148,9 @@ static void perform_handshake(struct tls *tls, int fd)
         if (read_encrypted(fd, 0) <= 0)
             fail("the broker closed the connection during the TLS handshake");
     }
-    if (sealed.at < sealed.end)
-        fail("the broker sent something before CONNECT"); /* the next connection needs the buffer */
+    /* The next connection needs the buffer. With TLS 1.3, nats-server sends a session ticket along with its last message. */
+    if (sealed.at < sealed.end && !wants_input(tls, SSL_read(tls->ssl, &byte, 1)))
+        fail("the broker sent something before CONNECT");
     if (!tls_flush(tls, fd, 0))
         fail_errno("TLS handshake: send");
 }

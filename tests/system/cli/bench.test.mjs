@@ -6,6 +6,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { natsServer } from './cluster.mjs'
 import { Broker, endAll, runOnTerminal } from './natter.mjs'
 
 let broker
@@ -161,4 +162,13 @@ test('logs in by password, NKey and certificate, and respects permissions', asyn
     assert.equal(denied.status, 1)
     assert.match(denied.stderr, /natter: the server refused the publisher: 'Permissions Violation for Publish to "a"'/)
     await guarded.stop()
+})
+
+// It sends a session ticket along with the end of its handshake.
+test('measures a nats-server with TLS 1.3', { skip: natsServer === null && 'nats-server is not installed' }, async () => {
+    execFileSync(fileURLToPath(new URL('../../unit/support/make_keys', import.meta.url)), [folder])
+    const server = await Broker.start(undefined, ['--tls', '--tlscert', file('server.pem'), '--tlskey', file('server.key')], natsServer)
+    const done = await server.run(['bench', 'pub', 'a', '-n', '10', '--tlsca', file('ca.pem')])
+    assert.equal(done.status, 0, done.stderr)
+    await server.stop()
 })

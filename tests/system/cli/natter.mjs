@@ -147,11 +147,11 @@ export async function serves(program, port, event) {
 
 export class Broker {
     /** <args> are additional arguments for the broker. */
-    static async start(port, args = []) {
+    static async start(port, args = [], program = broker) {
         const b = new Broker()
         b.port = port ?? (await freePort())
         b.url = `nats://127.0.0.1:${b.port}`
-        b.program = new Program(broker, ['-a', '127.0.0.1', '-p', String(b.port), ...args])
+        b.program = new Program(program, ['-a', '127.0.0.1', '-p', String(b.port), ...args])
         await serves(b.program, b.port)
         return b
     }
