@@ -51,7 +51,7 @@ static const struct part {
     {"Imports", "imports", COLUMNS(import_columns)},
     {"Exports", "exports", COLUMNS(export_columns)},
     {"Mappings", "mappings", COLUMNS(mapping_columns)},
-    {"Limits", "limits", COLUMNS(limit_columns)},
+    {"Limits (without those of users)", "limits", COLUMNS(limit_columns)},
 };
 
 #define PART_COUNT (sizeof parts / sizeof parts[0])

@@ -1,6 +1,6 @@
 /* peer: one connection, to a client, another node, a leaf node or a hub.
  *
- * struct client, struct route and struct leaf begin with a struct peer, and <kind> tells them apart. It has what both need:
+ * struct client, struct route and struct leaf begin with a struct peer, and <kind> tells them apart. It has what all need:
  * an outbox, timers, counters and the shard. The runtime only knows peers: it passes received bytes to
  * turn_input(), writes outboxes, and calls peer_free() when a closing peer has received the rest of its data.
  *
@@ -54,7 +54,7 @@ struct ping_rules {
 
 enum peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };
 
-/* Functions that differ between clients and routes. */
+/* Functions that differ between clients, routes and leafs. */
 struct peer_kind {
     enum peer_type type;
     const char *name; /* for the log */
