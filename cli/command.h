@@ -74,7 +74,7 @@ enum command_peer {
     X("bench", NULL, COMMAND_OF_SERVER, "measure the speed of a server")                           \
     X("server", "srv", COMMAND_OF_SYSTEM, "list, ping, check and report on servers")               \
     X("server report", "rep", COMMAND_OF_SYSTEM,                                                   \
-      "conns, accounts, routes, leafnodes, traffic, lost")                                         \
+      "connections, accounts, routes, traffic, lost ...")                                          \
     X("server check", NULL, COMMAND_OF_SYSTEM,                                                     \
       "health of a server, for Nagios, Icinga and others")                                         \
     X("context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them")
