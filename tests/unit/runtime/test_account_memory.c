@@ -106,7 +106,7 @@ Test(account_memory, includes_unfinished_tls_records)
     for (unsigned i = 1; i < CLIENTS; i++)
         cr_assert_eq(write(clients[i].fd, record, sizeof record), sizeof record);
     while (measure().charged - before.charged < (CLIENTS - 1) * sizeof record)
-        continue; /* until all has arrived */
+        continue; /* until nearly all has arrived: <before> may include output that is written meanwhile */
     expect_charged_since(before, 1, (CLIENTS - 1) * sizeof record);
 }
 
@@ -137,8 +137,8 @@ Test(account_memory, includes_unfinished_messages)
         say(&clients[i], "PUB large 1000010\r\n");
         say_bytes(&clients[i], message, 1000000);
     }
-    while (measure().charged - before.charged < 20 * 1000000)
-        continue; /* until all has arrived */
+    while (measure().charged - before.charged < 20 * 990000)
+        continue; /* until nearly all has arrived: <before> may include output that is written meanwhile */
     expect_charged_since(before, 1, 20 * 1000000);
     free(message);
 }
@@ -154,8 +154,8 @@ Test(account_memory, includes_unfinished_messages_of_leaf_nodes)
     before = measure();
     say(&clients[1], "LMSG large 1000010\r\n");
     say_bytes(&clients[1], message, 1000000);
-    while (measure().charged - before.charged < 1000000)
-        continue; /* until all has arrived */
+    while (measure().charged - before.charged < 990000)
+        continue; /* until nearly all has arrived: <before> may include output that is written meanwhile */
     expect_charged_since(before, 1, 1000000);
     free(message);
 }
