@@ -107,8 +107,15 @@ static void put_row(struct buffer *out, const json_t *c, const char *node, const
 
 /* --- adding rows ------------------------------------------------------------------------------ */
 
-/* The place of a new row: after all that have the same rank. */
-static uint32_t find_place(const struct client_rows *rows, uint64_t rank)
+/* Nodes also list clients of equal rank by their cid. */
+static bool is_before(const struct client_row *a, const struct client_row *b)
+{
+    if (a->rank != b->rank)
+        return a->rank < b->rank;
+    return a->node != b->node ? a->node < b->node : a->cid < b->cid;
+}
+
+static uint32_t find_place(const struct client_rows *rows, const struct client_row *row)
 {
     uint32_t from = 0;
     uint32_t to = rows->count;
@@ -116,7 +123,7 @@ static uint32_t find_place(const struct client_rows *rows, uint64_t rank)
     while (from < to) {
         uint32_t middle = from + (to - from) / 2;
 
-        if (rows->rows[middle].rank <= rank)
+        if (is_before(&rows->rows[middle], row))
             from = middle + 1;
         else
             to = middle;
@@ -136,8 +143,10 @@ static void insert_row(struct client_rows *rows, uint32_t place, const struct cl
 static void add_connection(struct client_rows *rows, const json_t *connection, const char *node,
                            const char *node_id)
 {
-    struct client_row row = {.rank = rank_of(rows, connection)};
-    uint32_t place = find_place(rows, row.rank);
+    struct client_row row = {.rank = rank_of(rows, connection),
+                             .node = bytes_digest(bytes_of_str(node_id), 0),
+                             .cid = json_read_number(connection, "cid")};
+    uint32_t place = find_place(rows, &row);
     struct buffer text;
 
     rows->found++;

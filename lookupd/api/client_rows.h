@@ -24,7 +24,10 @@ enum client_order {
 };
 
 struct client_row {
-    uint64_t rank; /* the lowest comes first */
+    /* The lowest comes first. The next two decide between equal ranks, so that pages do not depend on which node answers first. */
+    uint64_t rank;
+    uint64_t node; /* a digest of its id */
+    uint64_t cid;
     struct bytes json;
 };
 

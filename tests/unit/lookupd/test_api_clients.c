@@ -50,6 +50,23 @@ Test(api_clients, lists_those_of_all_nodes_slow_ones_first)
     cr_expect_eq(count_of(text, "\"node\":\"name-b\""), 1);
 }
 
+Test(api_clients, order_of_equal_clients_does_not_depend_on_which_node_answers_first)
+{
+    struct server *nodes[] = {server_registers("a"), server_registers("b")};
+    char first_row[2][512];
+
+    for (unsigned first = 0; first < 2; first++) {
+        const char *url = first == 0 ? "/clients?limit=1" : "/clients?limit=2";
+
+        ask(url);
+        answers_daemon(nodes[first], hears(nodes[first]), page_of(1, 0, 1, 0));
+        answers_daemon(nodes[!first], hears(nodes[!first]), page_of(1, 0, 1, 0));
+        snprintf(first_row[first], sizeof first_row[first], "%s", later_part(url, "clients.0"));
+    }
+    cr_expect_eq(count_of(first_row[0], "\"cid\":1,"), 1);
+    cr_expect_str_eq(first_row[0], first_row[1]);
+}
+
 Test(api_clients, shows_what_the_node_reports)
 {
     struct server *a = server_registers("a");
