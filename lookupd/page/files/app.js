@@ -1,7 +1,7 @@
 // app: the frame around the views: navigation, state of the connection, theme.
 //
 // The address says what is shown: #/nodes/n1 is the view "nodes" with the name "n1". A view exports title and view(), and
-// may export enter() and leave(). view() describes the whole page; dom.js changes what differs.
+// may export enter(), leave() and titleOf(name). view() describes the whole page; dom.js changes what differs.
 
 import * as clients from './clients.js';
 import { cluster, onChange, redraw, refresh, start } from './cluster.js';
@@ -27,18 +27,15 @@ function readAddress() {
     return { view: Object.hasOwn(views, view) ? view : 'overview', name };
 }
 
-function takeAddress() {
-    route = readAddress();
-    document.title = `${route.name || views[route.view].title} – natter`;
-}
+const titleOfRoute = () => (route.name === '' ? views[route.view].title : views[route.view].titleOf?.(route.name) ?? route.name);
 
 function onAddress() {
     const last = route;
-    takeAddress();
+    route = readAddress();
     const isMoved = route.view !== last.view || (route.name !== last.name && route.view !== 'subjects');
     if (isMoved) {
         window.scrollTo(0, 0);
-        announce(route.name || views[route.view].title);
+        announce(titleOfRoute());
     }
     redraw();
 }
@@ -109,6 +106,7 @@ function enterView() {
 
 function draw() {
     enterView();
+    document.title = `${titleOfRoute()} – natter`;
     update(document.getElementById('app'), header(), banner(),
         h('main', { id: 'main', key: route.view, tabindex: '-1', class: `view ${route.view}${cluster.connection === 'lost' ? ' stale' : ''}` }, content()));
 }
@@ -126,6 +124,6 @@ onChange(draw);
 document.documentElement.dataset.theme = theme;
 window.addEventListener('hashchange', onAddress);
 window.addEventListener('keydown', onKey);
-takeAddress();
+route = readAddress();
 draw();
 start();

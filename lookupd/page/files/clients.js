@@ -4,7 +4,7 @@ import { get } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, milliseconds, plural, short, size, whole } from './format.js';
-import { icon, linkTo, note, searchField, selectField, state } from './parts.js';
+import { icon, linkToNode, note, searchField, selectField, state } from './parts.js';
 import { poll } from './poll.js';
 import { table } from './table.js';
 
@@ -39,7 +39,7 @@ const columns = [
     { key: 'name', title: 'Client', show: (c) => [h('span', { class: 'main' }, c.name || `client ${c.cid}`), h('span', { class: 'sub' }, `${c.ip}:${c.port}`)] },
     { key: 'state', title: 'State', show: (c) => state(c.slow ? 'slow' : 'ok') },
     { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('span', { class: 'main' }, c.user || '–'), c.account !== '$G' && h('span', { class: 'sub' }, c.account)] },
-    { key: 'node', title: 'Node', show: (c) => linkTo('nodes', c.node) },
+    { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, c.node) },
     { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.pending_bytes) },
     { key: 'in', title: 'Sent', isNumber: true, show: (c) => short(c.in_msgs) },
     { key: 'out', title: 'Received', isNumber: true, show: (c) => short(c.out_msgs) },

@@ -36,6 +36,11 @@ export const cluster = {
     version: 0, // changes with the samples
 };
 
+export const hasSeveralClusters = () => cluster.nodes.some((node) => node.cluster !== cluster.nodes[0].cluster);
+
+// Names of nodes are unique only within a cluster.
+export const fullName = (node) => (hasSeveralClusters() && node.cluster ? `${node.name} of cluster ${node.cluster}` : node.name);
+
 // --- redrawing
 
 let draw = () => {};
@@ -151,7 +156,7 @@ function addEvent(event) {
     cluster.events = [event, ...cluster.events].sort((a, b) => (a.at < b.at ? 1 : a.at > b.at ? -1 : 0)).slice(0, EVENTS_MAX);
 }
 
-const eventOf = (kind, at, node, text) => ({ key: `${kind} ${node.id} ${at}`, at, kind, node: node.name, text });
+const eventOf = (kind, at, node, text) => ({ key: `${kind} ${node.id} ${at}`, at, kind, node: { name: node.name, cluster: node.cluster }, text });
 
 const lastStates = new Map(); // node id -> state. When the daemon restarts, all nodes register again, but have not joined again
 

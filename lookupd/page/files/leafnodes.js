@@ -6,7 +6,7 @@
 import { get } from './api.js';
 import { h } from './dom.js';
 import { compareNames, milliseconds, short, whole } from './format.js';
-import { linkTo, state } from './parts.js';
+import { linkToNode, state } from './parts.js';
 import { poll } from './poll.js';
 import { table } from './table.js';
 
@@ -50,7 +50,7 @@ const KINDS = { hub: 'hub', leaf: 'leaf node' };
 const columns = [
     { key: 'name', title: 'Connected to', show: (row) => [h('span', { class: 'main' }, row.name || row.address), h('span', { class: 'sub' }, `${KINDS[row.kind]}${row.name ? ` · ${row.address}` : ''}`)] },
     { key: 'state', title: 'State', show: (row) => state(row.state) },
-    { key: 'node', title: 'Node', show: (row) => linkTo('nodes', row.node) },
+    { key: 'node', title: 'Node', show: (row) => linkToNode(row.node_id, row.node) },
     { key: 'account', title: 'Account', isLess: true, isOnPhone: true, show: (row) => [h('span', { class: 'main' }, row.account), row.remote_account && row.remote_account !== row.account && h('span', { class: 'sub' }, `there ${row.remote_account}`)] },
     { key: 'rtt', title: 'Round trip', isNumber: true, show: (row) => milliseconds(row.rtt_ms || null) },
     { key: 'rate', title: 'Messages/s', isNumber: true, show: (row) => short(row.rate) },

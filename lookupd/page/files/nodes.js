@@ -1,12 +1,12 @@
 // nodes: all nodes in a table, and a page for each, where an operator can drain it.
 
 import { explain, get, post } from './api.js';
-import { cluster, redraw, refresh } from './cluster.js';
+import { cluster, fullName, hasSeveralClusters, redraw, refresh } from './cluster.js';
 import { h } from './dom.js';
 import { ago, duration, percent, plural, short, size, version, whole } from './format.js';
 import { leafnodeCard, watch } from './leafnodes.js';
 import { charts } from './overview.js';
-import { announce, confirm, facts, icon, linkTo, note, searchField, state } from './parts.js';
+import { announce, confirm, facts, icon, linkToNode, note, searchField, state } from './parts.js';
 import { sortBy, sorted, table } from './table.js';
 
 export const title = 'Nodes';
@@ -20,7 +20,7 @@ const sorting = sortBy('name');
 const uptime = (node) => (node.load?.started ? (Date.now() - Date.parse(node.load.started)) / 1000 : null);
 
 const columns = [
-    { key: 'name', title: 'Name', value: (node) => node.name, show: (node) => linkTo('nodes', node.name) },
+    { key: 'name', title: 'Name', value: (node) => node.name, show: (node) => linkToNode(node.id, node.name) },
     { key: 'state', title: 'State', value: (node) => node.state, show: (node) => state(node.state) },
     { key: 'zone', title: 'Zone', isLess: true, value: (node) => node.zone, show: (node) => node.zone || '–' },
     { key: 'clients', title: 'Clients', isNumber: true, value: (node) => node.load?.connections, show: (node) => whole(node.load?.connections) },
@@ -39,14 +39,16 @@ function meter(cpu) {
     return h('span', { class: 'meter' }, h('span', { class: 'bar', 'aria-hidden': 'true' }, h('span', { style: { width: `${Math.min(100, cpu)}%` } })), percent(cpu));
 }
 
+const shownColumns = () => (hasSeveralClusters()
+    ? columns.toSpliced(2, 0, { key: 'cluster', title: 'Cluster', isLess: true, value: (node) => node.cluster, show: (node) => node.cluster }) : columns);
+
 function list() {
     const words = search.toLowerCase().split(/\s+/).filter(Boolean);
     const rows = cluster.nodes.filter((node) => {
         const text = [node.name, node.zone, node.cluster, node.state, node.version, ...node.client_urls].join(' ').toLowerCase();
         return words.every((word) => text.includes(word));
     });
-    const shown = new Set(cluster.nodes.map((node) => node.cluster)).size > 1
-        ? columns.toSpliced(2, 0, { key: 'cluster', title: 'Cluster', isLess: true, value: (node) => node.cluster, show: (node) => node.cluster }) : columns;
+    const shown = shownColumns();
     return [
         h('div', { class: 'heading' }, h('h1', {}, 'Nodes'),
             h('p', {}, rows.length === cluster.nodes.length ? plural(rows.length, 'node') : `${rows.length} of ${plural(cluster.nodes.length, 'node')}`),
@@ -63,9 +65,9 @@ let action = null; // { id, isRunning, error }
 async function change(node, name) {
     const clients = node.load === null ? 'Its clients' : `Its ${plural(node.load.connections, 'client')}`;
     const isAgreed = await confirm(name === 'drain'
-        ? { title: `Drain ${node.name}?`, action: 'Drain',
+        ? { title: `Drain ${fullName(node)}?`, action: 'Drain',
             text: `No new clients will be sent to this node. ${clients} will move to other nodes, a few each second; those that cannot will stay.` }
-        : { title: `Undrain ${node.name}?`, action: 'Undrain', text: 'New clients will be sent to this node again.' });
+        : { title: `Undrain ${fullName(node)}?`, action: 'Undrain', text: 'New clients will be sent to this node again.' });
     if (!isAgreed) return;
     action = { id: node.id, isRunning: true };
     redraw();
@@ -127,19 +129,31 @@ function configuration(node) {
 
 // --- one node
 
+// Links have the id of a node. People type its name.
+const named = (nodes, name) => nodes.filter((node) => node.name === name || node.id === name);
+
+export function titleOf(name) {
+    const nodes = named([...cluster.nodes, ...cluster.tombstones], name);
+    return nodes.length === 1 ? fullName(nodes[0]) : name;
+}
+
 function one(name) {
-    const node = cluster.nodes.find((other) => other.name === name || other.id === name);
+    const [node, ...others] = named(cluster.nodes, name);
     const back = h('a', { class: 'back', href: '#/nodes' }, icon('back'), 'All nodes');
     if (node === undefined) {
-        const gone = cluster.tombstones.find((other) => other.name === name || other.id === name);
-        return [back, h('div', { class: 'heading' }, h('h1', {}, name)),
+        const [gone] = named(cluster.tombstones, name);
+        return [back, h('div', { class: 'heading' }, h('h1', {}, titleOf(name))),
             note(gone ? `This node has gone ${ago(gone.since)}.` : 'No such node is registered.')];
+    }
+    if (others.length > 0) {
+        return [back, h('div', { class: 'heading' }, h('h1', {}, name)), note('Several nodes have this name. Choose one:'),
+            table({ label: 'Nodes with this name', columns: shownColumns(), rows: [node, ...others], sorting: {}, keyOf: (other) => other.id })];
     }
     const isUp = node.state === 'up';
     const mine = action?.id === node.id ? action : null;
     return [
         back,
-        h('div', { class: 'heading' }, h('h1', {}, node.name), state(node.state),
+        h('div', { class: 'heading' }, h('h1', {}, fullName(node)), state(node.state),
             h('button', { type: 'button', class: 'action', disabled: mine?.isRunning === true, onclick: () => change(node, isUp ? 'drain' : 'undrain') },
                 mine?.isRunning ? 'Waiting…' : isUp ? 'Drain…' : 'Undrain…')),
         mine?.error && h('p', { class: 'error', role: 'alert' }, icon('critical'), mine.error),

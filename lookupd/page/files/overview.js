@@ -1,23 +1,24 @@
 // overview: problems first, then the figures of the last ten minutes, the picture of the cluster, and what has happened.
 
 import { chartCard } from './chart.js';
-import { cluster, seriesOf, sumOf } from './cluster.js';
+import { cluster, fullName, seriesOf, sumOf } from './cluster.js';
 import { h } from './dom.js';
 import { ago, percent, plural, short, size, version } from './format.js';
 import { leafnodeCard, watch } from './leafnodes.js';
-import { icon, linkTo, note } from './parts.js';
+import { icon, linkToNode, note } from './parts.js';
 import { clusterPicture } from './picture.js';
 
 export const title = 'Overview';
 export const { start: enter, stop: leave } = watch;
 
 function problems() {
-    if (cluster.problems.length === 0)
-        return h('p', { class: 'all-well' }, icon('ok'), cluster.nodes.length === 0 ? 'No node has registered yet.' : 'No problems');
+    if (cluster.problems.length === 0 && cluster.nodes.length === 0) return h('p', { class: 'error caution' }, icon('warning'), 'No node is registered.');
+    if (cluster.problems.length === 0) return h('p', { class: 'all-well' }, icon('ok'), 'No problems');
+    const nameOf = (id, name) => fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
     return h('section', { class: 'problems', 'aria-label': 'Problems' },
-        h('ul', {}, cluster.problems.map(({ severity, kind, node, text, since }, i) => h('li', { key: `${kind} ${node} ${i}`, class: severity },
+        h('ul', {}, cluster.problems.map(({ severity, kind, node, node_id: id, text, since }, i) => h('li', { key: `${kind} ${node} ${i}`, class: severity },
             icon(severity), h('span', { class: 'for-readers' }, `${severity}: `),
-            node && h('strong', {}, linkTo('nodes', node)), h('span', { class: 'text' }, text),
+            node && h('strong', {}, linkToNode(id, nameOf(id, node))), h('span', { class: 'text' }, text),
             since && h('time', { datetime: since }, ago(since))))));
 }
 
@@ -52,7 +53,7 @@ function latest() {
     return h('section', { class: 'card events' }, h('h2', {}, 'Latest events'),
         cluster.events.length === 0 ? note('Nothing has happened yet.')
             : h('ol', {}, cluster.events.slice(0, 12).map((event) => h('li', { key: event.key, class: event.kind },
-                h('time', { datetime: event.at }, ago(event.at)), h('span', {}, h('strong', {}, event.node), ` ${event.text}`)))));
+                h('time', { datetime: event.at }, ago(event.at)), h('span', {}, h('strong', {}, fullName(event.node)), ` ${event.text}`)))));
 }
 
 export function view() {

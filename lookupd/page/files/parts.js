@@ -33,6 +33,8 @@ export const addressOf = (view, name) => `#/${view}/${encodeURIComponent(name)}`
 
 export const linkTo = (view, name) => h('a', { href: addressOf(view, name) }, name);
 
+export const linkToNode = (id, name) => h('a', { href: addressOf('nodes', id) }, name);
+
 export const note = (text, ...more) => h('p', { class: 'empty' }, text, more);
 
 export function searchField({ label, value, oninput, placeholder = label }) {

@@ -32,12 +32,12 @@ const observer = new ResizeObserver((entries) => {
 const lastZones = new Map(); // id -> zone of nodes that may have gone
 
 function members() {
-    const names = new Set(cluster.nodes.map((node) => node.name));
-    const problems = new Map(cluster.problems.filter(({ kind }) => kind !== 'node_draining').map((problem) => [problem.node, problem.text]));
-    const nodes = cluster.nodes.map((node) => ({ ...node, problem: problems.get(node.name) }));
+    const names = new Set(cluster.nodes.map((node) => `${node.cluster} ${node.name}`));
+    const problems = new Map(cluster.problems.filter(({ kind }) => kind !== 'node_draining').map((problem) => [problem.node_id, problem.text]));
+    const nodes = cluster.nodes.map((node) => ({ ...node, problem: problems.get(node.id) }));
     for (const node of nodes) lastZones.set(node.id, node.zone);
     for (const gone of cluster.tombstones)
-        if (gone.reason !== 'left' && lastZones.has(gone.id) && !names.has(gone.name))
+        if (gone.reason !== 'left' && lastZones.has(gone.id) && !names.has(`${gone.cluster} ${gone.name}`))
             nodes.push({ ...gone, zone: lastZones.get(gone.id), state: 'gone', load: null, rates: null });
     return nodes.sort((a, b) => compareNames(a.cluster, b.cluster) || compareNames(a.zone, b.zone) || compareNames(a.name, b.name));
 }
@@ -57,7 +57,7 @@ function describe(node) {
 const linkProperties = (node) => {
     const point = () => { pointed = node.id; redraw(); };
     const unpoint = () => { pointed = null; redraw(); };
-    return { key: node.id, href: addressOf('nodes', node.name), 'aria-label': describe(node),
+    return { key: node.id, href: addressOf('nodes', node.id), 'aria-label': describe(node),
         onpointerenter: point, onpointerleave: unpoint, onfocus: point, onblur: unpoint };
 };
 

@@ -5,7 +5,7 @@ import { get } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, milliseconds, plural, whole } from './format.js';
-import { icon, linkTo, note, searchField, state } from './parts.js';
+import { icon, linkTo, linkToNode, note, searchField, state } from './parts.js';
 import { poll } from './poll.js';
 import { sortBy, sorted, table } from './table.js';
 
@@ -90,7 +90,7 @@ const endpointColumns = [
 function instanceCard(instance) {
     return h('section', { key: instance.id, class: 'card instance' },
         h('h2', {}, h('code', {}, instance.id), state(instance.status), instance.version && h('span', { class: 'muted' }, `version ${instance.version}`),
-            h('span', { class: 'muted' }, 'on ', linkTo('nodes', instance.node.name), `, since ${ago(instance.since)}`)),
+            h('span', { class: 'muted' }, 'on ', linkToNode(instance.node.id, instance.node.name), `, since ${ago(instance.since)}`)),
         instance.status === 'silent' && h('p', { class: 'error caution' }, icon('silent'), 'It is subscribed, but did not answer when the lookup daemon asked for its statistics.'),
         instance.last_error && h('p', { class: 'error' }, icon('warning'), `Last error: ${instance.last_error}`),
         instance.endpoints?.length > 0 && table({ label: `Endpoints of ${instance.id}`, columns: endpointColumns, rows: instance.endpoints, sorting: {},

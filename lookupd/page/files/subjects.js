@@ -8,7 +8,7 @@ import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { compareNames, plural, whole } from './format.js';
 import { stopListening, messagePanels } from './messages.js';
-import { addressOf, icon, linkTo, note, searchField } from './parts.js';
+import { addressOf, icon, linkToNode, note, searchField } from './parts.js';
 import { poll } from './poll.js';
 
 export const title = 'Subjects';
@@ -255,7 +255,7 @@ function interestOf(subject) {
     if (interest.nodes === null) return note('Asking the lookup daemon…');
     if (interest.nodes.length === 0) return note('Nobody subscribes to this subject.');
     return h('ul', { class: 'interest', 'aria-label': 'Nodes with subscribers' }, interest.nodes.map((node) => h('li', { key: node.id },
-        h('h3', {}, linkTo('nodes', node.name), node.zone && h('span', { class: 'muted' }, node.zone)),
+        h('h3', {}, linkToNode(node.id, node.name), node.zone && h('span', { class: 'muted' }, node.zone)),
         h('dl', {}, node.interest.slice(0, 20).map((item) => h('div', { key: item.subject }, h('dt', {}, item.subject), h('dd', {}, h('ul', {}, subscribers(item)))))),
         node.interest_total > 20 && h('p', { class: 'muted' }, `and ${plural(node.interest_total - 20, 'more subject', 'more subjects')}`))));
 }

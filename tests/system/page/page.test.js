@@ -180,7 +180,25 @@ test('page asks for a login if the daemon wants one', async () => {
     await page.sees('The lookup daemon wants a login.');
     await page.logInAs(OPERATOR);
     await page.press('Log in');
-    await page.sees('No node has registered yet.');
+    await page.sees('No node is registered.', '.caution');
+});
+
+test('right node is drained if two clusters have one of the same name', async () => {
+    const both = await cluster.daemon();
+    const nodes = await Promise.all(['east', 'west'].map((name) => cluster.node({ name: 'twin', cluster: name, daemons: [both] })));
+    await until(async () => (await both.readyNodes()).length === 2);
+    const page = await browser.look(both, 'nodes/twin');
+    await page.sees('Several nodes have this name.');
+    await page.evaluate(() => [...document.querySelectorAll('tbody tr')].find((row) => row.innerText.includes('west')).querySelector('a').click());
+    await page.sees('twin of cluster west', '.heading');
+    await page.press('Drain…');
+    await page.sees('Drain twin of cluster west?', 'dialog');
+    await page.press('Drain');
+    await page.sees('draining', '.heading');
+    assert.deepEqual((await both.nodes()).map((node) => `${node.cluster} ${node.state}`).sort(), ['east up', 'west draining']);
+    await page.goTo('');
+    await page.sees(/twin of cluster west\s+The node is draining/, '.problems');
+    await Promise.all(nodes.map((node) => node.kill()));
 });
 
 // Elements whose content is wider than they are: they scroll sideways, or cut it off. Names that end in "…" are meant to.
