@@ -24,7 +24,7 @@ function(natter_unit_tests folder)
         get_filename_component(name ${file} NAME_WE)
         natter_unit_program(${name} ${file} ${ARGN})
         set(labels unit)
-        if("${folder}/${name}" MATCHES "^(${pattern})")
+        if("${folder}/${name}" MATCHES "^(${pattern})" AND NOT name STREQUAL test_settings_secrets) # slow, and has no threads
             list(APPEND labels threads)
             add_dependencies(natter_threaded_tests ${name})
         endif()
