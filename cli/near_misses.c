@@ -296,7 +296,7 @@ static void print_servers(json_t *servers)
                 names, json_object_size(servers) > count ? " and more" : "");
 }
 
-/* What to try if no cause was found. */
+/* Prints further commands to try if no cause was found. */
 static void print_hints(const struct search *s, const json_t *event, const char *account)
 {
     bool is_alone = json_is_true(json_object_get(event, "no_routes"));

@@ -321,7 +321,7 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
         append(text, ": ");
         append_reason(t, text, entry);
     }
-    /* What a server gets all at once after a jam is not the fault of its subscribers. */
+    /* After a jam, a server gets everything at once. Its subscribers are not to blame. */
     if (is_behind(v, entry) && !(is_client && t->is_after_jam))
         append_pending(t, text, entry);
     if (tracer_next_hop(entry) == NULL && tracer_number(entry, "dropped") > 0)

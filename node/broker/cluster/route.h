@@ -70,7 +70,7 @@ enum interest_form {
     INTEREST_LOST        /* out of memory: the route must close */
 };
 
-/* What registered routes can be found by: see cluster_next_route(). */
+/* Keys for finding registered routes: see cluster_next_route(). */
 enum route_key { ROUTE_BY_ID, ROUTE_BY_NAME, ROUTE_KEYS };
 
 struct route {

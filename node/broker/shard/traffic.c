@@ -143,7 +143,7 @@ static void age_bucket(struct bucket *bucket, uint32_t period)
 
 /* --- the lists -------------------------------------------------------------------------------- */
 
-/* What a sample adds to each list. */
+/* One sample, as it is added to each list. */
 struct addition {
     const struct peer *from;
     const struct traffic_sample *sample;
