@@ -1,6 +1,6 @@
 // app: the frame around the views: navigation, state of the connection, theme.
 //
-// The address says what is shown: #/nodes/n1 is the view "nodes" with the name "n1". A view exports title and view(), and
+// The address says what is shown: #/nodes/n1?a=b is the view "nodes" with the name "n1" and a query. A view exports title and view(route), and
 // may export enter(), leave() and titleOf(name). view() describes the whole page; dom.js changes what differs.
 
 import * as clients from './clients.js';
@@ -18,13 +18,14 @@ const NOTICE_MS = 15_000;
 
 // --- the address
 
-let route = { view: 'overview', name: '' };
+let route = { view: 'overview', name: '', query: new URLSearchParams() };
 
 function readAddress() {
-    const [view = '', ...rest] = location.hash.replace(/^#\/?/, '').split('/');
+    const [path, ...query] = location.hash.replace(/^#\/?/, '').split('?');
+    const [view, ...rest] = path.split('/');
     let name = rest.join('/');
     try { name = decodeURIComponent(name); } catch { /* typed by hand: take it as it is */ }
-    return { view: Object.hasOwn(views, view) ? view : 'overview', name };
+    return { view: Object.hasOwn(views, view) ? view : 'overview', name, query: new URLSearchParams(query.join('?')) };
 }
 
 const titleOfRoute = () => (route.name === '' ? views[route.view].title : views[route.view].titleOf?.(route.name) ?? route.name);

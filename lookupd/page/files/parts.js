@@ -28,10 +28,15 @@ export function state(name) {
     return h('span', { class: `state ${shape}` }, icon(shape), word);
 }
 
-// The address of a view that shows one thing: #/nodes/n1
-export const addressOf = (view, name) => `#/${view}/${encodeURIComponent(name)}`;
+// The address of a view, such as #/nodes/n1 or #/clients?state=closed. <name> may be empty. Empty values of <query> are left out.
+export function addressOf(view, name, query = {}) {
+    const text = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value)));
+    return `#/${view}${name && `/${encodeURIComponent(name)}`}${text && `?${text}`}`;
+}
 
-export const linkTo = (view, name) => h('a', { href: addressOf(view, name) }, name);
+export const linkTo = (view, name, query) => h('a', { href: addressOf(view, name, query) }, h('bdi', {}, name));
+
+export const linkToClient = (nodeId, cid, name) => h('a', { href: `${addressOf('clients', nodeId)}/${cid}` }, h('bdi', {}, name || `client ${cid}`));
 
 export const linkToNode = (id, name) => h('a', { href: addressOf('nodes', id) }, name);
 

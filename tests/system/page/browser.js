@@ -60,7 +60,7 @@ class Look {
 
     async goTo(view) {
         await this.page.evaluate((view) => { location.hash = `#/${view}`; }, view);
-        await this.page.waitForSelector(`main.${view.split('/')[0] || 'overview'} h1`, { timeout: TIMEOUT_MS });
+        await this.page.waitForSelector(`main.${view.split(/[/?]/)[0] || 'overview'} h1`, { timeout: TIMEOUT_MS });
     }
 
     // Waits until nothing is missing that the page reads after its frame: rates, pictures, lists.
