@@ -20,47 +20,71 @@ static int compare_by_name(const void *a, const void *b)
     return by_bytes != 0 ? by_bytes : (one.len > other.len) - (one.len < other.len);
 }
 
-/* Finds the accounts with subscriptions in <cluster>, sorted by name. <out> has room for all
- * accounts. */
-static size_t find_accounts(struct subjects *subjects, struct bytes cluster, struct found *out)
+static bool note_overlap(void *arg, struct subject *subject)
+{
+    (void)subject;
+    *(bool *)arg = true;
+    return false;
+}
+
+/* Finds the accounts with subscriptions in <cluster>, sorted by name. One of them must overlap <subject>, unless that is empty. <out>
+ * has room for all accounts. */
+static size_t find_accounts(struct subjects *subjects, struct bytes cluster, struct bytes subject,
+                            struct found *out)
 {
     const struct subjects_account *account;
     size_t count = 0;
 
     for (uint32_t at = 0; (account = table_next(&subjects->accounts, &at)) != NULL;) {
         struct found *found = &out[count];
+        bool overlaps = subject.len == 0;
 
         found->scope = (struct subjects_scope){subjects_account_name(account), cluster};
         found->subject_count = subjects_count_with_prefix(subjects, &found->scope, bytes_of("", 0));
-        count += found->subject_count > 0;
+        if (!overlaps)
+            subjects_overlapping(subjects, &found->scope, subject, note_overlap, &overlaps);
+        count += overlaps && found->subject_count > 0;
     }
     if (count > 0)
         qsort(out, count, sizeof *out, compare_by_name);
     return count;
 }
 
-static bool gather_nodes(void *arg, struct subject *subject)
-{
-    struct member_set *nodes = arg;
+struct counts {
+    struct member_set nodes;
+    uint64_t internal;  /* subjects that /subjects lists only if asked for them */
+    uint64_t instances; /* of services */
+};
 
+static bool count_subject(void *arg, struct subject *subject)
+{
+    struct counts *counts = arg;
+    struct bytes pattern = subject_pattern(subject);
+    struct bytes name;
+    struct bytes id;
+
+    counts->internal += pattern.data[0] == '$' || pattern.data[0] == '_';
+    counts->instances += subjects_service(pattern, &name, &id);
     for (const struct holding *h = subject->holdings; h != NULL; h = h->next)
-        member_set_add(nodes, h->member);
-    return !nodes->has_failed;
+        member_set_add(&counts->nodes, h->member);
+    return !counts->nodes.has_failed;
 }
 
 static void put_account(struct buffer *out, struct subjects *subjects, const struct found *found)
 {
-    struct member_set nodes = {.has_failed = false};
+    struct counts counts = {.internal = 0};
 
-    subjects_with_prefix(subjects, &found->scope, bytes_of("", 0), gather_nodes, &nodes);
+    subjects_with_prefix(subjects, &found->scope, bytes_of("", 0), count_subject, &counts);
     json_put_comma(out);
     json_put_text(out, "{\"name\":", found->scope.account);
     json_put_number(out, ",\"subjects\":", found->subject_count);
-    json_put_number(out, ",\"nodes\":", member_set_count(&nodes));
+    json_put_number(out, ",\"nodes\":", member_set_count(&counts.nodes));
+    json_put_number(out, ",\"internal_subjects\":", counts.internal);
+    json_put_number(out, ",\"service_instances\":", counts.instances);
     buffer_put_str(out, "}");
-    if (nodes.has_failed)
+    if (counts.nodes.has_failed)
         out->has_failed = true;
-    member_set_clear(&nodes);
+    member_set_clear(&counts.nodes);
 }
 
 void api_accounts(struct api_call *call)
@@ -68,18 +92,20 @@ void api_accounts(struct api_call *call)
     struct subjects *subjects = &call->registry->subjects;
     struct buffer *out = &call->reply->body;
     char cluster[CALL_CLUSTER_SIZE];
+    char subject[SUBJECTS_WORD_MAX + 1];
     struct found *all;
     struct page page;
     size_t count;
 
-    if (!call_text(call, "cluster", cluster, sizeof cluster) || !call_page(call, &page))
+    if (!call_text(call, "cluster", cluster, sizeof cluster) ||
+        !call_text(call, "subject", subject, sizeof subject) || !call_page(call, &page))
         return;
     all = calloc((size_t)table_count(&subjects->accounts) + 1, sizeof *all);
     if (all == NULL) {
         out->has_failed = true;
         return;
     }
-    count = find_accounts(subjects, bytes_of_str(cluster), all);
+    count = find_accounts(subjects, bytes_of_str(cluster), bytes_of_str(subject), all);
     buffer_put_str(out, "{\"accounts\":[");
     for (size_t i = 0; i < count; i++) {
         if (page_takes(&page))
