@@ -91,7 +91,7 @@ enum command_status traffic_ask_servers(struct server_source *source,
         const json_t *answer = json_array_get(answers, i);
         const char *name = json_string_value(rows_find(answer, "server.name"));
 
-        traffic_sum_add(&sum, json_object_get(answer, "data"), name != NULL ? name : "");
+        traffic_sum_add(&sum, answer, name != NULL ? name : "");
     }
     json_decref(answers);
     *out = traffic_sum_result(&sum, q->limit);

@@ -7,7 +7,7 @@
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define NUMBER_MAX 1e15 /* so that sums cannot overflow */
 #define TEXT_MAX 300    /* bytes; nodes send shorter texts */
-#define KEY_SIZE (4 * TEXT_MAX)
+#define KEY_SIZE (5 * TEXT_MAX)
 
 static const struct list {
     const char *name;
@@ -18,6 +18,11 @@ static const struct list {
     {"subjects", true, false},
     {"clients", false, true},
     {"no_subscribers", true, true},
+};
+
+struct node {
+    const char *name;
+    const char *id;
 };
 
 static double read_number(const json_t *object, const char *name)
@@ -82,7 +87,7 @@ static void drop_quiet_rows(const struct traffic_sum *sum, json_t *rows)
 
 /* --- adding ------------------------------------------------------------------------------------ */
 
-static json_t *new_row(const struct list *list, const json_t *from, const char *node)
+static json_t *new_row(const struct list *list, const json_t *from, const struct node *node)
 {
     static const char *const texts[] = {"kind", "name", "user", "ip"};
     json_t *row = json_pack("{s:s}", "account", read_text(from, "account"));
@@ -91,23 +96,25 @@ static json_t *new_row(const struct list *list, const json_t *from, const char *
         json_object_set_new(row, "subject", json_string(read_text(from, "subject")));
     if (!list->has_sender)
         return row;
-    json_object_set_new(row, "node", json_string(node));
+    json_object_set_new(row, "node", json_string(node->name));
+    json_object_set_new(row, "node_id", json_string(node->id));
     json_object_set_new(row, "cid", json_integer((json_int_t)read_number(from, "cid")));
     for (size_t i = 0; i < COUNT(texts); i++)
         json_object_set_new(row, texts[i], json_string(read_text(from, texts[i])));
     return row;
 }
 
-static void add_row(json_t *rows, const struct list *list, const json_t *from, const char *node)
+static void add_row(json_t *rows, const struct list *list, const json_t *from,
+                    const struct node *node)
 {
     static const char *const counts[] = {"msgs", "msgs_margin", "bytes", "no_subscribers"};
     static const char *const rates[] = {"msgs_rate", "bytes_rate"};
     char key[KEY_SIZE];
     json_t *row;
 
-    snprintf(key, sizeof key, "%s %s %.*s %.0f", read_text(from, "account"),
-             read_text(from, "subject"), TEXT_MAX, list->has_sender ? node : "",
-             read_number(from, "cid"));
+    snprintf(key, sizeof key, "%s %s %.*s %s %.0f", read_text(from, "account"),
+             read_text(from, "subject"), TEXT_MAX, list->has_sender ? node->name : "",
+             list->has_sender ? node->id : "", read_number(from, "cid"));
     row = json_object_get(rows, key);
     if (row == NULL) {
         row = new_row(list, from, node);
@@ -125,8 +132,11 @@ static void add_row(json_t *rows, const struct list *list, const json_t *from, c
     }
 }
 
-bool traffic_sum_add(struct traffic_sum *sum, const json_t *page, const char *node)
+bool traffic_sum_add(struct traffic_sum *sum, const json_t *answer, const char *node)
 {
+    const struct node sender = {node, read_text(json_object_get(answer, "server"), "id")};
+    const json_t *page = json_object_get(answer, "data");
+
     if (!json_is_array(json_object_get(page, "subjects")))
         return false;
     if (read_number(page, "seconds") > sum->seconds)
@@ -138,7 +148,7 @@ bool traffic_sum_add(struct traffic_sum *sum, const json_t *page, const char *no
         if (sum->lists[i] == NULL)
             sum->lists[i] = json_object();
         for (size_t k = 0; k < json_array_size(rows) && k < TRAFFIC_SUM_ROWS_MAX; k++)
-            add_row(sum->lists[i], &lists[i], json_array_get(rows, k), node);
+            add_row(sum->lists[i], &lists[i], json_array_get(rows, k), &sender);
         drop_quiet_rows(sum, sum->lists[i]);
     }
     return true;

@@ -24,6 +24,7 @@ struct traffic {
 struct parameters {
     char account[CALL_ACCOUNT_SIZE];
     char cluster[CALL_CLUSTER_SIZE];
+    char node[CALL_NAME_SIZE];
     bool is_by_bytes;
     bool is_recent;
     uint64_t limit;
@@ -46,6 +47,7 @@ static bool read_parameters(struct api_call *call, struct parameters *out)
 
     if (!call_text(call, "account", out->account, sizeof out->account) ||
         !call_text(call, "cluster", out->cluster, sizeof out->cluster) ||
+        !call_text(call, "node", out->node, sizeof out->node) ||
         !call_text(call, "sort", sort, sizeof sort) ||
         !call_text(call, "recent", recent, sizeof recent) ||
         !call_number(call, "limit", (struct number_range){LIMIT_DEFAULT, 1, API_LIMIT_MAX},
@@ -66,8 +68,7 @@ static void on_answer(void *arg, uint32_t tag, struct bytes json)
     struct node *node = &traffic->nodes[tag];
     json_t *answer = json_read(json);
 
-    node->has_answered =
-        traffic_sum_add(&traffic->sum, json_object_get(answer, "data"), node->name);
+    node->has_answered = traffic_sum_add(&traffic->sum, answer, node->name);
     json_decref(answer);
 }
 
@@ -95,7 +96,7 @@ static void ask_nodes(struct api_call *call, const struct parameters *p)
             .what = "TRAFFICZ", .payload = buffer_bytes(&payload).data, .waiting = &later->waiting};
         uint32_t i = traffic->node_count;
 
-        if (!call_wants(p->cluster, member_cluster(m)))
+        if (!call_wants(p->cluster, member_cluster(m)) || !call_wants(p->node, m->info.server_id))
             continue;
         traffic->nodes[traffic->node_count++].name = strdup(member_name(m));
         if (traffic->nodes[i].name != NULL && !payload.has_failed && member_is_natter(m))

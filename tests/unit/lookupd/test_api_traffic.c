@@ -51,6 +51,18 @@ Test(api_traffic, adds_up_subjects_and_keeps_clients_apart)
     cr_expect_eq(count_of(text, "\"node\":\"name-b\""), 1, "%s", text);
 }
 
+Test(api_traffic, clients_have_the_id_of_their_node_which_can_be_asked_alone)
+{
+    struct server *a = natter_registers("a");
+
+    natter_registers("b");
+    ask("/traffic?node=a");
+    answers_daemon(
+        a, hears(a),
+        "{\"server\":{\"id\":\"a\"},\"data\":{\"subjects\":[],\"clients\":[" ROW("", "1") "]}}");
+    cr_expect_str_eq(later_part("/traffic?node=a", "clients.0.node_id"), "\"a\"");
+}
+
 Test(api_traffic, refuses_wrong_parameters_and_has_empty_lists_without_nodes)
 {
     expect_answer("/traffic?sort=x", 400, "{\"message\":\"INVALID_ARG_SORT\"}");
