@@ -1,4 +1,5 @@
 /* /clients: the clients of all nodes, which the daemon asks for them. */
+#include "lib/nats/subject.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/client_rows.h"
 #include "lookupd/api/endpoints.h"
@@ -13,9 +14,21 @@
 #define SEARCH_NS (UINT64_C(3) * 1000 * 1000 * 1000) /* then no further pages are asked for */
 #define SHOWN_MAX 5000                               /* offset and limit together */
 
+/* The numbers are those of CONNZ. */
+enum state { STATE_OPEN, STATE_CLOSED, STATE_ALL };
+
+static const char *const state_names[] = {"open", "closed", "all", NULL};
+
+/* In the order of enum client_order: the names in this API, and in CONNZ. */
+static const char *const order_names[] = {"pending", "cid",  "connected", "msgs",
+                                          "sent",    "subs", "closed",    NULL};
+static const char *const connz_orders[] = {"pending",   "cid",  "start", "msgs_to",
+                                           "msgs_from", "subs", "stop"};
+
 struct node {
     char *id;
     char *name;
+    bool is_natter;
     bool has_answered;
     bool is_incomplete; /* some of its clients were not searched */
     uint32_t pages;
@@ -26,6 +39,7 @@ struct clients {
     struct api_later *later;
     struct client_rows rows;
     char account[CALL_ACCOUNT_SIZE];
+    enum state state;
     struct node *nodes;
     uint32_t node_count;
     uint64_t total; /* clients of all nodes, whether they match or not */
@@ -49,27 +63,45 @@ static void free_clients(void *state)
 
 static request_answered_fn on_page;
 
+static void put_question(struct buffer *out, const struct clients *clients, const struct node *node,
+                         uint64_t offset)
+{
+    const struct client_rows *rows = &clients->rows;
+    /* A nats-server lists equal clients in any order, so its first ones differ each time. */
+    bool needs_all = rows->search[0] != '\0' || !node->is_natter;
+    enum state state = clients->state;
+
+    /* With a cid and both states, a nats-server looks only at closed clients. */
+    if (rows->cid != 0)
+        state = node->pages == 0 ? STATE_OPEN : STATE_CLOSED;
+    json_put_str(out, "{\"auth\":true,\"sort\":",
+                 connz_orders[rows->cid != 0 ? CLIENTS_BY_CID : rows->order]);
+    json_put_number(out, ",\"offset\":", offset);
+    json_put_number(
+        out, ",\"limit\":", !needs_all && rows->max < PAGE_CLIENTS ? rows->max : PAGE_CLIENTS);
+    json_put_str(out, ",\"acc\":", clients->account);
+    json_put_str(out, ",\"search\":", rows->search); /* nats-servers ignore it */
+    if (state != STATE_OPEN)
+        json_put_number(out, ",\"state\":", state);
+    if (rows->cid != 0)
+        json_put_number(out, ",\"cid\":", rows->cid);
+    if (rows->subject[0] != '\0')
+        json_put_str(out, ",\"filter_subject\":", rows->subject);
+    if (rows->cid != 0 || rows->subject[0] != '\0')
+        buffer_put_str(out, ",\"subscriptions_detail\":true");
+    buffer_put(out, bytes_of("}", 2)); /* with the NUL */
+}
+
 /* Asks for the clients from <offset> on. */
 static void ask_node(struct clients *clients, uint32_t i, uint64_t offset)
 {
-    static const char *const orders[] = {[CLIENTS_BY_PENDING] = "pending",
-                                         [CLIENTS_BY_CID] = "cid",
-                                         [CLIENTS_BY_MSGS] = "msgs_to",
-                                         [CLIENTS_BY_SUBS] = "subs"};
     struct node *node = &clients->nodes[i];
     struct member *m = registry_find_id(clients->registry, bytes_of_str(node->id));
-    bool is_search = clients->rows.search[0] != '\0';
-    uint64_t limit =
-        !is_search && clients->rows.max < PAGE_CLIENTS ? clients->rows.max : PAGE_CLIENTS;
     struct buffer payload;
 
-    buffer_init(&payload, 16 * (CALL_ACCOUNT_SIZE + CLIENT_ROWS_SEARCH_SIZE));
-    json_put_str(&payload, "{\"auth\":true,\"sort\":", orders[clients->rows.order]);
-    json_put_number(&payload, ",\"offset\":", offset);
-    json_put_number(&payload, ",\"limit\":", limit);
-    json_put_str(&payload, ",\"acc\":", clients->account);
-    json_put_str(&payload, ",\"search\":", clients->rows.search); /* nats-servers ignore it */
-    buffer_put(&payload, bytes_of("}", 2));                       /* with the NUL */
+    buffer_init(&payload,
+                16 * (CALL_ACCOUNT_SIZE + CLIENT_ROWS_SEARCH_SIZE + CLIENT_ROWS_SUBJECT_SIZE));
+    put_question(&payload, clients, node, offset);
     node->pages++;
     node->is_incomplete = true;
     if (m != NULL && !payload.has_failed) {
@@ -97,6 +129,15 @@ static void on_page(void *arg, uint32_t tag, struct bytes json)
 
     if (!client_rows_take(&clients->rows, json, node->name, node->id, &page))
         return;
+    if (clients->rows.cid != 0) {
+        node->is_incomplete = false;
+        if (page.count == 0 && node->pages == 1)
+            ask_node(clients, tag, 0);
+        return;
+    }
+    /* The total of a nats-server includes the clients that the subject excludes. */
+    if (!node->is_natter && clients->rows.subject[0] != '\0' && page.count < PAGE_CLIENTS)
+        page.total = page.end = page.count == 0 ? 0 : page.end;
     if (!node->has_answered)
         clients->total += page.total;
     node->has_answered = true;
@@ -115,6 +156,7 @@ static bool add_node(struct clients *clients, const struct member *m)
 
     node->id = strdup(m->info.server_id);
     node->name = strdup(member_name(m));
+    node->is_natter = member_is_natter(m);
     clients->node_count++;
     return node->id != NULL && node->name != NULL;
 }
@@ -133,46 +175,68 @@ static bool add_nodes(struct clients *clients, const struct member *only)
     return is_good;
 }
 
-static bool read_order(struct api_call *call, enum client_order *order)
+/* Reads a parameter that is one of <names>, by default the first. */
+static bool read_choice(struct api_call *call, const char *parameter, const char *const *names,
+                        const char *error, unsigned *out)
 {
-    static const char *const names[] = {[CLIENTS_BY_PENDING] = "pending",
-                                        [CLIENTS_BY_CID] = "cid",
-                                        [CLIENTS_BY_MSGS] = "msgs",
-                                        [CLIENTS_BY_SUBS] = "subs"};
     char name[16];
 
-    *order = CLIENTS_BY_PENDING;
-    if (!call_text(call, "sort", name, sizeof name))
+    if (!call_text(call, parameter, name, sizeof name))
         return false;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (strcmp(name, names[i]) == 0)
-            *order = (enum client_order)i;
+    for (*out = 0; names[*out] != NULL; ++*out) {
+        if (call_wants(name, names[*out]))
+            return true;
     }
-    if (name[0] == '\0' || strcmp(name, names[*order]) == 0)
-        return true;
-    call_refuse(call, 400, "INVALID_ARG_SORT");
+    call_refuse(call, 400, error);
     return false;
 }
 
 struct parameters {
     char search[CLIENT_ROWS_SEARCH_SIZE];
+    char subject[CLIENT_ROWS_SUBJECT_SIZE];
     char account[CALL_ACCOUNT_SIZE];
     char node[CALL_NAME_SIZE];
-    enum client_order order;
+    uint64_t cid;
+    unsigned order; /* enum client_order */
+    unsigned state; /* enum state */
     struct page page;
 };
 
+/* NULL if the parameters fit together. */
+static const char *find_error(const struct parameters *p)
+{
+    bool has_subject = p->subject[0] != '\0';
+
+    if (p->page.offset > SHOWN_MAX - API_LIMIT_MAX)
+        return "INVALID_ARG_OFFSET";
+    if (p->order == CLIENTS_BY_STOP && p->state != STATE_CLOSED)
+        return "INVALID_ARG_SORT";
+    if (p->cid != 0 && p->node[0] == '\0')
+        return "MISSING_ARG_NODE";
+    if (has_subject && p->account[0] == '\0')
+        return "MISSING_ARG_ACCOUNT";
+    if (has_subject && subject_check_subscription(bytes_of_str(p->subject)) != STATUS_OK)
+        return "INVALID_ARG_SUBJECT";
+    return NULL;
+}
+
 static bool read_parameters(struct api_call *call, struct parameters *p)
 {
+    const char *error;
+
     if (!call_text(call, "search", p->search, sizeof p->search) ||
+        !call_text(call, "subject", p->subject, sizeof p->subject) ||
         !call_text(call, "account", p->account, sizeof p->account) ||
-        !call_text(call, "node", p->node, sizeof p->node) || !read_order(call, &p->order) ||
+        !call_text(call, "node", p->node, sizeof p->node) ||
+        !call_number(call, "cid", (struct number_range){0, 1, INT64_MAX}, &p->cid) ||
+        !read_choice(call, "sort", order_names, "INVALID_ARG_SORT", &p->order) ||
+        !read_choice(call, "state", state_names, "INVALID_ARG_STATE", &p->state) ||
         !call_page(call, &p->page))
         return false;
-    if (p->page.offset <= SHOWN_MAX - API_LIMIT_MAX)
-        return true;
-    call_refuse(call, 400, "INVALID_ARG_OFFSET");
-    return false;
+    error = find_error(p);
+    if (error != NULL)
+        call_refuse(call, 400, error);
+    return error == NULL;
 }
 
 static struct clients *new_clients(struct api_call *call, const struct parameters *p,
@@ -189,7 +253,10 @@ static struct clients *new_clients(struct api_call *call, const struct parameter
         free_clients(clients);
         return NULL;
     }
-    clients->rows.order = p->order;
+    clients->state = (enum state)p->state;
+    clients->rows.order = (enum client_order)p->order;
+    clients->rows.cid = p->cid;
+    memcpy(clients->rows.subject, p->subject, sizeof p->subject);
     memcpy(clients->rows.search, p->search, sizeof p->search);
     memcpy(clients->account, p->account, sizeof p->account);
     return clients;
@@ -250,7 +317,7 @@ void api_clients(struct api_call *call)
         return;
     }
     clients = call->later->state;
-    is_search = clients->rows.search[0] != '\0';
+    is_search = clients->rows.search[0] != '\0' || p.cid != 0;
     buffer_put_str(out, "{\"clients\":[");
     for (uint64_t i = p.page.offset; i < clients->rows.count; i++) {
         json_put_comma(out);

@@ -1,12 +1,15 @@
 #include "lookupd/api/client_rows.h"
 
+#include "lib/nats/subject.h"
 #include "lookupd/api/json_put.h"
 #include "lookupd/registry/members/json_read.h"
 
 #include <stdlib.h>
 
-#define ROW_MAX ((size_t)32 << 10) /* more than all texts need, even if every byte is escaped */
-#define TEXT_MAX 256               /* bytes of each text that is shown */
+#define ROW_MAX ((size_t)256 << 10)  /* more than all texts need, even if every byte is escaped */
+#define LIST_BYTES ((size_t)2 << 10) /* the subscriptions of a row end after so many bytes */
+#define LIST_BYTES_OF_ONE ((size_t)128 << 10) /* the same if only one client is wanted */
+#define TEXT_MAX 256                          /* bytes of each text that is shown */
 
 bool client_rows_init(struct client_rows *rows, uint32_t max)
 {
@@ -44,8 +47,14 @@ static uint64_t rank_of(const struct client_rows *rows, const json_t *connection
     switch (rows->order) {
     case CLIENTS_BY_CID:
         return json_read_number(connection, "cid");
-    case CLIENTS_BY_MSGS:
+    case CLIENTS_BY_START:
+        return json_read_time_ns(connection, "start");
+    case CLIENTS_BY_RECEIVED:
         return UINT64_MAX - json_read_number(connection, "out_msgs");
+    case CLIENTS_BY_SENT:
+        return UINT64_MAX - json_read_number(connection, "in_msgs");
+    case CLIENTS_BY_STOP:
+        return UINT64_MAX - json_read_time_ns(connection, "stop");
     case CLIENTS_BY_SUBS:
         return UINT64_MAX - json_read_number(connection, "subscriptions");
     case CLIENTS_BY_PENDING:
@@ -73,7 +82,31 @@ static const char *account_of(const json_t *connection)
     return account[0] == '\0' ? "$G" : account;
 }
 
-static void put_row(struct buffer *out, const json_t *c, const char *node, const char *node_id)
+static void put_subscriptions(struct buffer *out, const struct client_rows *rows, const json_t *c)
+{
+    const json_t *list = json_object_get(c, "subscriptions_list_detail");
+    struct bytes subject = bytes_of_str(rows->subject);
+    size_t end = out->len + (rows->cid != 0 ? LIST_BYTES_OF_ONE : LIST_BYTES);
+
+    buffer_put_str(out, ",\"subscriptions_list\":[");
+    for (size_t i = 0; i < json_array_size(list) && out->len < end; i++) {
+        const json_t *sub = json_array_get(list, i);
+        const char *pattern = json_read_text(sub, "subject");
+
+        if (subject.len > 0 && (subject_check_subscription(bytes_of_str(pattern)) != STATUS_OK ||
+                                !subject_overlap(bytes_of_str(pattern), subject)))
+            continue;
+        json_put_comma(out);
+        put_text(out, "{\"subject\":", pattern);
+        put_text(out, ",\"queue\":", json_read_text(sub, "qgroup"));
+        json_put_number(out, ",\"msgs\":", json_read_number(sub, "msgs"));
+        buffer_put_str(out, "}");
+    }
+    buffer_put_str(out, "]");
+}
+
+/* Leaves the object open. */
+static void put_facts(struct buffer *out, const json_t *c, const char *node, const char *node_id)
 {
     static const struct {
         const char *lead;
@@ -101,8 +134,14 @@ static void put_row(struct buffer *out, const json_t *c, const char *node, const
     put_text(out, ",\"connected\":", json_read_text(c, "start"));
     buffer_printf(out, ",\"idle_s\":%.0f", json_read_seconds(c, "idle"));
     buffer_put_str(out, json_read_number(c, "pending_bytes") > CLIENT_ROWS_PENDING_SLOW
-                            ? ",\"slow\":true}"
-                            : ",\"slow\":false}");
+                            ? ",\"slow\":true"
+                            : ",\"slow\":false");
+    if (json_read_text(c, "tls_version")[0] != '\0')
+        put_text(out, ",\"tls\":", json_read_text(c, "tls_version"));
+    if (json_read_text(c, "stop")[0] != '\0') {
+        put_text(out, ",\"closed\":", json_read_text(c, "stop"));
+        put_text(out, ",\"reason\":", json_read_text(c, "reason"));
+    }
 }
 
 /* --- adding rows ------------------------------------------------------------------------------ */
@@ -153,7 +192,10 @@ static void add_connection(struct client_rows *rows, const json_t *connection, c
     if (place >= rows->max)
         return;
     buffer_init(&text, ROW_MAX);
-    put_row(&text, connection, node, node_id);
+    put_facts(&text, connection, node, node_id);
+    if (rows->cid != 0 || rows->subject[0] != '\0')
+        put_subscriptions(&text, rows, connection);
+    buffer_put_str(&text, "}");
     row.json = bytes_of(text.has_failed ? NULL : bytes_dup(buffer_bytes(&text)), text.len);
     buffer_fini(&text);
     if (row.json.data == NULL)
@@ -178,6 +220,7 @@ bool client_rows_take(struct client_rows *rows, struct bytes json, const char *n
             add_connection(rows, connection, node, node_id);
     }
     page->total = json_read_number(data, "total");
+    page->count = count;
     page->end = count == 0 ? page->total : json_read_number(data, "offset") + count;
     json_decref(answer);
     return is_page;

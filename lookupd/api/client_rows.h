@@ -4,7 +4,7 @@
  *
  * Ownership  Owns its rows.
  * Threads    One.
- * Memory     About 400 bytes for each row, at most <max> rows. */
+ * Memory     About 400 bytes for each row, at most <max> rows. Subscriptions add about 2 KiB, or 128 KiB if <cid> is set. */
 #ifndef NATTER_LOOKUPD_API_CLIENT_ROWS_H
 #define NATTER_LOOKUPD_API_CLIENT_ROWS_H
 
@@ -14,13 +14,17 @@
 #include <stdint.h>
 
 #define CLIENT_ROWS_SEARCH_SIZE 256
+#define CLIENT_ROWS_SUBJECT_SIZE 1024
 #define CLIENT_ROWS_PENDING_SLOW ((uint64_t)1 << 20) /* a client with more pending bytes is slow */
 
 enum client_order {
     CLIENTS_BY_PENDING,
-    CLIENTS_BY_CID, /* the lowest first; all others begin with the highest */
-    CLIENTS_BY_MSGS,
-    CLIENTS_BY_SUBS
+    CLIENTS_BY_CID, /* this and the next: the lowest first. All others begin with the highest */
+    CLIENTS_BY_START,
+    CLIENTS_BY_RECEIVED,
+    CLIENTS_BY_SENT,
+    CLIENTS_BY_SUBS,
+    CLIENTS_BY_STOP
 };
 
 struct client_row {
@@ -33,6 +37,9 @@ struct client_row {
 
 struct client_rows {
     char search[CLIENT_ROWS_SEARCH_SIZE]; /* part of a name, user or address; "" for all clients */
+    char subject
+        [CLIENT_ROWS_SUBJECT_SIZE]; /* if not "", rows list the subscriptions that overlap it */
+    uint64_t cid; /* if not 0, only this client is wanted, with all its subscriptions */
     enum client_order order;
     uint32_t max;
     struct client_row *rows;
@@ -47,6 +54,7 @@ void client_rows_fini(struct client_rows *rows);
 
 struct client_page {
     uint64_t total; /* clients of the node */
+    uint64_t count; /* on this page */
     uint64_t end;   /* the offset of the next page */
 };
 

@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <jansson.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define INPUT_MAX 65536
 
@@ -29,6 +30,8 @@ static void check_clients(struct bytes answer)
     bool is_good = client_rows_init(&rows, 3);
 
     assert(is_good);
+    rows.order = (enum client_order)(answer.len % (CLIENTS_BY_STOP + 1));
+    memcpy(rows.subject, "a.*", sizeof "a.*");
     client_rows_take(&rows, answer, "a", "b", &page);
     assert(!rows.has_failed && rows.count <= rows.max);
     for (uint32_t i = 0; i < rows.count; i++) {
@@ -57,8 +60,8 @@ static void check_traffic(struct bytes text)
     struct traffic_sum sum = {0};
     json_t *result;
 
-    traffic_sum_add(&sum, json_object_get(answer, "data"), "a");
-    traffic_sum_add(&sum, json_object_get(answer, "data"), "b");
+    traffic_sum_add(&sum, answer, "a");
+    traffic_sum_add(&sum, answer, "b");
     result = traffic_sum_result(&sum, 3);
     assert(result != NULL && json_array_size(json_object_get(result, "subjects")) <= 3);
     json_decref(result);

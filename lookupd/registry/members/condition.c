@@ -2,18 +2,6 @@
 
 #include "lookupd/registry/members/json_read.h"
 
-#include <time.h>
-
-/* Converts "2027-01-07T21:48:38Z" to seconds since 1970. 0 if it is no such time. */
-static uint64_t read_time(const json_t *object, const char *name)
-{
-    struct tm tm = {0};
-    bool is_time = strptime(json_read_text(object, name), "%Y-%m-%dT%H:%M:%S", &tm) != NULL;
-    time_t seconds = is_time ? timegm(&tm) : 0;
-
-    return seconds > 0 ? (uint64_t)seconds : 0;
-}
-
 static uint64_t first_expiry(const json_t *varz)
 {
     const json_t *const ports[] = {varz, json_object_get(varz, "cluster"),
@@ -21,7 +9,7 @@ static uint64_t first_expiry(const json_t *varz)
     uint64_t first = 0;
 
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
-        uint64_t expires_s = read_time(ports[i], "tls_cert_not_after");
+        uint64_t expires_s = json_read_time_ns(ports[i], "tls_cert_not_after") / 1000000000;
 
         if (expires_s != 0 && (first == 0 || expires_s < first))
             first = expires_s;

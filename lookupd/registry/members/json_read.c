@@ -2,7 +2,10 @@
 
 #include "lib/base/conf.h"
 
+#include <time.h>
+
 #define COUNT_MAX 1000 /* years or days */
+#define NS_A_SECOND UINT64_C(1000000000)
 
 double json_read_seconds(const json_t *object, const char *name)
 {
@@ -26,4 +29,25 @@ double json_read_seconds(const json_t *object, const char *name)
     return conf_parse_duration(text, &rest_ns) && rest_ns >= 0
                ? (double)seconds + (double)rest_ns / 1e9
                : 0;
+}
+
+uint64_t json_read_time_ns(const json_t *object, const char *name)
+{
+    struct tm tm = {0};
+    struct tm zone = {0};
+    const char *rest = strptime(json_read_text(object, name), "%Y-%m-%dT%H:%M:%S", &tm);
+    uint64_t fraction_ns = 0;
+    int64_t seconds;
+
+    if (rest == NULL)
+        return 0;
+    rest += *rest == '.';
+    for (uint64_t unit_ns = NS_A_SECOND / 10; *rest >= '0' && *rest <= '9'; unit_ns /= 10)
+        fraction_ns += (uint64_t)(*rest++ - '0') * unit_ns;
+    seconds = timegm(&tm) - (strptime(rest, "%z", &zone) == NULL ? 0 : zone.tm_gmtoff);
+    if (seconds <= 0)
+        return 0;
+    return (uint64_t)seconds >= UINT64_MAX / NS_A_SECOND
+               ? UINT64_MAX
+               : (uint64_t)seconds * NS_A_SECOND + fraction_ns;
 }

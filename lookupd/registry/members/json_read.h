@@ -33,4 +33,7 @@ static inline const char *json_read_text(const json_t *object, const char *name)
 /* Converts a duration of a server, such as "406µs" or "1y2d3h4m5s", to seconds. 0 if it is none. */
 double json_read_seconds(const json_t *object, const char *name);
 
+/* Converts an RFC 3339 time, such as "2027-01-07T22:48:38.25+01:00", to nanoseconds since 1970. 0 if it is none. */
+uint64_t json_read_time_ns(const json_t *object, const char *name);
+
 #endif

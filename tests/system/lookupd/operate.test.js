@@ -93,6 +93,14 @@ describe('questions to nodes', { timeout: 240_000 }, () => {
         assert.deepEqual(found.clients.map((client) => client.name).sort(), ['green-tea', 'tea']);
         assert.deepEqual((await daemon.json('/clients?node=b')).clients.map((client) => client.name), ['coffee']);
 
+        const receivers = await daemon.json('/clients?account=$G&subject=orders.eu.paid');
+        assert.deepEqual([receivers.total, receivers.clients[0].subscriptions_list], [1, [{ subject: '>', queue: '', msgs: 0 }]]);
+        const one = async () => (await daemon.json(`/clients?node=a&cid=${all.clients[0].cid}`)).clients[0];
+        assert.deepEqual((await one()).subscriptions_list.map(({ subject }) => subject), ['>']);
+        await connections[2].close();
+        await until(async () => (await one())?.reason === 'Client Closed');
+        assert.equal((await daemon.json('/clients?state=closed&sort=closed&search=green')).total, 1);
+
         const config = await daemon.json('/nodes/b/config');
         assert.deepEqual([config.server_name, config.port, config.connections], ['b', servers[1].port, 1]);
         for (const connection of connections) await connection.close();

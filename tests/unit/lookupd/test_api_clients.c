@@ -1,4 +1,5 @@
 /* /clients, /leafnodes and /nodes/ID/config */
+#include "lib/nats/version.h"
 #include "tests/unit/lookupd/api_request.h"
 #include "tests/unit/lookupd/fixture.h"
 
@@ -30,9 +31,20 @@ static const char *page_of(unsigned total, unsigned offset, unsigned count, unsi
     return page;
 }
 
+static struct server *natter_registers(const char *id)
+{
+    return server_registers_with(id, "shop", ",\"version\":\"" NATTER_VERSION "\"");
+}
+
+/* An answer with these connections. Valid as long as a text of text_of(). */
+static const char *answer_with(unsigned total, const char *connections)
+{
+    return text_of("{\"data\":{\"total\":%u,\"connections\":[%s]}}", total, connections);
+}
+
 Test(api_clients, lists_those_of_all_nodes_slow_ones_first)
 {
-    struct server *a = server_registers("a");
+    struct server *a = natter_registers("a");
     struct server *b = server_registers("b");
     const char *text;
 
@@ -65,6 +77,121 @@ Test(api_clients, order_of_equal_clients_does_not_depend_on_which_node_answers_f
     }
     cr_expect_eq(count_of(first_row[0], "\"cid\":1,"), 1);
     cr_expect_str_eq(first_row[0], first_row[1]);
+}
+
+Test(api_clients, pages_show_each_client_of_several_nodes_once)
+{
+    enum { NODES = 3, EACH = 7, LIMIT = 4 };
+    struct server *nodes[NODES] = {natter_registers("a"), natter_registers("b"),
+                                   natter_registers("c")};
+    unsigned shown[NODES][EACH + 1] = {{0}};
+
+    for (unsigned offset = 0; offset < NODES * EACH; offset += LIMIT) {
+        unsigned count = offset + LIMIT < EACH ? offset + LIMIT : EACH;
+        char url[64];
+        json_t *rows;
+
+        snprintf(url, sizeof url, "/clients?sort=subs&limit=%d&offset=%u", LIMIT, offset);
+        ask(url);
+        for (unsigned i = 0; i < NODES; i++) { /* each time another node answers first */
+            struct server *node = nodes[(offset + i) % NODES];
+
+            answers_daemon(node, hears(node), page_of(EACH, 0, count, 100));
+        }
+        rows = json_loads(later_part(url, "clients"), 0, NULL);
+        for (size_t i = 0; i < json_array_size(rows); i++) {
+            const json_t *row = json_array_get(rows, i);
+
+            shown[json_string_value(json_object_get(row, "node_id"))[0] - 'a']
+                 [json_integer_value(json_object_get(row, "cid"))]++;
+        }
+        json_decref(rows);
+    }
+    for (unsigned i = 0; i < NODES * EACH; i++)
+        cr_expect_eq(shown[i / EACH][i % EACH + 1], 1, "client %u of node %u", i % EACH + 1,
+                     i / EACH);
+}
+
+Test(api_clients, nats_server_is_asked_for_a_full_page_because_its_order_varies)
+{
+    struct server *a = server_registers("a");
+
+    ask("/clients?limit=3");
+    cr_expect_eq(count_of(hears(a), "\"limit\":1024"), 1);
+}
+
+/* The name of the first client in <order>, if node a has the client <one>, and b has <other>. */
+static const char *first_by(const char *order, struct server *const nodes[2], const char *one,
+                            const char *other)
+{
+    char url[64];
+
+    snprintf(url, sizeof url, "/clients?state=closed&sort=%s", order);
+    ask(url);
+    answers_daemon(nodes[0], hears(nodes[0]), answer_with(1, one));
+    answers_daemon(nodes[1], hears(nodes[1]), answer_with(1, other));
+    return later_part(url, "clients.0.cid");
+}
+
+Test(api_clients, sorted_across_nodes_by_times_and_messages)
+{
+    struct server *const nodes[] = {server_registers("a"), server_registers("b")};
+    const char *young = "{\"cid\":1,\"start\":\"2026-12-18T21:00:00.5Z\",\"stop\":\"2026-12-18T21:"
+                        "10:00Z\",\"in_msgs\":1,\"out_msgs\":9}";
+    const char *old = "{\"cid\":2,\"start\":\"2026-12-18T22:00:00.25+01:00\",\"stop\":\"2026-12-"
+                      "18T21:20:00Z\",\"in_msgs\":9,\"out_msgs\":1}";
+
+    cr_expect_str_eq(first_by("connected", nodes, young, old), "2");
+    cr_expect_str_eq(first_by("closed", nodes, young, old), "2");
+    cr_expect_str_eq(first_by("sent", nodes, young, old), "2");
+    cr_expect_str_eq(first_by("msgs", nodes, old, young), "1");
+}
+
+Test(api_clients, one_client_is_searched_among_open_ones_then_among_closed_ones)
+{
+    struct server *a = server_registers("a");
+    const char *text;
+
+    ask("/clients?node=a&cid=7");
+    text = hears(a);
+    cr_expect_eq(count_of(text, "\"\",\"cid\":7,\"subscriptions_detail\":true}"), 1, "%s", text);
+    answers_daemon(a, text, answer_with(5, ""));
+    text = hears(a);
+    cr_expect_eq(count_of(text, "\"state\":1,\"cid\":7,"), 1, "%s", text);
+    answers_daemon(
+        a, text,
+        answer_with(5, "{\"cid\":7,\"stop\":\"2026-12-18T21:10:00Z\",\"reason\":\"Kicked\"}"));
+    text = later_part("/clients?node=a&cid=7", "");
+    cr_expect_eq(count_of(text, "\"closed\":\"2026-12-18T21:10:00Z\""), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"reason\":\"Kicked\""), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"missing_nodes\":[],\"offset\":0,\"total\":1}"), 1, "%s", text);
+}
+
+Test(api_clients, of_a_subject_have_the_subscriptions_that_receive_it)
+{
+    struct server *a = server_registers("a");
+    const char *text;
+
+    ask("/clients?account=SHOP&subject=a.b");
+    text = hears(a);
+    cr_expect_eq(count_of(text, "\"filter_subject\":\"a.b\""), 1, "%s", text);
+    answers_daemon(a, text,
+                   answer_with(5, "{\"subscriptions_list_detail\":[{\"subject\":\"c\"},{},"
+                                  "{\"subject\":\"a.*\",\"qgroup\":\"q\",\"msgs\":3}]}"));
+    text = later_part("/clients?account=SHOP&subject=a.b", "");
+    cr_expect_eq(
+        count_of(text, "\"subscriptions_list\":[{\"msgs\":3,\"queue\":\"q\",\"subject\":\"a.*\"}]"),
+        1, "%s", text);
+    cr_expect_eq(count_of(text, "\"total\":1}"), 1, "%s", text);
+}
+
+Test(api_clients, parameters_must_fit_together)
+{
+    expect_answer("/clients?state=x", 400, "{\"message\":\"INVALID_ARG_STATE\"}");
+    expect_answer("/clients?sort=closed", 400, "{\"message\":\"INVALID_ARG_SORT\"}");
+    expect_answer("/clients?cid=1", 400, "{\"message\":\"MISSING_ARG_NODE\"}");
+    expect_answer("/clients?subject=a", 400, "{\"message\":\"MISSING_ARG_ACCOUNT\"}");
+    expect_answer("/clients?subject=a.&account=A", 400, "{\"message\":\"INVALID_ARG_SUBJECT\"}");
 }
 
 Test(api_clients, shows_what_the_node_reports)
