@@ -32,6 +32,7 @@ static const struct route routes[] = {
     {HTTP_GET, ROLE_VIEWER, "/events", api_events},
     {HTTP_POST, ROLE_OPERATOR, "/publish", api_publish},
     {HTTP_POST, ROLE_OPERATOR, "/listen", api_listen},
+    {HTTP_POST, ROLE_OPERATOR, "/request", api_request},
     {HTTP_GET, ROLE_NONE, "/ping", api_ping},
     {HTTP_GET, ROLE_VIEWER, "/info", api_info},
     {HTTP_GET, ROLE_NONE, "/healthz", api_health},

@@ -52,7 +52,7 @@ struct event_filter {
 };
 
 /* A request that needs a connection to a node, as a client: see lookupd/visit. */
-enum api_visit { API_NO_VISIT, API_PUBLISH, API_LISTEN };
+enum api_visit { API_NO_VISIT, API_PUBLISH, API_LISTEN, API_REQUEST };
 
 /* An answer that has to wait for nodes or micro-services. Belongs to the runtime until api_later_free(). */
 struct api_later;

@@ -22,7 +22,7 @@ api_function api_accounts;
 api_function api_services_list, api_services_one;
 api_function api_connect;
 api_function api_events;
-api_function api_publish, api_listen;
+api_function api_publish, api_listen, api_request;
 api_function api_ping, api_info, api_health, api_readiness, api_startup;
 api_function api_metrics;
 

@@ -347,7 +347,7 @@ static void answer_request(void *arg, const struct api_caller *caller,
     if (reply.is_events)
         start_event_stream(web, &reply, exchange);
     else if (reply.visit != API_NO_VISIT)
-        visits_serve(&web->visits, reply.visit == API_LISTEN, request, exchange);
+        visits_serve(&web->visits, reply.visit, request, exchange);
     else if (reply.later != NULL)
         wait_for_nodes(web, reply.later, exchange);
     else

@@ -1,6 +1,8 @@
 #include "lookupd/visit/visit.h"
 
+#include "lib/nats/headers.h"
 #include "lookupd/api/json_put.h"
+#include "lookupd/registry/members/json_read.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -19,6 +21,7 @@ void visit_init(struct visit *visit, struct buffer *greeting)
     buffer_init(greeting, greeting->max);
     buffer_init(&visit->out, OUT_MAX);
     buffer_init(&visit->events, EVENTS_MAX);
+    buffer_init(&visit->reply, EVENTS_MAX);
 }
 
 static void subscribe(struct visit *visit, struct buffer *out, uint64_t max)
@@ -51,6 +54,7 @@ void visit_fini(struct visit *visit)
     forget_secrets(&visit->greeting);
     buffer_fini(&visit->out);
     buffer_fini(&visit->events);
+    buffer_fini(&visit->reply);
 }
 
 void visit_fail(struct visit *visit, const char *code, struct bytes text)
@@ -79,6 +83,7 @@ static void take_info(struct visit *visit, struct bytes json, bool is_last)
     if (visit->phase != VISIT_NEW)
         return;
     info = json_loadb(json.data, json.len, 0, NULL);
+    visit->cid = json_read_number(info, "client_id");
     if (!json_is_object(info))
         visit_fail(visit, "NODE_UNREACHABLE", bytes_of_str("the node sent no valid INFO"));
     else if (!json_is_true(json_object_get(info, "tls_required")))
@@ -92,7 +97,11 @@ static void take_info(struct visit *visit, struct bytes json, bool is_last)
 
 static void take_pong(struct visit *visit)
 {
-    if (visit->phase == VISIT_GREETED)
+    if (visit->phase != VISIT_GREETED)
+        return;
+    if (visit->timeout_ms > 0)
+        visit->phase = VISIT_WAITS;
+    else
         visit->phase = visit->is_listener ? VISIT_LISTENS : VISIT_DONE;
 }
 
@@ -159,18 +168,28 @@ static void put_headers(struct buffer *out, struct bytes headers)
     buffer_put_str(out, "]");
 }
 
-static void show_message(struct visit *visit, const struct message *m)
+static void put_message(struct buffer *out, const struct message *m)
 {
     uint64_t payload_bytes = m->all_bytes - m->header_bytes;
-    struct buffer *out = &visit->events;
 
-    json_put_text(out, "event: message\ndata: {\"subject\":", m->subject);
+    json_put_text(out, "{\"subject\":", m->subject);
     json_put_text(out, ",\"reply\":", m->reply);
     put_headers(out, m->headers);
     json_put_text(out, ",\"payload\":", m->payload);
     json_put_number(out, ",\"size\":", payload_bytes);
-    buffer_put_str(out, m->payload.len < payload_bytes ? ",\"truncated\":true}\n\n"
-                                                       : ",\"truncated\":false}\n\n");
+    buffer_put_str(out, m->payload.len < payload_bytes ? ",\"truncated\":true}"
+                                                       : ",\"truncated\":false}");
+}
+
+static void take_reply(struct visit *visit, const struct message *m)
+{
+    if (m->all_bytes == m->header_bytes &&
+        bytes_start_with(m->headers, bytes_of_str(HEADERS_VERSION " 503"))) {
+        visit_fail(visit, "NO_RESPONDERS", bytes_of_str("nobody subscribes to this subject"));
+        return;
+    }
+    put_message(&visit->reply, m);
+    visit->phase = VISIT_DONE;
 }
 
 static void count_message(struct visit *visit, const struct message *m)
@@ -182,7 +201,9 @@ static void count_message(struct visit *visit, const struct message *m)
         return;
     }
     visit->shown++;
-    show_message(visit, m);
+    buffer_put_str(&visit->events, "event: message\ndata: ");
+    put_message(&visit->events, m);
+    buffer_put_str(&visit->events, "\n\n");
 }
 
 /* Reads the message that follows the line. False if more input is needed. */
@@ -202,7 +223,11 @@ static bool take_message(struct visit *visit, struct bytes args, bool has_header
     m.payload = bytes_of(in->data + m.headers.len, kept - m.headers.len);
     *in = bytes_after(*in, kept);
     visit->skipped = (size_t)m.all_bytes - kept + 2; /* with CR LF */
-    if (visit->phase == VISIT_GREETED || visit->phase == VISIT_LISTENS)
+    if (visit->phase == VISIT_NEW)
+        return true;
+    if (visit->timeout_ms > 0)
+        take_reply(visit, &m);
+    else
         count_message(visit, &m);
     return true;
 }

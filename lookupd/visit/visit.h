@@ -2,6 +2,7 @@
  *
  *     node --INFO-->  [TLS]  --CONNECT, PUB, PING-->  PONG               done
  *                            --CONNECT, SUB, PING-->  PONG, MSG, MSG ...  listening
+ *                            --CONNECT, SUB, PUB, PING-->  PONG, MSG     done, with a reply
  *
  * Bytes and the time come in; bytes for the node and events for the listener gather in buffers.
  *
@@ -32,14 +33,19 @@ enum visit_phase {
     VISIT_NEW,      /* waits for INFO */
     VISIT_ENCRYPTS, /* the node requires TLS: start it, then call visit_greet() */
     VISIT_GREETED,  /* waits for PONG */
+    VISIT_WAITS,    /* for the reply to its request */
     VISIT_LISTENS,  /* messages arrive */
-    VISIT_DONE,     /* the message has been published */
+    VISIT_DONE,     /* the message has been published, or <reply> has arrived */
     VISIT_FAILED    /* see <code> and <text>; or the node has ended a listener's connection */
 };
 
 struct visit {
     enum visit_phase phase;
     bool is_listener;
+    uint32_t
+        timeout_ms; /* for the reply; 0 if the visit sends no request. The runtime keeps the time */
+    struct buffer reply;    /* as a JSON object */
+    uint64_t cid;           /* the node's number for this connection; 0: unknown */
     struct buffer greeting; /* sent after INFO; contains credentials */
     char subject[VISIT_SUBJECT_MAX + 1];
     const char *code;      /* of a failure, such as "REFUSED_BY_NODE" */

@@ -1,13 +1,17 @@
 #include "lookupd/visit/visit_request.h"
 
+#include "lib/base/random.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/version.h"
 #include "lookupd/api/json_put.h"
 
+#include <inttypes.h>
 #include <jansson.h>
+#include <stdio.h>
 
 #define GREETING_MAX ((size_t)1 << 20)
+#define INBOX_SIZE 40
 
 /* Returns an empty text if the member is missing. False if it is no string. */
 static bool read_text(const json_t *body, const char *name, struct bytes *out)
@@ -20,12 +24,14 @@ static bool read_text(const json_t *body, const char *name, struct bytes *out)
 }
 
 static void put_connect(struct buffer *out, struct bytes user, struct bytes password,
-                        struct bytes token)
+                        struct bytes token, bool is_request)
 {
     buffer_put_str(out,
                    "CONNECT {\"verbose\":false,\"pedantic\":true,\"protocol\":1,\"headers\":true,"
                    "\"name\":\"natter-lookupd\",\"lang\":\"" NATTER_LANGUAGE
                    "\",\"version\":\"" NATTER_VERSION "\"");
+    if (is_request)
+        buffer_put_str(out, ",\"no_responders\":true");
     if (user.len > 0) {
         json_put_text(out, ",\"user\":", user);
         json_put_text(out, ",\"pass\":", password);
@@ -87,9 +93,37 @@ static void put_message(struct buffer *out, struct bytes subject, struct bytes r
     buffer_put_str(out, "\r\nPING\r\n");
 }
 
-/* Appends the message to publish. Returns NULL, or the code of an error. */
-static const char *add_message(const json_t *body, struct bytes subject, struct buffer *greeting)
+/* Subscribes to <reply>. If it is empty, makes one in <inbox> that others cannot guess. False if that fails. */
+static bool add_inbox(struct buffer *greeting, struct bytes *reply, char inbox[INBOX_SIZE])
 {
+    uint64_t random[2];
+
+    if (reply->len == 0) {
+        if (!random_secure(random, sizeof random))
+            return false;
+        snprintf(inbox, INBOX_SIZE, "_INBOX.%016" PRIx64 "%016" PRIx64, random[0], random[1]);
+        *reply = bytes_of_str(inbox);
+    }
+    buffer_put_str(greeting, "SUB ");
+    buffer_put(greeting, *reply);
+    buffer_put_str(greeting, " 1\r\nUNSUB 1 1\r\n");
+    return true;
+}
+
+/* 0 if it is invalid. */
+static uint32_t read_timeout_ms(const json_t *body)
+{
+    const json_t *value = json_object_get(body, "timeout_ms");
+    json_int_t ms = value == NULL ? VISIT_TIMEOUT_MS : json_integer_value(value);
+
+    return ms > 0 && ms <= VISIT_TIMEOUT_MS_MAX ? (uint32_t)ms : 0;
+}
+
+/* Appends the message to publish. Returns NULL, or the code of an error. */
+static const char *add_message(const json_t *body, struct bytes subject, bool is_request,
+                               struct buffer *greeting)
+{
+    char inbox[INBOX_SIZE];
     struct bytes payload;
     struct bytes reply;
     struct buffer headers;
@@ -100,6 +134,10 @@ static const char *add_message(const json_t *body, struct bytes subject, struct 
     if (!read_text(body, "reply", &reply) || !bytes_is_word(reply) ||
         (reply.len > 0 && subject_check_publish(reply) != STATUS_OK))
         return "INVALID_ARG_REPLY";
+    if (is_request && read_timeout_ms(body) == 0)
+        return "INVALID_ARG_TIMEOUT_MS";
+    if (is_request && !add_inbox(greeting, &reply, inbox))
+        return "MISSING_ARG_REPLY";
     buffer_init(&headers, GREETING_MAX);
     if (!put_headers(&headers, json_object_get(body, "headers")))
         error = "INVALID_ARG_HEADERS";
@@ -109,8 +147,9 @@ static const char *add_message(const json_t *body, struct bytes subject, struct 
     return error;
 }
 
-static const char *read_body(const json_t *body, bool is_listener, struct visit *out)
+static const char *read_body(const json_t *body, enum api_visit kind, struct visit *out)
 {
+    bool is_listener = kind == API_LISTEN;
     struct bytes subject;
     struct bytes user;
     struct bytes password;
@@ -130,9 +169,9 @@ static const char *read_body(const json_t *body, bool is_listener, struct visit 
         !read_text(body, "token", &token))
         return "INVALID_ARG_USER";
     buffer_init(&greeting, GREETING_MAX);
-    put_connect(&greeting, user, password, token);
+    put_connect(&greeting, user, password, token, kind == API_REQUEST);
     if (!is_listener)
-        error = add_message(body, subject, &greeting);
+        error = add_message(body, subject, kind == API_REQUEST, &greeting);
     if (error == NULL && greeting.has_failed)
         error = "OUT_OF_MEMORY";
     if (error != NULL)
@@ -141,13 +180,15 @@ static const char *read_body(const json_t *body, bool is_listener, struct visit 
         visit_init_listener(out, &greeting, subject);
     else
         visit_init(out, &greeting);
+    if (error == NULL && kind == API_REQUEST)
+        out->timeout_ms = read_timeout_ms(body);
     return error;
 }
 
-const char *visit_request_read(struct bytes body, bool is_listener, struct visit *out)
+const char *visit_request_read(struct bytes body, enum api_visit kind, struct visit *out)
 {
     json_t *json = json_loadb(body.data == NULL ? "" : body.data, body.len, JSON_ALLOW_NUL, NULL);
-    const char *error = json_is_object(json) ? read_body(json, is_listener, out) : "INVALID_BODY";
+    const char *error = json_is_object(json) ? read_body(json, kind, out) : "INVALID_BODY";
 
     json_decref(json);
     return error;

@@ -23,6 +23,7 @@ struct visitor {
     struct visits *visits;
     struct visit visit;
     char node[MEMBER_CLUSTER_MAX + 1]; /* its name */
+    char node_id[MEMBER_CLUSTER_MAX + 1];
     struct address addresses[ADDRESSES_MAX];
     uint32_t address_count;
     uint32_t tried;
@@ -105,22 +106,36 @@ static void refuse(struct http_exchange *exchange, int status, const char *code,
     buffer_fini(&body);
 }
 
-static void report_published(const struct visitor *visitor, struct http_exchange *exchange)
+static void report_done(const struct visitor *visitor, struct http_exchange *exchange)
 {
+    const struct buffer *reply = &visitor->visit.reply;
     struct buffer body;
 
-    buffer_init(&body, 4096);
+    buffer_init(&body, 4096 + reply->len);
     json_put_str(&body, "{\"node\":", visitor->node);
+    if (reply->len > 0) {
+        buffer_put_str(&body, ",\"reply\":");
+        buffer_put(&body, buffer_bytes(reply));
+    }
     buffer_put_str(&body, "}");
-    send_json(exchange, 200, &body);
+    if (body.has_failed || reply->has_failed)
+        refuse(exchange, 503, "OUT_OF_MEMORY", "");
+    else
+        send_json(exchange, 200, &body);
     buffer_fini(&body);
 }
 
 static void report_failure(const struct visit *visit, struct http_exchange *exchange)
 {
-    bool is_refused = strcmp(visit->code, "REFUSED_BY_NODE") == 0;
+    int status = 502;
 
-    refuse(exchange, is_refused ? 403 : 502, visit->code, visit->text);
+    if (strcmp(visit->code, "REFUSED_BY_NODE") == 0)
+        status = 403;
+    else if (strcmp(visit->code, "NO_RESPONDERS") == 0)
+        status = 503;
+    else if (strcmp(visit->code, "NO_REPLY") == 0)
+        status = 504;
+    refuse(exchange, status, visit->code, visit->text);
 }
 
 /* Passes new events on to the listener. */
@@ -147,6 +162,8 @@ static void start_stream(struct visitor *visitor, struct http_exchange *exchange
     }
     buffer_init(&text, 4096);
     json_put_str(&text, "event: listening\ndata: {\"node\":", visitor->node);
+    json_put_str(&text, ",\"node_id\":", visitor->node_id);
+    json_put_number(&text, ",\"cid\":", visitor->visit.cid);
     buffer_put_str(&text, "}\n\n");
     http_stream_send(visitor->stream, buffer_bytes(&text));
     buffer_fini(&text);
@@ -166,7 +183,7 @@ static void answer_visitor(void *arg, const struct http_request *request,
     if (visitor->visit.phase == VISIT_LISTENS)
         start_stream(visitor, exchange);
     else if (visitor->visit.phase == VISIT_DONE)
-        report_published(visitor, exchange);
+        report_done(visitor, exchange);
     else
         report_failure(&visitor->visit, exchange);
     if (visitor->stream == NULL)
@@ -242,9 +259,11 @@ static void start_tls(struct visitor *visitor)
 static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 {
     struct visitor *visitor = arg;
+    bool was_waiting = visitor->visit.phase == VISIT_WAITS;
     size_t used = visit_input(&visitor->visit, in);
 
-    (void)channel;
+    if (visitor->visit.phase == VISIT_WAITS && !was_waiting)
+        channel_set_deadline(channel, visitor->visit.timeout_ms / 1e3);
     if (visitor->visit.phase == VISIT_ENCRYPTS)
         start_tls(visitor);
     follow_visit(visitor);
@@ -261,6 +280,8 @@ static void on_closed(void *arg, struct channel *channel, enum channel_end end)
         free_visitor(visitor);
         return;
     }
+    if (end == CHANNEL_EXPIRED && visitor->visit.phase == VISIT_WAITS)
+        visit_fail(&visitor->visit, "NO_REPLY", bytes_of_str("no reply arrived in time"));
     visit_fail(&visitor->visit, "NODE_UNREACHABLE",
                bytes_of_str(end == CHANNEL_TLS_FAILED
                                 ? "the node's certificate is not valid for this daemon: see its log"
@@ -357,6 +378,7 @@ static bool choose_node(struct visitor *visitor)
     if (choice_make(visitor->visits->registry, &wish, false, best) == 0)
         return false;
     snprintf(visitor->node, sizeof visitor->node, "%s", member_name(best[0]));
+    snprintf(visitor->node_id, sizeof visitor->node_id, "%s", best[0]->info.server_id);
     count = client_url_gather(&best[0]->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
     for (size_t i = 0; i < count; i++) {
         if (is_remote(best[0], urls[i]))
@@ -397,9 +419,10 @@ static void start_visitor(struct visits *visits, const struct visitor *prepared,
     try_next_address(visitor);
 }
 
-void visits_serve(struct visits *visits, bool is_listener, const struct http_request *request,
+void visits_serve(struct visits *visits, enum api_visit kind, const struct http_request *request,
                   struct http_exchange *exchange)
 {
+    bool is_listener = kind == API_LISTEN;
     struct visitor prepared = {.visits = visits};
     const char *error;
 
@@ -408,7 +431,7 @@ void visits_serve(struct visits *visits, bool is_listener, const struct http_req
         refuse(exchange, 503, is_listener ? "TOO_MANY_LISTENERS" : "TOO_MANY_REQUESTS", "");
         return;
     }
-    error = visit_request_read(request->body, is_listener, &prepared.visit);
+    error = visit_request_read(request->body, kind, &prepared.visit);
     if (error != NULL) {
         refuse(exchange, 400, error, "");
     } else if (!choose_node(&prepared)) {

@@ -1,4 +1,4 @@
-/* visits: answers POST /publish and POST /listen, by connecting to a node (visit.h).
+/* visits: answers POST /publish, /request and /listen, by connecting to a node (visit.h).
  *
  *     http request --> [resolve] --> dial --> visit --> answer, or event stream
  *
@@ -12,6 +12,7 @@
 #include "lib/net/channel.h"
 #include "lib/net/http_server.h"
 #include "lib/net/resolver.h"
+#include "lookupd/api/api.h"
 #include "lookupd/registry/members/registry.h"
 
 #define VISITS_MAX 64
@@ -44,7 +45,7 @@ bool visits_open(struct visits *visits, struct ev_loop *loop, struct registry *r
 void visits_set_ca(struct visits *visits, const char *ca_file);
 
 /* Answers a request whose caller may send it. */
-void visits_serve(struct visits *visits, bool is_listener, const struct http_request *request,
+void visits_serve(struct visits *visits, enum api_visit kind, const struct http_request *request,
                   struct http_exchange *exchange);
 
 /* Call it after the HTTP server has closed. */

@@ -1,4 +1,4 @@
-/* fuzz_visit: any body of POST /publish or /listen, and anything that a node answers.
+/* fuzz_visit: any body of POST /publish, /request or /listen, and anything that a node answers.
  *
  * The first byte chooses the request and the length of the pieces in which the node's text arrives. Line 1 is the body, and the rest is
  * the node's text. The daemon must send valid protocol to the node, and valid JSON to the listener. */
@@ -69,6 +69,7 @@ static void play(struct visit *visit, struct bytes said, size_t step)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    static const enum api_visit kinds[] = {API_PUBLISH, API_LISTEN, API_REQUEST, API_LISTEN};
     struct bytes rest = bytes_of((const char *)data, size);
     struct visit visit;
     struct bytes body;
@@ -77,7 +78,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     rest = bytes_after(rest, 1);
     body = bytes_take_until(&rest, '\n');
-    if (visit_request_read(body, (data[0] & 1) != 0, &visit) != NULL)
+    if (visit_request_read(body, kinds[data[0] % 4], &visit) != NULL)
         return 0;
     play(&visit, rest, (size_t)(data[0] >> 1) * 8 + 1);
     visit_fini(&visit);

@@ -1,5 +1,5 @@
 'use strict';
-// POST /publish and /listen: people use the cluster through the lookup daemon, with their own credentials.
+// POST /publish, /request and /listen: people use the cluster through the lookup daemon, with their own credentials.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -87,6 +87,25 @@ describe('publishing', { timeout: 240_000 }, () => {
     it('fails without a node', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         assert.deepEqual(await publish(daemon, { subject: 'a' }), { status: 503, message: 'NO_NODES' });
+    }));
+});
+
+describe('requests', { timeout: 240_000 }, () => {
+    it('return the reply, or say why there is none', withCluster(async (cluster) => {
+        const { daemon, node } = await startCluster(cluster, 'max_payload: 1MB');
+        const connection = await nats.connect({ servers: node.url });
+        connection.subscribe('echo', { callback: (error, message) => message.respond(message.data, { headers: message.headers }) });
+        connection.subscribe('mute', { callback: () => {} });
+        await connection.flush();
+        const request = async (body) => {
+            const response = await post(daemon, '/request', body);
+            return { status: response.status, ...await response.json() };
+        };
+        const { reply } = await request({ subject: 'echo', payload: 'tea', headers: { Shop: 'eu' }, timeout_ms: TIMEOUT_MS / 2 });
+        assert.deepEqual([reply.payload, reply.headers], ['tea', [['Shop', 'eu']]]);
+        assert.deepEqual(await request({ subject: 'nobody' }), { status: 503, message: 'NO_RESPONDERS', text: 'nobody subscribes to this subject' });
+        assert.deepEqual(await request({ subject: 'mute', timeout_ms: 50 }), { status: 504, message: 'NO_REPLY', text: 'no reply arrived in time' });
+        await connection.close();
     }));
 });
 

@@ -17,9 +17,9 @@ static const char *take(struct buffer *text)
     return shown;
 }
 
-static void begin(const char *body, bool is_listener)
+static void begin(const char *body, enum api_visit kind)
 {
-    const char *error = visit_request_read(bytes_of_str(body), is_listener, &visit);
+    const char *error = visit_request_read(bytes_of_str(body), kind, &visit);
 
     cr_assert_null(error, "%s", error);
 }
@@ -45,9 +45,9 @@ static void end(void)
     visit_fini(&visit);
 }
 
-static void expect_refused(const char *body, bool is_listener, const char *error)
+static void expect_refused(const char *body, enum api_visit kind, const char *error)
 {
-    const char *actual = visit_request_read(bytes_of_str(body), is_listener, &visit);
+    const char *actual = visit_request_read(bytes_of_str(body), kind, &visit);
 
     cr_assert_not_null(actual, "%s", body);
     cr_expect_str_eq(actual, error, "%s: %s", body, actual);
@@ -56,7 +56,7 @@ static void expect_refused(const char *body, bool is_listener, const char *error
 Test(visit, publishes_after_info)
 {
     begin("{\"subject\":\"a\",\"payload\":\"tea\",\"user\":\"ann\",\"password\":\"x\\\"y\"}",
-          false);
+          API_PUBLISH);
     says(INFO);
     take(&visit.out);
     cr_expect_not_null(
@@ -72,7 +72,7 @@ Test(visit, publishes_headers_and_reply)
 {
     begin("{\"subject\":\"a\",\"payload\":\"tea\",\"reply\":\"b\",\"headers\":{\"Shop\":\"eu\"},"
           "\"token\":\"t\"}",
-          false);
+          API_PUBLISH);
     says(INFO);
     take(&visit.out);
     cr_expect_not_null(strstr(shown, "\"auth_token\":\"t\"}\r\nHPUB a b 22 25\r\nNATS/1.0\r\n"
@@ -81,29 +81,58 @@ Test(visit, publishes_headers_and_reply)
     end();
 }
 
+Test(visit, request_ends_with_the_first_reply)
+{
+    begin("{\"subject\":\"a\",\"reply\":\"b\",\"timeout_ms\":7}", API_REQUEST);
+    says(INFO "PONG\r\n");
+    cr_expect_not_null(strstr(take(&visit.out),
+                              "\"no_responders\":true}\r\nSUB b 1\r\nUNSUB 1 1\r\nPUB a b 0\r\n"),
+                       "%s", shown);
+    cr_expect(visit.phase == VISIT_WAITS && visit.timeout_ms == 7);
+    says("HMSG b 1 22 25\r\nNATS/1.0\r\nShop: eu\r\n\r\ntea\r\nMSG b 1 0\r\n\r\n");
+    cr_expect_eq(visit.phase, VISIT_DONE);
+    cr_expect_str_eq(take(&visit.reply),
+                     "{\"subject\":\"b\",\"reply\":\"\",\"headers\":[[\"Shop\",\"eu\"]],"
+                     "\"payload\":\"tea\",\"size\":3,\"truncated\":false}");
+    end();
+}
+
+Test(visit, request_fails_without_responders)
+{
+    begin("{\"subject\":\"a\"}", API_REQUEST);
+    says(INFO "HMSG b 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n");
+    cr_expect_not_null(strstr(take(&visit.out), "\r\nPUB a _INBOX."), "%s", shown);
+    cr_assert_eq(visit.phase, VISIT_FAILED);
+    cr_expect_str_eq(visit.code, "NO_RESPONDERS");
+    end();
+    expect_refused("{\"subject\":\"a\",\"timeout_ms\":60001}", API_REQUEST,
+                   "INVALID_ARG_TIMEOUT_MS");
+}
+
 Test(visit, refuses_requests_that_could_add_protocol_lines)
 {
-    expect_refused("", false, "INVALID_BODY");
-    expect_refused("[]", false, "INVALID_BODY");
-    expect_refused("{}", false, "MISSING_ARG_SUBJECT");
-    expect_refused("{\"subject\":7}", false, "INVALID_ARG_SUBJECT");
-    expect_refused("{\"subject\":\"a b\"}", false, "INVALID_ARG_SUBJECT");
-    expect_refused("{\"subject\":\"a\\r\\nPUB\"}", true, "INVALID_ARG_SUBJECT");
-    expect_refused("{\"subject\":\"a.*\"}", false, "INVALID_ARG_SUBJECT");
-    expect_refused("{\"subject\":\"a..b\"}", true, "INVALID_ARG_SUBJECT");
-    expect_refused("{\"subject\":\"a\",\"payload\":[]}", false, "INVALID_ARG_PAYLOAD");
-    expect_refused("{\"subject\":\"a\",\"reply\":\"b 1\"}", false, "INVALID_ARG_REPLY");
-    expect_refused("{\"subject\":\"a\",\"user\":{}}", false, "INVALID_ARG_USER");
-    expect_refused("{\"subject\":\"a\",\"headers\":[]}", false, "INVALID_ARG_HEADERS");
-    expect_refused("{\"subject\":\"a\",\"headers\":{\"a\":1}}", false, "INVALID_ARG_HEADERS");
-    expect_refused("{\"subject\":\"a\",\"headers\":{\"a:b\":\"\"}}", false, "INVALID_ARG_HEADERS");
-    expect_refused("{\"subject\":\"a\",\"headers\":{\"a\":\"b\\n\"}}", false,
+    expect_refused("", API_PUBLISH, "INVALID_BODY");
+    expect_refused("[]", API_PUBLISH, "INVALID_BODY");
+    expect_refused("{}", API_PUBLISH, "MISSING_ARG_SUBJECT");
+    expect_refused("{\"subject\":7}", API_PUBLISH, "INVALID_ARG_SUBJECT");
+    expect_refused("{\"subject\":\"a b\"}", API_PUBLISH, "INVALID_ARG_SUBJECT");
+    expect_refused("{\"subject\":\"a\\r\\nPUB\"}", API_LISTEN, "INVALID_ARG_SUBJECT");
+    expect_refused("{\"subject\":\"a.*\"}", API_PUBLISH, "INVALID_ARG_SUBJECT");
+    expect_refused("{\"subject\":\"a..b\"}", API_LISTEN, "INVALID_ARG_SUBJECT");
+    expect_refused("{\"subject\":\"a\",\"payload\":[]}", API_PUBLISH, "INVALID_ARG_PAYLOAD");
+    expect_refused("{\"subject\":\"a\",\"reply\":\"b 1\"}", API_PUBLISH, "INVALID_ARG_REPLY");
+    expect_refused("{\"subject\":\"a\",\"user\":{}}", API_PUBLISH, "INVALID_ARG_USER");
+    expect_refused("{\"subject\":\"a\",\"headers\":[]}", API_PUBLISH, "INVALID_ARG_HEADERS");
+    expect_refused("{\"subject\":\"a\",\"headers\":{\"a\":1}}", API_PUBLISH, "INVALID_ARG_HEADERS");
+    expect_refused("{\"subject\":\"a\",\"headers\":{\"a:b\":\"\"}}", API_PUBLISH,
+                   "INVALID_ARG_HEADERS");
+    expect_refused("{\"subject\":\"a\",\"headers\":{\"a\":\"b\\n\"}}", API_PUBLISH,
                    "INVALID_ARG_HEADERS");
 }
 
 Test(visit, error_of_the_node_fails_it)
 {
-    begin("{\"subject\":\"a\"}", false);
+    begin("{\"subject\":\"a\"}", API_PUBLISH);
     says(INFO "-ERR 'Authorization Violation'\r\nPONG\r\n");
     cr_expect_eq(visit.phase, VISIT_FAILED);
     cr_expect_str_eq(visit.code, "REFUSED_BY_NODE");
@@ -115,7 +144,7 @@ Test(visit, error_of_the_node_fails_it)
 
 Test(visit, sends_credentials_only_with_tls_if_the_node_requires_it)
 {
-    begin("{\"subject\":\"a\",\"user\":\"ann\",\"password\":\"secret\"}", false);
+    begin("{\"subject\":\"a\",\"user\":\"ann\",\"password\":\"secret\"}", API_PUBLISH);
     says("INFO {\"tls_required\":true}\r\n");
     cr_expect_eq(visit.phase, VISIT_ENCRYPTS);
     cr_expect_eq(visit.out.len, 0);
@@ -126,7 +155,7 @@ Test(visit, sends_credentials_only_with_tls_if_the_node_requires_it)
 
 Test(visit, text_before_tls_fails_it)
 {
-    begin("{\"subject\":\"a\"}", false);
+    begin("{\"subject\":\"a\"}", API_PUBLISH);
     says("INFO {\"tls_required\":true}\r\nPONG\r\n");
     cr_expect_eq(visit.phase, VISIT_FAILED);
     cr_expect_eq(visit.out.len, 0);
@@ -140,7 +169,7 @@ Test(visit, other_protocols_fail_it)
                                         INFO "MSG a 1 x\r\n", INFO "HMSG a 1 9 3\r\n"};
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        begin("{\"subject\":\"a\"}", true);
+        begin("{\"subject\":\"a\"}", API_LISTEN);
         says(texts[i]);
         cr_expect_eq(visit.phase, VISIT_FAILED, "%s", texts[i]);
         end();
@@ -152,7 +181,7 @@ Test(visit, line_length_is_limited)
     static char text[VISIT_LINE_MAX + 1];
 
     memset(text, 'x', sizeof text);
-    begin("{\"subject\":\"a\"}", true);
+    begin("{\"subject\":\"a\"}", API_LISTEN);
     visit_input(&visit, bytes_of(text, sizeof text - 1));
     cr_expect_eq(visit.phase, VISIT_NEW);
     visit_input(&visit, bytes_of(text, sizeof text));
@@ -163,7 +192,7 @@ Test(visit, line_length_is_limited)
 /* Nodes send INFO again when their cluster changes. */
 Test(visit, only_the_first_info_is_answered)
 {
-    begin("{\"subject\":\"a\"}", true);
+    begin("{\"subject\":\"a\"}", API_LISTEN);
     says("MSG a 1 1\r\ny\r\n");
     cr_expect_str_eq(take(&visit.events), "", "it has not subscribed yet");
     says(INFO "PONG\r\n");
@@ -184,7 +213,7 @@ Test(visit, listener_receives_messages_in_any_pieces)
         "\"truncated\":false}\n\n";
 
     for (size_t step = 1; step < 40; step++) {
-        begin("{\"subject\":\"a.*\"}", true);
+        begin("{\"subject\":\"a.*\"}", API_LISTEN);
         says_in_steps(INFO "PONG\r\n+OK\r\nPING\r\nMSG a.b 1 3\r\ntea\r\n"
                            "HMSG a.c 1 r 26 28\r\nNATS/1.0\r\nShop: eu\r\nX:\r\n\r\n\r\n\r\n",
                       step);
@@ -204,7 +233,7 @@ Test(visit, long_message_is_shown_in_part)
 
     memset(text + len, 'x', 90000);
     snprintf(text + len + 90000, sizeof text - (size_t)len - 90000, "\r\nMSG a 1 1\r\ny\r\n");
-    begin("{\"subject\":\"a\"}", true);
+    begin("{\"subject\":\"a\"}", API_LISTEN);
     says_in_steps(text, 5000);
     take(&visit.events);
     cr_expect_not_null(strstr(shown, "xxx\",\"size\":90000,\"truncated\":true}\n\n"));
@@ -220,7 +249,7 @@ static void receives(unsigned count)
 
 Test(visit, node_may_send_a_limited_number_each_second)
 {
-    begin("{\"subject\":\"a\"}", true);
+    begin("{\"subject\":\"a\"}", API_LISTEN);
     says(INFO "PONG\r\n");
     take(&visit.out);
     visit_next_second(&visit);
@@ -240,7 +269,7 @@ Test(visit, node_may_send_a_limited_number_each_second)
 
 Test(visit, node_may_send_fewer_large_messages)
 {
-    begin("{\"subject\":\"a\"}", true);
+    begin("{\"subject\":\"a\"}", API_LISTEN);
     says(INFO "PONG\r\n");
     take(&visit.out);
     visit.bytes = 3 * (UINT64_C(1) << 20);
@@ -259,7 +288,7 @@ Test(visit, node_may_send_fewer_large_messages)
 
 Test(visit, slow_listener_gets_only_the_number)
 {
-    begin("{\"subject\":\"a\"}", true);
+    begin("{\"subject\":\"a\"}", API_LISTEN);
     says(INFO "PONG\r\n");
     visit.is_behind = true;
     receives(3);
