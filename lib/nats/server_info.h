@@ -26,6 +26,10 @@
 #define SERVER_INFO_NAME_MAX 255
 #define SERVER_INFO_ZONE_MAX 63
 
+/* A node passes messages on this subject from one lookup daemon to its other ones, and to nobody else. */
+#define SERVER_INFO_LOOKUPD_SUBJECT "$SYS.LOOKUPD"
+#define SERVER_INFO_LOOKUPD_PAYLOAD_MAX ((size_t)640 << 10)
+
 /* <export> of a server that needs no interest from its peers. If a later INFO changes
  * <export>, the other side of the route sends its interest again. */
 #define SERVER_INFO_EXPORT_NOTHING "{\"deny\":[\">\"]}"

@@ -114,6 +114,7 @@ static const struct option {
     {"offset", OPTION_NUMBER, "offset", NULL},
     {"limit", OPTION_NUMBER, "limit", NULL},
     {"cid", OPTION_NUMBER, "cid", NULL},
+    {"cut_off", OPTION_NUMBER, "cut_off", NULL},
     {"state", OPTION_STATE, "state", NULL},
     {"sort", OPTION_TEXT, "sort", NULL},
     {"user", OPTION_TEXT, "user", NULL},

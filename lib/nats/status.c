@@ -41,6 +41,25 @@ const char *status_name(enum status st)
     return row_of(st)->name + sizeof "STATUS_" - 1;
 }
 
+bool status_reason_is_cut_off(const char *reason, bool has_connected)
+{
+    /* Beginnings. The last two are reasons of nats-server. */
+    static const struct {
+        const char *reason;
+        bool needs_connect;
+    } cut_offs[] = {{"Slow Consumer", false},           {"Stale Connection", true},
+                    {"Out Of Memory", false},           {"Unfinished Message", false},
+                    {"Maximum Message Payload", true},  {"Maximum Control Line", true},
+                    {"Message Header Violation", true}, {"Parse Error", true},
+                    {"Authentication Expired", false},  {"Credentials Revoked", false}};
+
+    for (size_t i = 0; i < sizeof cut_offs / sizeof cut_offs[0]; i++) {
+        if (bytes_start_with(bytes_of_str(reason), bytes_of_str(cut_offs[i].reason)))
+            return has_connected || !cut_offs[i].needs_connect;
+    }
+    return false;
+}
+
 size_t status_write_error(char out[STATUS_ERROR_MAX], struct bytes text)
 {
     static const char begin[] = "-ERR '";

@@ -136,10 +136,18 @@ static bool matches_search(const char *search, const struct client_facts *facts)
            has_part(facts->ip, search);
 }
 
+static bool matches_cut_off(uint64_t since_ns, const struct client_facts *facts)
+{
+    return since_ns == 0 ||
+           (facts->stopped_ns >= since_ns &&
+            status_reason_is_cut_off(status_reason(facts->status), facts->lang[0] != '\0'));
+}
+
 bool choice_matches(const struct choice_filter *filter, const struct client_facts *facts)
 {
     return (facts->stopped_ns == 0 ? filter->open : filter->closed) &&
            (filter->cid == 0 || filter->cid == facts->cid) &&
+           matches_cut_off(filter->cut_off_since_ns, facts) &&
            matches_search(filter->search, facts) && matches_text(filter->user, facts->user) &&
            matches_text(filter->account, facts->account);
 }

@@ -25,7 +25,8 @@ struct choice_filter {
     bool open;
     bool closed;
     uint64_t cid;
-    char search[256]; /* part of the name, user or address, in any case */
+    uint64_t cut_off_since_ns; /* only clients that the node has cut off since then */
+    char search[256];          /* part of the name, user or address, in any case */
     char user[CLIENT_USER_MAX + 1];
     char account[256];
 };

@@ -4,6 +4,7 @@
  * second time it writes the ones that the page shows. Clients that disconnect or move in between may be missing.
  *
  * If they do not fit on a page, it shows fewer: see write_fewer(). */
+#include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -114,6 +115,22 @@ static bool read_subject(struct connz_query *query)
     return false;
 }
 
+/* "cut_off" is a number of seconds before now. */
+static bool read_cut_off(struct request *request, struct choice_filter *filter)
+{
+    uint64_t now_ns = request->page.now_ns;
+    int64_t seconds;
+
+    if (!request_number(request, "cut_off", &seconds))
+        return false;
+    if (seconds > 0) {
+        filter->cut_off_since_ns = (uint64_t)seconds < now_ns / CLOCK_NS_A_SECOND
+                                       ? now_ns - (uint64_t)seconds * CLOCK_NS_A_SECOND
+                                       : 1;
+    }
+    return true;
+}
+
 static bool read_parameters(struct connz_query *query)
 {
     struct request *request = query->request;
@@ -128,7 +145,7 @@ static bool read_parameters(struct connz_query *query)
         !request_detail(request, &query->detail) ||
         !request_text(request, "user", filter->user, sizeof filter->user) ||
         !request_text(request, "acc", filter->account, sizeof filter->account) ||
-        !read_subject(query))
+        !read_cut_off(request, filter) || !read_subject(query))
         return false;
     filter->cid = (uint64_t)cid;
     choice_init(&query->choice, rank);

@@ -21,6 +21,7 @@
 #include "node/broker/system_account/account_connections.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 typedef enum status route_handler(struct route *route, const struct route_event *e,
@@ -181,6 +182,26 @@ static enum status on_route_no_interest(struct route *route, const struct route_
     return update_interest(route, &event, 0);
 }
 
+/* Lookup daemons have no connections to each other: see lookupd/registry/members/daemons.h. One that is behind gets nothing. */
+static void pass_to_other_lookupds(const struct route *from, const struct route_event *e)
+{
+    struct bytes payload = e->message.payload;
+    char line[ACCOUNT_NAME_MAX + 64];
+    int len = snprintf(line, sizeof line, "RMSG %.*s " SERVER_INFO_LOOKUPD_SUBJECT " %zu\r\n",
+                       BYTES_ARG(e->account), payload.len);
+
+    if (payload.len > SERVER_INFO_LOOKUPD_PAYLOAD_MAX || (size_t)len >= sizeof line)
+        return;
+    for (struct route *r = from->cluster->routes; r != NULL; r = r->next) {
+        if (r == from || !r->is_lookupd || !r->is_registered ||
+            r->peer.outbox.pending > SERVER_INFO_LOOKUPD_PAYLOAD_MAX)
+            continue;
+        peer_send(&r->peer, bytes_of(line, (size_t)len));
+        peer_send(&r->peer, payload);
+        peer_send(&r->peer, bytes_of_str("\r\n"));
+    }
+}
+
 static enum status on_route_message(struct route *route, const struct route_event *e,
                                     struct block *holder)
 {
@@ -195,6 +216,10 @@ static enum status on_route_message(struct route *route, const struct route_even
         membership_close_duplicates(route->cluster, route);
     if (account == NULL)
         return STATUS_OK;
+    if (route->is_lookupd && bytes_equal_str(e->message.subject, SERVER_INFO_LOOKUPD_SUBJECT)) {
+        pass_to_other_lookupds(route, e);
+        return STATUS_OK;
+    }
     if (route->is_restricted &&
         !route_permissions_import(route->peer.shard, account, e->message.subject)) {
         if (e->queues.len == 0) {

@@ -181,6 +181,21 @@ Test(lists, connz_shows_closed_clients_with_the_reason)
     expect_text(item(page, "connections", 1, 2), "idle", "3s");
 }
 
+Test(lists, connz_finds_the_clients_that_were_cut_off_lately)
+{
+    struct client *a = join_named(0, "a");
+    struct client *b = join_named(1, "b");
+
+    peer_close(&a->peer, STATUS_SLOW_PENDING);
+    leave(a);
+    pass(3);
+    peer_close(&b->peer, STATUS_SLOW_DEADLINE);
+    leave(b);
+    leave(join_named(0, "c"));
+    expect_names("/connz?state=closed&cut_off=1000000000000", "ab");
+    expect_names("/connz?state=closed&cut_off=2", "b");
+}
+
 Test(lists, max_closed_clients_limits_the_closed_clients)
 {
     for (const char *name = "abcde"; *name != '\0'; name++)

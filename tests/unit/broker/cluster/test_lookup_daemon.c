@@ -493,3 +493,37 @@ Test(lookup_daemon, node_with_lookupd_listens_for_routes_on_any_free_port)
     options.cluster_port = 6222;
     cr_expect_eq(options_route_port(&options), 6222);
 }
+
+/* --- between daemons -------------------------------------------------------------------------- */
+
+#define TO_DAEMONS "RMSG $SYS $SYS.LOOKUPD 2\r\n{}\r\n"
+
+static void with_two_daemons(void)
+{
+    fixture_open(1);
+    cluster_options(&fixture.options);
+    name_lookupd(ip_of("k"), 6222);
+    name_lookupd(ip_of("l"), 6222);
+    cluster_begin();
+}
+
+TestSuite(lookup_daemons, .init = with_two_daemons, .fini = fixture_close);
+
+Test(lookup_daemons, only_daemons_reach_other_daemons)
+{
+    struct fake_route *l = daemon_answers();
+    struct fake_route *k = introduce_as_daemon(fake_route_is_reached("k"));
+    struct fake_route *b = fake_route_dials_in("b");
+
+    fake_route_say(b, "RS+ $SYS >\r\n");
+    fake_route_heard(k);
+    fake_route_heard(b);
+    fake_route_heard(l);
+    fake_route_say(l, TO_DAEMONS);
+    cr_expect_str_eq(fake_route_heard(k), TO_DAEMONS);
+    cr_expect_str_eq(fake_route_heard(l), "");
+    cr_expect_str_eq(fake_route_heard(b), "");
+    fake_route_say(b, TO_DAEMONS);
+    say(join(0), "PUB $SYS.LOOKUPD 2\r\n{}\r\n");
+    cr_expect_null(strstr(fake_route_heard(k), "LOOKUPD"));
+}
