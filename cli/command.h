@@ -29,10 +29,12 @@
     X(subjects)                                                                                    \
     X(services)                                                                                    \
     X(accounts)                                                                                    \
+    X(incidents)                                                                                   \
     X(watch)                                                                                       \
     X(drain)                                                                                       \
     X(undrain)                                                                                     \
     X(tombstone)                                                                                   \
+    X(dismiss)                                                                                     \
     X(server_list)                                                                                 \
     X(server_info)                                                                                 \
     X(server_account)                                                                              \

@@ -88,7 +88,8 @@ const struct command command_nodes = {
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "list the nodes, or show one",
     .details = "Nodes that left are listed below the others for a while, with the reason: left,\n"
-               "closed, silent or tombstoned. A narrow terminal shows fewer columns.\n"
+               "closed, silent or tombstoned. Lost ones stay for a day, or until `natter\n"
+               "dismiss`. A narrow terminal shows fewer columns.\n"
                "`natter nodes NODE` shows all details of a node.\n",
     .examples = "  natter nodes\n"
                 "  natter nodes n1\n"

@@ -268,7 +268,8 @@ void access_serve(void *arg, const struct http_request *request, struct http_exc
     struct access *access = arg;
     struct http_credentials credentials = {.kind = HTTP_CREDENTIALS_NONE};
 
-    if (access->users->count > 0 && api_needed_role(request) > ROLE_NONE)
+    if (access->users->count > 0 && api_needed_role(request) > ROLE_NONE &&
+        !api_is_logged_out(request))
         http_authorization_read(request, &credentials);
     switch (credentials.kind) {
     case HTTP_CREDENTIALS_NONE:

@@ -18,11 +18,14 @@ static const struct route routes[] = {
     {HTTP_POST, ROLE_OPERATOR, "/nodes/*/drain", api_nodes_drain},
     {HTTP_POST, ROLE_OPERATOR, "/nodes/*/undrain", api_nodes_undrain},
     {HTTP_POST, ROLE_OPERATOR, "/nodes/*/tombstone", api_nodes_tombstone},
+    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/dismiss", api_nodes_dismiss},
     {HTTP_GET, ROLE_VIEWER, "/clients", api_clients},
     {HTTP_GET, ROLE_VIEWER, "/leafnodes", api_leafnodes},
     {HTTP_GET, ROLE_VIEWER, "/traffic", api_traffic},
     {HTTP_GET, ROLE_VIEWER, "/history", api_history},
     {HTTP_GET, ROLE_VIEWER, "/problems", api_problems},
+    {HTTP_GET, ROLE_VIEWER, "/incidents", api_incidents},
+    {HTTP_GET, ROLE_VIEWER, "/daemons", api_daemons},
     {HTTP_GET, ROLE_VIEWER, "/lookup", api_lookup},
     {HTTP_GET, ROLE_VIEWER, "/subjects", api_subjects},
     {HTTP_GET, ROLE_VIEWER, "/accounts", api_accounts},
@@ -35,6 +38,8 @@ static const struct route routes[] = {
     {HTTP_POST, ROLE_OPERATOR, "/request", api_request},
     {HTTP_GET, ROLE_NONE, "/ping", api_ping},
     {HTTP_GET, ROLE_VIEWER, "/info", api_info},
+    {HTTP_GET, ROLE_VIEWER, "/whoami", api_whoami},
+    {HTTP_GET, ROLE_NONE, "/logout", api_logout},
     {HTTP_GET, ROLE_NONE, "/healthz", api_health},
     {HTTP_GET, ROLE_NONE, "/livez", api_health},
     {HTTP_GET, ROLE_NONE, "/readyz", api_readiness},
@@ -104,12 +109,6 @@ enum api_role api_needed_role(const struct http_request *request)
     return needed_role(find_route(request->path, name), request->method);
 }
 
-static void refuse_login(struct api_call *call, const char *message)
-{
-    call_refuse(call, 401, message);
-    call->reply->authenticate = "Basic realm=\"natter-lookupd\", charset=\"UTF-8\"";
-}
-
 /* Checks that the caller may send this request. If not, writes the answer and returns false. */
 static bool check_caller(struct api_call *call, const struct api_caller *caller,
                          enum api_role needed)
@@ -117,7 +116,7 @@ static bool check_caller(struct api_call *call, const struct api_caller *caller,
     if (caller->login == LOGIN_LIMITED)
         call_refuse(call, 429, "TOO_MANY_FAILED_LOGINS");
     else if (caller->login == LOGIN_WRONG)
-        refuse_login(call, "WRONG_CREDENTIALS");
+        call_refuse_login(call, "WRONG_CREDENTIALS");
     else if (needed == ROLE_OPERATOR && !origin_is_own(call->request))
         call_refuse(call, 403, "FOREIGN_ORIGIN");
     else if (caller->role >= needed)
@@ -125,7 +124,7 @@ static bool check_caller(struct api_call *call, const struct api_caller *caller,
     else if (!caller->has_users)
         call_refuse(call, 403, "NO_USERS");
     else if (caller->login == LOGIN_NONE)
-        refuse_login(call, "LOGIN_REQUIRED");
+        call_refuse_login(call, "LOGIN_REQUIRED");
     else
         call_refuse(call, 403, "NOT_AN_OPERATOR");
     return false;
@@ -170,6 +169,7 @@ void api_answer(struct registry *registry, const struct api_facts *facts,
                             .facts = facts,
                             .request = request,
                             .reply = reply,
+                            .caller = caller,
                             .later_max = is_unknown ? API_LATER_MAX / 2 : API_LATER_MAX};
     const struct route *route = find_route(request->path, call.name);
     enum api_role needed = needed_role(route, request->method);

@@ -76,6 +76,9 @@ struct api_reply {
 /* Returns the role that a request needs. With ROLE_NONE, nobody has to find out who the caller is. */
 enum api_role api_needed_role(const struct http_request *request);
 
+/* Whether the request has the credentials that a browser sends after GET /logout. They count as none. */
+bool api_is_logged_out(const struct http_request *request);
+
 /* Answers the request, or refuses it if <caller> may not send it. Web pages of other servers may not change anything, even
  * with the password of an operator (lib/net/origin.h). */
 void api_answer(struct registry *registry, const struct api_facts *facts,

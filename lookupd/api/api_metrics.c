@@ -189,9 +189,9 @@ static void put_nodes_by_state(struct buffer *out, const struct registry *regist
 static void put_lost_nodes(struct buffer *out, const struct registry *registry)
 {
     metrics_put_head(out, DAEMON "lost_node_time_seconds", "gauge",
-                     "When a node disappeared without notice. Shown while it has a tombstone.");
+                     "When a node disappeared without notice. Shown while its cluster lacks it.");
     for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
-        if (!registry_is_lost(registry, t))
+        if (!tombstone_is_missing(t))
             continue;
         metrics_put_label(out, DAEMON "lost_node_time_seconds{node=", t->name);
         metrics_put_label(out, ",id=", t->id);

@@ -3,6 +3,7 @@
 #include "lookupd/api/endpoints.h"
 #include "lookupd/api/json_put.h"
 #include "lookupd/registry/members/json_read.h"
+#include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stdlib.h>
@@ -54,7 +55,10 @@ static void put_tombstone(struct buffer *out, const struct tombstone *t)
     json_put_str(out, "{\"id\":", t->id);
     json_put_str(out, ",\"name\":", t->name);
     json_put_str(out, ",\"cluster\":", t->cluster);
+    json_put_str(out, ",\"zone\":", t->zone);
     json_put_str(out, ",\"reason\":", t->reason);
+    buffer_printf(out, ",\"lost\":%s,\"missing\":%s", t->is_lost ? "true" : "false",
+                  tombstone_is_missing(t) ? "true" : "false");
     json_put_time(out, ",\"since\":", t->since_wall_ns);
     json_put_time(out, ",\"until\":", t->until_wall_ns);
     buffer_put_str(out, "}");
@@ -186,6 +190,8 @@ static void run_command(struct api_call *call, void (*act)(struct registry *, st
 
     if (m == NULL)
         return;
+    if (act != registry_tombstone)
+        incident_watch_command(m, call->caller->name);
     act(call->registry, m);
     put_node(&call->reply->body, call->registry, m);
 }
@@ -203,4 +209,34 @@ void api_nodes_undrain(struct api_call *call)
 void api_nodes_tombstone(struct api_call *call)
 {
     run_command(call, registry_tombstone);
+}
+
+/* Finds a tombstone by its ID, its name, or the beginning of its ID, if that is unique. */
+static struct tombstone *find_tombstone(struct api_call *call)
+{
+    struct tombstone *found = tombstones_find(&call->registry->tombstones, call->name);
+    size_t len = strlen(call->name);
+    size_t count = 0;
+
+    if (found != NULL)
+        return found;
+    for (struct tombstone *t = call->registry->tombstones.first; t != NULL; t = t->next) {
+        if (strcmp(t->name, call->name) == 0 || strncmp(t->id, call->name, len) == 0) {
+            found = t;
+            count++;
+        }
+    }
+    if (count != 1)
+        call_refuse(call, 404, "NODE_NOT_FOUND");
+    return count == 1 ? found : NULL;
+}
+
+void api_nodes_dismiss(struct api_call *call)
+{
+    struct tombstone *t = find_tombstone(call);
+
+    if (t == NULL)
+        return;
+    put_tombstone(&call->reply->body, t);
+    lost_nodes_dismiss(call->registry, t, call->caller->name);
 }

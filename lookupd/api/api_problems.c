@@ -9,9 +9,11 @@
 #include <stdio.h>
 
 #define NS_A_SECOND UINT64_C(1000000000)
-#define MEMORY_CRITICAL_PERCENT 95                    /* the node disconnects clients */
-#define UNREADY_NS (5 * NS_A_SECOND)                  /* a node needs a moment to join */
-#define PART_NODES_MAX 5                              /* named for each part of a split cluster */
+#define MEMORY_CRITICAL_PERCENT 95   /* the node disconnects clients */
+#define UNREADY_NS (5 * NS_A_SECOND) /* a node needs a moment to join */
+#define PART_NODES_MAX 5             /* named for each part of a split cluster */
+#define SLOW_NS (600 * NS_A_SECOND)  /* slow consumers are a problem for this long */
+#define SLOW_NAMED_MAX 3
 #define CERTIFICATE_SECONDS (UINT64_C(7) * 24 * 3600) /* before it expires */
 
 enum severity { CRITICAL, WARNING, SEVERITIES };
@@ -28,7 +30,21 @@ struct problem {
     const char *node; /* its name */
     const char *node_id;
     uint64_t since_wall_ns;
+    const struct incident *clients[SLOW_NAMED_MAX]; /* the latest first; then NULL */
 };
+
+static void put_clients(struct buffer *out, const struct problem *problem)
+{
+    buffer_put_str(out, ",\"clients\":[");
+    for (size_t i = 0; i < SLOW_NAMED_MAX && problem->clients[i] != NULL; i++) {
+        json_put_comma(out);
+        json_put_number(out, "{\"cid\":", problem->clients[i]->cid);
+        json_put_str(out, ",\"name\":", problem->clients[i]->texts[INCIDENT_CLIENT]);
+        json_put_str(out, ",\"account\":", problem->clients[i]->texts[INCIDENT_ACCOUNT]);
+        buffer_put_str(out, "}");
+    }
+    buffer_put_str(out, "]");
+}
 
 static void add_problem(struct problems *problems, const struct problem *problem, const char *text)
 {
@@ -44,10 +60,25 @@ static void add_problem(struct problems *problems, const struct problem *problem
     json_put_str(out, ",\"node_id\":", problem->node_id);
     json_put_str(out, ",\"text\":", text);
     json_put_time(out, ",\"since\":", problem->since_wall_ns);
+    if (problem->clients[0] != NULL)
+        put_clients(out, problem);
     buffer_put_str(out, "}");
 }
 
 /* --- nodes that are gone ---------------------------------------------------------------------- */
+
+static void check_any_node(struct problems *problems)
+{
+    const struct registry *registry = problems->registry;
+    const struct tombstone *last = registry->tombstones.first;
+    const struct problem problem = {.severity = CRITICAL,
+                                    .kind = "no_nodes",
+                                    .since_wall_ns = last != NULL ? last->since_wall_ns
+                                                                  : registry->started_wall_ns};
+
+    if (registry->member_count == 0)
+        add_problem(problems, &problem, "No node is registered.");
+}
 
 static void find_lost_nodes(struct problems *problems)
 {
@@ -59,7 +90,7 @@ static void find_lost_nodes(struct problems *problems)
                                         .node_id = t->id,
                                         .since_wall_ns = t->since_wall_ns};
 
-        if (registry_is_lost(problems->registry, t)) {
+        if (tombstone_is_missing(t)) {
             add_problem(problems, &problem,
                         is_silent ? "The node no longer answers."
                                   : "The node disconnected without notice.");
@@ -100,12 +131,37 @@ static void check_load(struct problems *problems, const struct member *m)
     }
 }
 
-/* Compares the samples of the history. */
+/* Finds the node's slow consumers among the incidents. Returns their number. */
+static unsigned find_slow_clients(const struct registry *registry, struct problem *problem)
+{
+    const struct incidents *incidents = &registry->incidents;
+    size_t first = incidents_find_time(incidents, registry->wall_ns - SLOW_NS);
+    uint32_t node_hash = bytes_hash(bytes_of_str(problem->node_id));
+    unsigned count = 0;
+
+    for (size_t i = incidents->count; i-- > first;) {
+        const struct incident *incident = incidents->entries[i].incident;
+
+        if (incidents->entries[i].node_hash != node_hash ||
+            !bytes_start_with(bytes_of_str(incident->texts[INCIDENT_REASON]),
+                              bytes_of_str("Slow Consumer")) ||
+            strcmp(incident->texts[INCIDENT_NODE_ID], problem->node_id) != 0)
+            continue;
+        if (count < SLOW_NAMED_MAX)
+            problem->clients[count] = incident;
+        problem->since_wall_ns = incident->at_ns;
+        count++;
+    }
+    return count;
+}
+
+/* Incidents have the names, but may not have all. So it also compares the samples of the history. */
 static void check_slow_consumers(struct problems *problems, const struct member *m)
 {
     const struct history *history = &problems->registry->history;
     const struct history_node *node = history_find(history, m->info.server_id);
     struct problem problem = node_problem(m, "slow_consumers", 0);
+    double count = find_slow_clients(problems->registry, &problem);
     float first = NAN;
     float last = NAN;
     char text[128];
@@ -121,11 +177,13 @@ static void check_slow_consumers(struct problems *problems, const struct member 
             problem.since_wall_ns = history->end_wall_ns - age * HISTORY_INTERVAL_NS;
         last = value;
     }
-    if (problem.since_wall_ns == 0 || !(last > first))
+    if ((double)(last - first) > count)
+        count = (double)(last - first);
+    if (problem.since_wall_ns == 0 || count == 0)
         return;
     snprintf(text, sizeof text,
              "Slow consumers disconnected in the last ten minutes: %.0f. They read too slowly.",
-             (double)(last - first));
+             count);
     add_problem(problems, &problem, text);
 }
 
@@ -376,6 +434,7 @@ void api_problems(struct api_call *call)
 
     for (unsigned i = 0; i < SEVERITIES; i++)
         buffer_init(&problems.texts[i], API_ANSWER_MAX);
+    check_any_node(&problems);
     find_lost_nodes(&problems);
     check_splits(&problems, call->registry);
     check_daemon(&problems, call->facts);

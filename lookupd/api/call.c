@@ -17,6 +17,12 @@ void call_refuse(struct api_call *call, int status, const char *message)
     buffer_put_str(body, "}");
 }
 
+void call_refuse_login(struct api_call *call, const char *message)
+{
+    call_refuse(call, 401, message);
+    call->reply->authenticate = "Basic realm=\"natter-lookupd\", charset=\"UTF-8\"";
+}
+
 struct api_later *call_wait(struct api_call *call, void *state, void (*free_state)(void *state))
 {
     struct api_later *later =

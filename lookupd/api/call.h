@@ -18,6 +18,7 @@ struct api_call {
     const struct api_facts *facts;
     const struct http_request *request;
     struct api_reply *reply;
+    const struct api_caller *caller; /* NULL when <later> is set */
     char name[CALL_NAME_SIZE];       /* the decoded path component matched by '*', or "" */
     char account[CALL_ACCOUNT_SIZE]; /* these two are set by call_scope() */
     char cluster[CALL_CLUSTER_SIZE];
@@ -27,6 +28,9 @@ struct api_call {
 
 /* Replaces the answer by an error: this status and {"message":<message>}. */
 void call_refuse(struct api_call *call, int status, const char *message);
+
+/* The same with status 401, which makes browsers ask for a login. */
+void call_refuse_login(struct api_call *call, const char *message);
 
 /* --- answers that need those of nodes or micro-services --------------------------------------- */
 

@@ -10,12 +10,14 @@ struct api_call;
 typedef void api_function(struct api_call *call);
 
 api_function api_nodes_list, api_nodes_one, api_nodes_config, api_nodes_drain, api_nodes_undrain,
-    api_nodes_tombstone;
+    api_nodes_tombstone, api_nodes_dismiss;
 api_function api_clients;
 api_function api_leafnodes;
 api_function api_traffic;
 api_function api_history;
 api_function api_problems;
+api_function api_incidents, api_daemons;
+api_function api_whoami, api_logout;
 api_function api_lookup;
 api_function api_subjects;
 api_function api_accounts;

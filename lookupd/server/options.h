@@ -38,6 +38,7 @@ struct options {
     int64_t ping_interval_ns;
     int64_t ping_max; /* unanswered PINGs before a node is closed */
     int64_t tombstone_for_ns;
+    char *incidents_file; /* empty: in memory only */
     int64_t max_nodes;
     int64_t max_subjects;     /* per node */
     int64_t max_memory_bytes; /* 0: 3/4 of the cgroup's limit, or none */

@@ -68,7 +68,8 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
                                         .gate_timeout_ns = options->gate_timeout_ns,
                                         .advertise_after_ns = options->gate_advertise_after_ns,
                                         .balances_clients = options->gate_balance,
-                                        .asks_new_services = true};
+                                        .asks_new_services = true,
+                                        .gathers_incidents = true};
     write_gate_url(options->gate_advertise, options->gate_port, chosen->gate_url);
     write_gate_url(options->websocket_advertise, options->websocket_port, chosen->websocket_url);
     for (int64_t i = 0; i < options->zones.count; i++) {
@@ -201,6 +202,7 @@ static void on_loop_sleep(struct ev_loop *loop, ev_prepare *watcher, int events)
     double seconds = due_ns <= now_ns ? 0 : (double)(due_ns - now_ns) / 1e9;
 
     (void)events;
+    incident_file_tick(&server->incident_file);
     ev_timer_stop(loop, &server->due);
     ev_timer_set(&server->due, seconds < IDLE_SECONDS ? seconds : IDLE_SECONDS, 0.);
     ev_timer_start(loop, &server->due);
@@ -278,6 +280,8 @@ bool server_open(struct server *server, struct ev_loop *loop, const struct optio
     file_watch_begin(&server->tls_watch, loop, FILE_WATCH_SECONDS, on_certificates_changed, server);
     if (!load_tls(server))
         return false;
+    /* After the ports: a daemon that is started twice by mistake leaves the file alone. */
+    incident_file_open(&server->incident_file, &server->registry, options->incidents_file);
     warn_if_unprotected(options);
     log_event(LOG_INFO, "lookupd.ready", "id=%s name=%s", server->registry.server_id,
               server->registry.name);
@@ -293,6 +297,8 @@ void server_close(struct server *server)
         zones_fini(&server->chosen[0].zones);
         return;
     }
+    server->registry.is_closing = true;
+    incident_file_close(&server->incident_file);
     file_watch_end(&server->tls_watch);
     web_close(&server->web);
     gates_close(&server->gates);

@@ -16,6 +16,7 @@
 #include "lib/net/tls_report.h"
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/server/gates.h"
+#include "lookupd/server/incident_file.h"
 #include "lookupd/server/options.h"
 #include "lookupd/server/routes.h"
 #include "lookupd/server/web.h"
@@ -28,6 +29,7 @@ struct server {
     unsigned chosen_now;
     struct registry registry;
     bool has_registry;
+    struct incident_file incident_file;
     struct routes routes;
     struct gates gates;
     struct web web;

@@ -117,8 +117,13 @@ static const struct option options_table[] = {
     {"tombstone_for", NULL, NULL, NULL, SECTION_NODES, OPTION_DURATION, FIELD(tombstone_for_ns),
      .default_number = MINUTES, .min = SECONDS, .max = DURATION_MAX, .zero_is_default = true,
      .seconds = SECONDS_WARNED, .is_reloadable = true,
-     .help =
-         "How long to remember nodes that have left, and to hide nodes after 'natter tombstone'"},
+     .help = "How long to show nodes that have left in order, and to hide nodes after 'natter "
+             "tombstone'. Lost nodes are shown for a day"},
+    {"incidents_file", NULL, "incidents_file", "<file>", SECTION_NODES, OPTION_TEXT,
+     FIELD(incidents_file), .default_label = "in memory only",
+     .help = "Keep lost nodes, drains and clients that were cut off in this file, so that they "
+             "survive a restart. It holds seven days, and at most 8 MiB. The daemon must be able "
+             "to create files in its folder"},
 
     /* the gate */
     {"gate.listen", NULL, "gate", "<host:port>", SECTION_GATE, OPTION_LISTEN, 0,

@@ -249,7 +249,7 @@ Test(lookupd, tombstone_tells_why_a_node_is_gone)
     cr_expect_str_eq(tombstone_reason(sim, 1, "n5"), "");
     expect_known_within(sim, 1);
     sim_run_seconds(sim, 61);
-    cr_expect_eq(sim_lookupd(sim, 1)->registry.tombstones.count, 0);
+    cr_expect_eq(sim_lookupd(sim, 1)->registry.tombstones.count, 2, "lost nodes stay");
     sim_free(sim);
 }
 

@@ -212,7 +212,7 @@ set(is_sanitized 0)
 if(NATTER_SANITIZE)
     set(is_sanitized 1)
 endif()
-foreach(name membership gate websocket api access tls operate visit)
+foreach(name membership gate websocket api access tls operate visit incidents)
     natter_add_test(system/lookupd/${name} LABELS system clients lookupd TIMEOUT 300
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
@@ -226,6 +226,10 @@ if(NOT NATTER_SANITIZE)
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_SHARDS=2
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run page.test.js)
+    natter_add_test(system/page/incidents LABELS system lookupd slow TIMEOUT 200
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+            NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
+            ${CMAKE_CURRENT_SOURCE_DIR}/page/run incidents.test.js)
 endif()
 
 # A short soak test; tests/system/soak runs long ones.

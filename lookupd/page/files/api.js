@@ -26,6 +26,12 @@ async function readError(response) {
     }
 }
 
+let afterPost = () => {};
+
+export function onPost(callback) {
+    afterPost = callback;
+}
+
 // Returns the response once its head has arrived. Throws an ApiError for a status that is not 2xx.
 export async function open(path, { method = 'GET', body, signal } = {}) {
     let response;
@@ -39,6 +45,7 @@ export async function open(path, { method = 'GET', body, signal } = {}) {
         throw new ApiError(0, error.message);
     }
     if (!response.ok) throw await readError(response);
+    if (method === 'POST') afterPost();
     return response;
 }
 
@@ -56,7 +63,16 @@ export async function post(path, body) {
     return (await open(path, { method: 'POST', body })).json();
 }
 
+// Replaces the login that the browser remembers by one that counts as none. fetch() cannot do that.
+export const logOut = () => new Promise((resolve, reject) => {
+    const request = new XMLHttpRequest();
+    request.open('GET', urlOf('logout'), true, 'logged-out', '-');
+    request.onloadend = () => (request.status === 200 ? resolve() : reject(new ApiError(request.status, 'NOT_LOGGED_OUT')));
+    request.send();
+});
+
 const TEXTS = {
+    NOT_LOGGED_OUT: 'The browser has kept your login. Close it to log out.',
     LOGIN_REQUIRED: 'This needs a login. Try again, and enter a user of the lookup daemon.',
     WRONG_CREDENTIALS: 'The name or the password is wrong.',
     NOT_AN_OPERATOR: 'Your user may only read. This needs an operator.',

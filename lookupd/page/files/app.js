@@ -6,14 +6,16 @@
 import * as clients from './clients.js';
 import { cluster, onChange, redraw, refresh, start } from './cluster.js';
 import { h, update } from './dom.js';
+import * as events from './events.js';
 import { duration } from './format.js';
 import * as nodes from './nodes.js';
 import * as overview from './overview.js';
 import { announce, icon, note } from './parts.js';
 import * as services from './services.js';
+import { daemonsMenu, userMenu } from './session.js';
 import * as subjects from './subjects.js';
 
-const views = { overview, nodes, clients, subjects, services };
+const views = { overview, nodes, clients, subjects, services, events };
 const NOTICE_MS = 15_000;
 
 // --- the address
@@ -54,14 +56,9 @@ function setTheme(name) {
 }
 
 const themeButton = () => h('button', { type: 'button', class: 'theme', title: `Theme: ${theme}`, 'aria-label': `Theme: ${theme}. Change it`,
-    onclick: () => setTheme(THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]) }, icon('theme'), h('span', {}, theme));
+    onclick: () => setTheme(THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]) }, icon('theme'), h('span', { class: 'wide-only' }, theme));
 
 // --- the frame
-
-const WORDS = { connecting: 'connecting', live: 'live', lost: 'no connection', refused: 'login needed' };
-
-const connection = () => h('span', { class: `connection ${cluster.connection}`, title: cluster.info === null ? null : `${cluster.info.name}, version ${cluster.info.version}` },
-    icon(cluster.connection === 'live' ? 'ok' : cluster.connection === 'connecting' ? 'info' : 'warning'), WORDS[cluster.connection]);
 
 const header = () => h('header', { class: 'top' },
     h('a', { class: 'skip', href: '#main', onclick: (event) => { event.preventDefault(); document.getElementById('main').focus(); } }, 'Skip to the content'),
@@ -69,7 +66,7 @@ const header = () => h('header', { class: 'top' },
     h('nav', { 'aria-label': 'Views' }, Object.entries(views).map(([key, { title }]) =>
         h('a', { key, href: key === 'overview' ? '#/' : `#/${key}`, 'aria-current': key === route.view ? 'page' : null }, title,
             key === 'overview' && cluster.problems.length > 0 && h('span', { class: 'count' }, cluster.problems.length, h('span', { class: 'for-readers' }, ' problems'))))),
-    connection(), themeButton());
+    daemonsMenu(), userMenu(), themeButton());
 
 let announced = '';
 

@@ -1,21 +1,22 @@
 // cluster: the state of the cluster, kept up to date.
 //
-//     /nodes, /problems every 2 s --> nodes, rates, events, problems --> redraw()
+//     /nodes, /problems every 2 s --> nodes, rates, problems --> redraw()
+//     /daemons every 2 s          --> daemons, and /incidents when there are new ones --> events
 //     /history at the start       --> the charts' last ten minutes, continued here
 //
 // It does not read the stream of events: browsers allow six connections to a server, for all tabs together.
 //
 // When the daemon does not answer, the page keeps what it has, says so, and tries again every second.
 
-import { get } from './api.js';
+import { get, onPost } from './api.js';
 import { compareNames } from './format.js';
+import { readLatestEvents } from './incidents.js';
 
 const POLL_MS = 2000;
 const RETRY_SOON_MS = 250;
 const RETRY_MS = 1000;
 const LOGIN_MS = 120_000; // to enter a password into the browser's dialog
 const PAGE = 1000; // nodes in one answer
-const EVENTS_MAX = 50;
 
 export const STEP_S = 5; // between two samples
 export const SAMPLES = 120;
@@ -31,7 +32,10 @@ export const cluster = {
     nodes: [], // as the API has them, with `rates`: null or for each of RATES a number per second
     tombstones: [],
     problems: [],
-    events: [], // the newest first: { key, at, kind, text, node }
+    events: [], // the latest, the newest first: { key, at, kind, severity, text, node }, see incidents.js
+    incidents: null, // { changes, saved }
+    daemons: [], // the first one serves this page
+    me: null, // the answer of /whoami
     samples: new Map(), // node id -> metric -> SAMPLES numbers or null, the newest last
     version: 0, // changes with the samples
 };
@@ -146,31 +150,19 @@ export function sumOf(read) {
     return sum;
 }
 
-// --- events
+// --- events, other daemons, and the user
 
-const REASONS = { left: 'has left', closed: 'has closed its connection', silent: 'does not answer', tombstoned: 'was hidden by an operator' };
-const STATES = { up: 'accepts new clients', draining: 'is draining', tombstoned: 'is hidden' };
-
-function addEvent(event) {
-    if (cluster.events.some((other) => other.key === event.key)) return;
-    cluster.events = [event, ...cluster.events].sort((a, b) => (a.at < b.at ? 1 : a.at > b.at ? -1 : 0)).slice(0, EVENTS_MAX);
+async function readDaemons() {
+    const { daemons, incidents } = await get('daemons');
+    const isSame = daemons[0].id === cluster.daemons[0]?.id && incidents.changes === cluster.incidents.changes;
+    if (!isSame) cluster.events = await readLatestEvents();
+    Object.assign(cluster, { daemons, incidents });
 }
 
-const eventOf = (kind, at, node, text) => ({ key: `${kind} ${node.id} ${at}`, at, kind, node: { name: node.name, cluster: node.cluster }, text });
-
-const lastStates = new Map(); // node id -> state. When the daemon restarts, all nodes register again, but have not joined again
-
-function addEvents(nodes, tombstones) {
-    for (const node of tombstones) {
-        addEvent(eventOf('left', node.since, node, REASONS[node.reason] ?? node.reason));
-        lastStates.delete(node.id);
-    }
-    for (const node of nodes) {
-        const last = lastStates.get(node.id);
-        if (last === undefined) addEvent(eventOf('joined', node.since, node, 'has joined'));
-        else if (last !== node.state) addEvent(eventOf('changed', new Date().toISOString(), node, STATES[node.state]));
-        lastStates.set(node.id, node.state);
-    }
+// The browser asks for name and password, unless it has them.
+export async function logIn() {
+    cluster.me = await get('whoami?login=1', LOGIN_MS);
+    redraw();
 }
 
 // --- polling
@@ -195,6 +187,7 @@ async function connect() {
     const isRestarted = cluster.info !== null && cluster.info.started !== info.started;
     if (isRestarted) say('The lookup daemon has restarted. This page is connected again.');
     else if (cluster.connection === 'lost') say('The lookup daemon answers again.');
+    cluster.me = await get('whoami');
     cluster.info = info;
     await readHistory();
 }
@@ -207,9 +200,8 @@ async function readAll() {
         samplesOf(node.id);
     }
     nodes.sort((a, b) => compareNames(a.cluster, b.cluster) || compareNames(a.name, b.name));
-    addEvents(nodes, tombstones);
     Object.assign(cluster, { nodes, tombstones });
-    cluster.problems = (await get('problems')).problems;
+    [{ problems: cluster.problems }] = await Promise.all([get('problems'), readDaemons()]);
     cluster.connection = 'live';
     cluster.lostAt = null;
 }
@@ -246,6 +238,8 @@ export async function refresh() {
 }
 
 export function start() {
+    // An action may have been the first thing that needed a login.
+    onPost(() => { if (!cluster.me?.logged_in) logIn().catch(() => {}); });
     refresh();
     setInterval(addSamples, STEP_S * 1000);
     // A hidden page does not poll.

@@ -5,6 +5,7 @@ import { cluster, fullName, hasSeveralClusters, redraw, refresh } from './cluste
 import { h } from './dom.js';
 import { ago, duration, percent, plural, short, size, version, whole } from './format.js';
 import { leafnodeCard, watch } from './leafnodes.js';
+import { formerNode, goneNodes } from './lost.js';
 import { charts } from './overview.js';
 import { announce, confirm, facts, icon, linkToNode, note, searchField, state } from './parts.js';
 import { sortBy, sorted, table } from './table.js';
@@ -53,8 +54,10 @@ function list() {
         h('div', { class: 'heading' }, h('h1', {}, 'Nodes'),
             h('p', {}, rows.length === cluster.nodes.length ? plural(rows.length, 'node') : `${rows.length} of ${plural(cluster.nodes.length, 'node')}`),
             searchField({ label: 'Search nodes', placeholder: 'Name, zone, state, address', value: search, oninput: (text) => { search = text; redraw(); } })),
-        rows.length === 0 ? note(cluster.nodes.length === 0 ? 'No node has registered yet.' : 'No node matches this search.')
+        goneNodes(true),
+        rows.length === 0 ? note(cluster.nodes.length === 0 ? 'No node is registered.' : 'No node matches this search.')
             : table({ label: 'Nodes', columns: shown, rows: sorted(rows, shown, sorting), sorting, keyOf: (node) => node.id }),
+        goneNodes(false),
     ];
 }
 
@@ -134,16 +137,15 @@ const named = (nodes, name) => nodes.filter((node) => node.name === name || node
 
 export function titleOf(name) {
     const nodes = named([...cluster.nodes, ...cluster.tombstones], name);
-    return nodes.length === 1 ? fullName(nodes[0]) : name;
+    const node = nodes.length === 1 ? nodes[0] : cluster.events.find((event) => event.node.id === name)?.node;
+    return node === undefined ? name : fullName(node);
 }
 
 function one(name) {
     const [node, ...others] = named(cluster.nodes, name);
     const back = h('a', { class: 'back', href: '#/nodes' }, icon('back'), 'All nodes');
     if (node === undefined) {
-        const [gone] = named(cluster.tombstones, name);
-        return [back, h('div', { class: 'heading' }, h('h1', {}, titleOf(name))),
-            note(gone ? `This node has gone ${ago(gone.since)}.` : 'No such node is registered.')];
+        return [back, h('div', { class: 'heading' }, h('h1', {}, titleOf(name))), formerNode(name)];
     }
     if (others.length > 0) {
         return [back, h('div', { class: 'heading' }, h('h1', {}, name)), note('Several nodes have this name. Choose one:'),

@@ -3,8 +3,10 @@
 import { chartCard } from './chart.js';
 import { cluster, fullName, seriesOf, sumOf } from './cluster.js';
 import { h } from './dom.js';
+import { latestEvents, linkToClient } from './events.js';
 import { ago, percent, plural, short, size, version } from './format.js';
 import { leafnodeCard, watch } from './leafnodes.js';
+import { dismissButton } from './lost.js';
 import { icon, linkToNode, note } from './parts.js';
 import { clusterPicture } from './picture.js';
 
@@ -12,14 +14,15 @@ export const title = 'Overview';
 export const { start: enter, stop: leave } = watch;
 
 function problems() {
-    if (cluster.problems.length === 0 && cluster.nodes.length === 0) return h('p', { class: 'error caution' }, icon('warning'), 'No node is registered.');
+    if (cluster.problems.length === 0 && cluster.nodes.length === 0) return null; // the next answer has the problem
     if (cluster.problems.length === 0) return h('p', { class: 'all-well' }, icon('ok'), 'No problems');
     const nameOf = (id, name) => fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
     return h('section', { class: 'problems', 'aria-label': 'Problems' },
-        h('ul', {}, cluster.problems.map(({ severity, kind, node, node_id: id, text, since }, i) => h('li', { key: `${kind} ${node} ${i}`, class: severity },
+        h('ul', {}, cluster.problems.map(({ severity, kind, node, node_id: id, text, since, clients = [] }, i) => h('li', { key: `${kind} ${node} ${i}`, class: severity },
             icon(severity), h('span', { class: 'for-readers' }, `${severity}: `),
-            node && h('strong', {}, linkToNode(id, nameOf(id, node))), h('span', { class: 'text' }, text),
-            since && h('time', { datetime: since }, ago(since))))));
+            node && h('strong', {}, linkToNode(id, nameOf(id, node))), h('span', { class: 'text' }, text,
+                clients.map((client, n) => [n === 0 ? ' Latest: ' : ', ', linkToClient(id, client)])),
+            since && h('time', { datetime: since }, ago(since)), kind === 'node_lost' && dismissButton(id)))));
 }
 
 // Large clusters use many cores.
@@ -49,13 +52,6 @@ function summary() {
         versions.length === 1 ? `version ${versions[0]}` : versions.length > 1 && `${versions.length} versions`].filter(Boolean).join(' · ');
 }
 
-function latest() {
-    return h('section', { class: 'card events' }, h('h2', {}, 'Latest events'),
-        cluster.events.length === 0 ? note('Nothing has happened yet.')
-            : h('ol', {}, cluster.events.slice(0, 12).map((event) => h('li', { key: event.key, class: event.kind },
-                h('time', { datetime: event.at }, ago(event.at)), h('span', {}, h('strong', {}, fullName(event.node)), ` ${event.text}`)))));
-}
-
 export function view() {
     const names = [...new Set(cluster.nodes.map((node) => node.cluster))];
     return [
@@ -65,7 +61,7 @@ export function view() {
         h('div', { class: 'columns' },
             h('section', { class: 'card' }, h('h2', {}, 'Nodes and routes'),
                 cluster.nodes.length === 0 ? note('Start a node with ', h('code', {}, '--lookupd'), ' and the address of this daemon.') : clusterPicture()),
-            latest()),
+            latestEvents()),
         leafnodeCard(),
     ];
 }

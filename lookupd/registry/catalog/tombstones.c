@@ -27,19 +27,35 @@ static struct tombstone *copy_of(const struct tombstone *template_of)
     return NULL;
 }
 
-/* Frees *at and all older ones. */
-static void free_from(struct tombstones *tombstones, struct tombstone **at)
+struct tombstone *tombstones_find(const struct tombstones *tombstones, const char *id)
 {
-    struct tombstone *t = *at;
+    struct tombstone *t = tombstones->first;
 
-    *at = NULL;
-    while (t != NULL) {
-        struct tombstone *next = t->next;
+    while (t != NULL && strcmp(t->id, id) != 0)
+        t = t->next;
+    return t;
+}
 
-        free_tombstone(t);
-        tombstones->count--;
-        t = next;
+void tombstones_remove(struct tombstones *tombstones, struct tombstone *tombstone)
+{
+    struct tombstone **at = &tombstones->first;
+
+    while (*at != tombstone)
+        at = &(*at)->next;
+    *at = tombstone->next;
+    free_tombstone(tombstone);
+    tombstones->count--;
+}
+
+static struct tombstone *find_least_needed(const struct tombstones *tombstones)
+{
+    struct tombstone *found = tombstones->first;
+
+    for (struct tombstone *t = found; t != NULL; t = t->next) {
+        if (t->is_lost + tombstone_is_missing(t) <= found->is_lost + tombstone_is_missing(found))
+            found = t;
     }
+    return found;
 }
 
 void tombstones_add(struct tombstones *tombstones, const struct tombstone *template_of)
@@ -49,15 +65,12 @@ void tombstones_add(struct tombstones *tombstones, const struct tombstone *templ
 
     if (added == NULL)
         return;
-    added->next = tombstones->first;
-    tombstones->first = added;
-    tombstones->count++;
-    for (size_t i = 0; i < TOMBSTONES_MAX; i++) {
-        if (*at == NULL)
-            return;
+    while (*at != NULL && (*at)->since_wall_ns > added->since_wall_ns)
         at = &(*at)->next;
-    }
-    free_from(tombstones, at);
+    added->next = *at;
+    *at = added;
+    if (++tombstones->count > TOMBSTONES_MAX)
+        tombstones_remove(tombstones, find_least_needed(tombstones));
 }
 
 void tombstones_forget(struct tombstones *tombstones, const char *id)
@@ -109,5 +122,6 @@ uint64_t tombstones_next_due(const struct tombstones *tombstones)
 
 void tombstones_fini(struct tombstones *tombstones)
 {
-    free_from(tombstones, &tombstones->first);
+    while (tombstones->first != NULL)
+        tombstones_remove(tombstones, tombstones->first);
 }

@@ -2,10 +2,11 @@
  *
  * Ownership  The list owns its texts.
  * Threads    One.
- * Limits     TOMBSTONES_MAX; the oldest are dropped first. */
+ * Limits     TOMBSTONES_MAX; the oldest are dropped first, but lost nodes after the others. */
 #ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_TOMBSTONES_H
 #define NATTER_LOOKUPD_REGISTRY_CATALOG_TOMBSTONES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -16,7 +17,10 @@ struct tombstone {
     char *id;
     char *name;
     char *cluster;
-    const char *reason; /* "left", "closed", "silent" or "tombstoned"; a string constant */
+    char zone[64];
+    const char *reason;    /* "left", "closed", "silent" or "tombstoned"; a string constant */
+    bool is_lost;          /* it left without notice */
+    uint32_t nodes_before; /* of its cluster, while that has fewer; otherwise 0 */
     uint64_t since_wall_ns;
     uint64_t until_wall_ns;
     uint64_t until_ns;
@@ -26,6 +30,17 @@ struct tombstones {
     struct tombstone *first; /* the newest */
     size_t count;
 };
+
+/* Whether the node is a problem: see lost_nodes.h. */
+static inline bool tombstone_is_missing(const struct tombstone *tombstone)
+{
+    return tombstone->nodes_before > 0;
+}
+
+/* NULL if there is none. */
+struct tombstone *tombstones_find(const struct tombstones *tombstones, const char *id);
+
+void tombstones_remove(struct tombstones *tombstones, struct tombstone *tombstone); /* frees it */
 
 /* Adds a copy of <template_of>. Does nothing if memory runs out. */
 void tombstones_add(struct tombstones *tombstones, const struct tombstone *template_of);

@@ -31,11 +31,11 @@ double json_read_seconds(const json_t *object, const char *name)
                : 0;
 }
 
-uint64_t json_read_time_ns(const json_t *object, const char *name)
+uint64_t json_parse_time_ns(const char *text)
 {
     struct tm tm = {0};
     struct tm zone = {0};
-    const char *rest = strptime(json_read_text(object, name), "%Y-%m-%dT%H:%M:%S", &tm);
+    const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &tm);
     uint64_t fraction_ns = 0;
     int64_t seconds;
 

@@ -34,6 +34,11 @@ static inline const char *json_read_text(const json_t *object, const char *name)
 double json_read_seconds(const json_t *object, const char *name);
 
 /* Converts an RFC 3339 time, such as "2027-01-07T22:48:38.25+01:00", to nanoseconds since 1970. 0 if it is none. */
-uint64_t json_read_time_ns(const json_t *object, const char *name);
+uint64_t json_parse_time_ns(const char *text);
+
+static inline uint64_t json_read_time_ns(const json_t *object, const char *name)
+{
+    return json_parse_time_ns(json_read_text(object, name));
+}
 
 #endif

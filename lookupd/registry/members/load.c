@@ -13,6 +13,7 @@ struct field {
 
 static const struct field fields[] = {
     {NULL, "connections", offsetof(struct load, connections)},
+    {NULL, "total_connections", offsetof(struct load, total_connections)},
     {NULL, "subscriptions", offsetof(struct load, subscriptions)},
     {NULL, "mem", offsetof(struct load, mem_bytes)},
     {NULL, "slow_consumers", offsetof(struct load, slow_consumers)},

@@ -19,6 +19,7 @@ struct load {
     uint64_t at_wall_ns; /* when the report arrived; 0: no report yet */
     uint64_t at_ns;      /* the same, monotonic; set by the session */
     uint64_t connections;
+    uint64_t total_connections; /* since the server started */
     uint64_t subscriptions;
     double cpu; /* percent of one processor */
     uint64_t mem_bytes;

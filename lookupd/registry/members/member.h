@@ -12,6 +12,7 @@
 #include "lib/nats/server_info.h"
 #include "lookupd/registry/members/condition.h"
 #include "lookupd/registry/members/ignored_interest.h"
+#include "lookupd/registry/members/incident_watch.h"
 #include "lookupd/registry/members/load.h"
 
 #include <stdbool.h>
@@ -52,6 +53,7 @@ struct member {
     uint32_t sent_clients;       /* clients sent there since the last load report */
     uint32_t connecting_clients; /* clients sent earlier that are still connecting */
     struct balance_trial balance;
+    struct incident_watch watch;
     bool is_lame_duck;               /* reported in its INFO */
     bool is_drained;                 /* set by the operator on this daemon */
     uint64_t tombstoned_until_ns;    /* set by the operator on this daemon; 0: not tombstoned */

@@ -6,6 +6,7 @@
 #include "lib/nats/nkey.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/gossip.h"
+#include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/registration.h"
 #include "lookupd/registry/members/server_session.h"
@@ -13,6 +14,7 @@
 #include <assert.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* If a member with more subjects than this leaves, one "reset" event replaces the single events. */
 #define SUBJECT_EVENTS_MAX (EVENT_LOG_EVENTS / 2)
@@ -55,6 +57,8 @@ void registry_fini(struct registry *registry)
     tombstones_fini(&registry->tombstones);
     event_log_fini(&registry->events);
     history_fini(&registry->history);
+    incidents_fini(&registry->incidents);
+    free(registry->daemons.items);
     timers_fini(&registry->timers);
 }
 
@@ -72,17 +76,6 @@ void registry_set_time(struct registry *registry, uint64_t now_ns, uint64_t wall
     if (now_ns > registry->now_ns)
         registry->now_ns = now_ns;
     registry->wall_ns = wall_ns;
-}
-
-/* If the timer cannot be set, the tombstone expires together with the next one. */
-static void rearm_tombstones(struct registry *registry)
-{
-    uint64_t due = tombstones_next_due(&registry->tombstones);
-
-    if (due == UINT64_MAX)
-        timers_cancel(&registry->timers, &registry->tombstones_end);
-    else
-        timers_set(&registry->timers, &registry->tombstones_end, due);
 }
 
 static void record_load(struct registry *registry, const struct member *member)
@@ -118,6 +111,7 @@ static void warn_without_load(struct member *member)
     if (member->has_no_load || !member_lacks_load(member))
         return;
     member->has_no_load = true;
+    incident_watch_joined(member);
     log_event(LOG_WARN, "node.no_load",
               "name=\"%s\" id=%s reason=\"the node answers no requests in the account %s: set "
               "system_account to the same value as on the node\"",
@@ -174,8 +168,7 @@ void registry_tick(struct registry *registry)
 
     while ((timer = timers_take_due(&registry->timers, registry->now_ns)) != NULL) {
         if (timer == &registry->tombstones_end) {
-            tombstones_expire(&registry->tombstones, registry->now_ns);
-            rearm_tombstones(registry);
+            lost_nodes_expire(registry);
             continue;
         }
         server_session_tick(
@@ -228,17 +221,6 @@ struct member *registry_find(const struct registry *registry, struct bytes id_or
     return found;
 }
 
-bool registry_is_lost(const struct registry *registry, const struct tombstone *tombstone)
-{
-    bool is_lost =
-        strcmp(tombstone->reason, "closed") == 0 || strcmp(tombstone->reason, "silent") == 0;
-
-    for (const struct member *m = registry->members; m != NULL && is_lost; m = m->next)
-        is_lost = strcmp(member_name(m), tombstone->name) != 0 ||
-                  strcmp(member_cluster(m), tombstone->cluster) != 0;
-    return is_lost;
-}
-
 bool registry_join(struct registry *registry, struct member *member)
 {
     struct server_session *session = member->session;
@@ -262,7 +244,8 @@ bool registry_join(struct registry *registry, struct member *member)
         random_below(&registry->random, SERVER_SESSION_GOSSIP_NS / CLOCK_NS_A_MS) * CLOCK_NS_A_MS;
     session->out.max = SERVER_SESSION_OUT_MAX;
     server_session_rearm(session);
-    tombstones_forget(&registry->tombstones, member->info.server_id);
+    member->watch.is_draining = member->is_lame_duck;
+    lost_nodes_joined(registry, member);
     events_joined(registry, member);
     registry_gossip_announce(registry, member);
     return true;
@@ -278,25 +261,6 @@ static void unlink_member(struct registry *registry, struct member *member)
     LIST_REMOVE(member);
     registry->member_count--;
     member->session->member = NULL;
-}
-
-static void add_tombstone(struct registry *registry, const struct member *member,
-                          const char *reason)
-{
-    uint64_t duration_ns = (uint64_t)registry->options->tombstone_for_ns;
-    bool is_tombstoned = member_state(registry, member) == MEMBER_TOMBSTONED;
-    struct tombstone tombstone = {
-        .id = (char *)(uintptr_t)member->info.server_id,
-        .name = (char *)(uintptr_t)member_name(member),
-        .cluster = (char *)(uintptr_t)member_cluster(member),
-        .reason = is_tombstoned ? "tombstoned" : reason,
-        .since_wall_ns = registry->wall_ns,
-        .until_wall_ns = registry->wall_ns + duration_ns,
-        .until_ns = registry->now_ns + duration_ns,
-    };
-
-    tombstones_add(&registry->tombstones, &tombstone);
-    rearm_tombstones(registry);
 }
 
 static void report_lost_interest(void *arg, const struct holding *holding,
@@ -338,7 +302,7 @@ void registry_part(struct registry *registry, struct member *member, const char 
     (void)forget_subjects(registry, member, UINT32_MAX);
     registry->counts.left += has_left;
     registry->counts.lost += !has_left;
-    add_tombstone(registry, member, reason);
+    lost_nodes_left(registry, member, reason);
     events_left(registry, member, reason);
     if (member->needs_reset)
         events_reset(registry, member);
@@ -352,6 +316,7 @@ void registry_state_changed(struct registry *registry, struct member *member)
 {
     member->state_since_wall_ns = registry->wall_ns;
     events_changed(registry, member);
+    incident_watch_state(member);
 }
 
 /* --- commands of the operator ----------------------------------------------------------------- */

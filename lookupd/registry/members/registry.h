@@ -2,8 +2,8 @@
  *
  * It holds the registered servers, their clusters and interest, the running services, the
  * servers that left recently, the latest changes (event_log.h), and the load of the last minutes. Conversations with servers
- * (server_session.h) fill it; the gate (gate.h) and the HTTP API (lookupd/api) read it. Nothing is
- * saved: after a restart, servers register again.
+ * (server_session.h) fill it; the gate (gate.h) and the HTTP API (lookupd/api) read it. After a restart,
+ * servers register again; only incidents (incidents.h) may be saved.
  *
  *     session --> member --interest--> subjects --"$SRV.PING.name.id"--> services
  *                    \---- joins, leaves -----> tombstones, event log
@@ -21,9 +21,11 @@
 #include "lib/base/timers.h"
 #include "lookupd/registry/catalog/event_log.h"
 #include "lookupd/registry/catalog/history.h"
+#include "lookupd/registry/catalog/incidents.h"
 #include "lookupd/registry/catalog/subjects.h"
 #include "lookupd/registry/catalog/tombstones.h"
 #include "lookupd/registry/catalog/zones.h"
+#include "lookupd/registry/members/daemons.h"
 #include "lookupd/registry/members/instances.h"
 #include "lookupd/registry/members/requests.h"
 
@@ -60,6 +62,7 @@ struct registry_options {
     bool balances_clients;      /* see lookupd/registry/gate/balance.h */
     /* for statistics; the simulator checks every message, and does not expect these */
     bool asks_new_services;
+    bool gathers_incidents; /* from nodes and other daemons; off in the simulator, too */
 };
 
 struct registry_counts {
@@ -109,6 +112,9 @@ struct registry {
     struct timer tombstones_end; /* when the first tombstone expires */
     struct event_log events;
     struct history history;
+    struct incidents incidents;
+    struct daemons daemons;
+    bool is_closing; /* set by the runtime: it closes all sessions, and these nodes are not lost */
     struct requests requests;   /* to nodes and micro-services */
     struct instances instances; /* of micro-services */
     struct timers timers;       /* one for each session, and tombstones_end */
@@ -142,9 +148,6 @@ struct member *registry_find_id(const struct registry *registry, struct bytes id
 
 /* Finds a member by its ID, or by its name if that is unique. NULL if there is none. */
 struct member *registry_find(const struct registry *registry, struct bytes id_or_name);
-
-/* Whether the server left without notice, and none with its name has registered since. */
-bool registry_is_lost(const struct registry *registry, const struct tombstone *tombstone);
 
 /* Commands of the operator. member.h describes their effect. */
 void registry_drain(struct registry *registry, struct member *member);

@@ -335,6 +335,8 @@ static void store_load_report(struct server_session *session, const struct event
     member_set_routes(member, &routes);
     split_note(session->registry, member);
     session->registry->counts.loads++;
+    incident_watch_load(member);
+    daemons_announce(member);
 }
 
 static void handle_shutdown(struct server_session *session)
@@ -361,6 +363,8 @@ static enum status on_message(struct server_session *session, const struct route
         store_load_report(session, &e->message);
     else if (is_own_event(session, subject, "SHUTDOWN"))
         handle_shutdown(session);
+    else if (bytes_equal_str(subject, SERVER_INFO_LOOKUPD_SUBJECT))
+        daemons_receive(session->member, e->message.payload);
     return STATUS_OK;
 }
 

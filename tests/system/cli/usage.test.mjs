@@ -17,6 +17,8 @@ const lookupdCommands = {
     drain: 'NODE',
     undrain: 'NODE',
     tombstone: 'NODE',
+    dismiss: 'NODE',
+    incidents: '[TEXT]',
 }
 
 test('--help lists commands, variables and exit statuses', async () => {

@@ -53,6 +53,7 @@ Test(api_history, keeps_the_figures_of_a_lost_node)
     expect_part("/history?samples=2", "nodes.0.connections", "[2,null]");
     pass(600);
     expect_part("/history", "nodes", "[]");
+    sleep_through(24 * 3600); /* its tombstone */
     cr_expect_eq(registry_next_due(&fixture.registry), UINT64_MAX);
 }
 
@@ -240,6 +241,7 @@ Test(api_problems, cluster_that_is_split)
 
 Test(api_problems, refused_logins_are_one_entry)
 {
+    reports(server_registers("c"), 0, 0);
     fixture.options.user = "ruth";
     fixture.options.password = "secret";
     for (unsigned i = 0; i < 1000; i++) {

@@ -92,13 +92,15 @@ Test(api_nodes, nodes_that_left_are_listed_as_tombstones)
     server_leaves(server_registers_with("b", "farm", ""));
     expect_part("/nodes", "tombstones",
                 "[{\"id\":\"b\",\"name\":\"name-b\",\"cluster\":\"farm\",\"reason\":\"closed\","
-                "\"since\":\"2026-11-30T22:55:26.123Z\",\"until\":\"2026-11-30T22:56:26.123Z\"},"
+                "\"zone\":\"\",\"lost\":true,\"missing\":true,"
+                "\"since\":\"2026-11-30T22:55:26.123Z\",\"until\":\"2026-12-01T22:55:26.123Z\"},"
                 "{\"id\":\"a\",\"name\":\"name-a\",\"cluster\":\"shop\",\"reason\":\"left\","
+                "\"zone\":\"\",\"lost\":false,\"missing\":false,"
                 "\"since\":\"2026-11-30T22:55:26.123Z\",\"until\":\"2026-11-30T22:56:26.123Z\"}]");
     expect_part("/nodes?cluster=shop", "tombstones.0.id", "\"a\"");
     cr_expect_str_eq(part_of("/nodes?cluster=shop", "tombstones.1"), "nothing");
     pass(60.1);
-    expect_part("/nodes", "tombstones", "[]");
+    expect_part("/nodes?cluster=shop", "tombstones", "[]");
 }
 
 Test(api_nodes, drain_and_undrain_change_the_state)

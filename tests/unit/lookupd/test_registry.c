@@ -65,9 +65,9 @@ Test(registry, silent_server_is_counted_as_lost)
 
 Test(registry, tombstones_expire)
 {
-    server_leaves(server_registers("a"));
+    server_leaves(server_registers_with("a", "shop", ",\"ldm\":true"));
     pass(30);
-    server_leaves(server_registers("b"));
+    server_leaves(server_registers_with("b", "shop", ",\"ldm\":true"));
     cr_expect_eq(fixture.registry.tombstones.count, 2);
     cr_expect_str_eq(fixture.registry.tombstones.first->name, "name-b");
     cr_expect_str_eq(fixture.registry.tombstones.first->cluster, "shop");

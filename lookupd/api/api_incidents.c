@@ -1,0 +1,211 @@
+/* /incidents: what has happened to nodes and clients, the latest first. /daemons: this lookup daemon and the others. */
+#include "lib/base/conf.h"
+#include "lib/nats/version.h"
+#include "lookupd/api/call.h"
+#include "lookupd/api/endpoints.h"
+#include "lookupd/api/json_put.h"
+#include "lookupd/registry/members/incident_json.h"
+#include "lookupd/registry/members/json_read.h"
+
+#include <stdio.h>
+
+struct incident_filter {
+    uint64_t since_ns;
+    uint64_t until_ns;
+    bool kinds[INCIDENT_KINDS];
+    char node[CALL_CLUSTER_SIZE];
+    char account[CALL_ACCOUNT_SIZE];
+    char cluster[CALL_CLUSTER_SIZE];
+    char search[256];
+};
+
+/* --- parameters ------------------------------------------------------------------------------- */
+
+/* Reads a time, or a duration before now. Leaves *out_ns unchanged if the parameter is missing. */
+static bool read_moment(struct api_call *call, const char *name, const char *error,
+                        uint64_t *out_ns)
+{
+    uint64_t wall_ns = call->registry->wall_ns;
+    char text[64];
+    int64_t ago_ns;
+
+    if (!call_text(call, name, text, sizeof text))
+        return false;
+    if (text[0] == '\0')
+        return true;
+    if (conf_parse_duration(bytes_of_str(text), &ago_ns) && ago_ns >= 0) {
+        *out_ns = wall_ns > (uint64_t)ago_ns ? wall_ns - (uint64_t)ago_ns : 0;
+        return true;
+    }
+    *out_ns = json_parse_time_ns(text);
+    if (*out_ns == 0)
+        call_refuse(call, 400, error);
+    return *out_ns != 0;
+}
+
+/* "node.lost", or one of its two words. */
+static bool names_kind(struct bytes word, enum incident_kind kind)
+{
+    struct bytes rest = bytes_of_str(incident_kind_name(kind));
+
+    return bytes_equal(word, rest) || bytes_equal(word, bytes_take_until(&rest, '.')) ||
+           bytes_equal(word, rest);
+}
+
+static bool read_kinds(struct api_call *call, bool kinds[INCIDENT_KINDS])
+{
+    char text[256];
+    struct bytes rest;
+
+    if (!call_text(call, "kind", text, sizeof text))
+        return false;
+    for (rest = bytes_of_str(text[0] == '\0' ? "node,client" : text); rest.len > 0;) {
+        struct bytes word = bytes_take_until(&rest, ',');
+        bool is_known = false;
+
+        for (enum incident_kind kind = 0; kind < INCIDENT_KINDS; kind++) {
+            if (names_kind(word, kind))
+                kinds[kind] = is_known = true;
+        }
+        if (!is_known) {
+            call_refuse(call, 400, "INVALID_ARG_KIND");
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool read_incident_filter(struct api_call *call, struct incident_filter *filter)
+{
+    *filter = (struct incident_filter){.until_ns = UINT64_MAX};
+    return read_moment(call, "since", "INVALID_ARG_SINCE", &filter->since_ns) &&
+           read_moment(call, "until", "INVALID_ARG_UNTIL", &filter->until_ns) &&
+           read_kinds(call, filter->kinds) &&
+           call_text(call, "node", filter->node, sizeof filter->node) &&
+           call_text(call, "account", filter->account, sizeof filter->account) &&
+           call_text(call, "cluster", filter->cluster, sizeof filter->cluster) &&
+           call_text(call, "search", filter->search, sizeof filter->search);
+}
+
+/* --- GET /incidents --------------------------------------------------------------------------- */
+
+#define WORDS_SIZE (INCIDENT_TEXT_MAX + 80)
+
+/* Says what happened, after the name of the node or client. */
+static void describe_incident(const struct incident *incident, char out[WORDS_SIZE])
+{
+    static const char *const words[INCIDENT_KINDS] = {
+        [INCIDENT_JOINED] = "joined",
+        [INCIDENT_LEFT] = "left",
+        [INCIDENT_LOST] = "was lost",
+        [INCIDENT_RETURNED] = "is back",
+        [INCIDENT_REPLACED] = "was replaced: the cluster has as many nodes as before",
+        [INCIDENT_DISMISSED] = "was dismissed",
+        [INCIDENT_DRAINED] = "was drained",
+        [INCIDENT_UNDRAINED] = "was undrained",
+        [INCIDENT_CUT_OFF] = "was cut off",
+    };
+    const char *reason = incident->texts[INCIDENT_REASON];
+    const char *by = incident->texts[INCIDENT_BY];
+
+    if (incident->kind == INCIDENT_LOST)
+        reason = strcmp(reason, "silent") == 0 ? "it stopped answering"
+                                               : "it disconnected without notice";
+    if (by[0] != '\0')
+        snprintf(out, WORDS_SIZE, "%s by %s", words[incident->kind], by);
+    else if (incident->kind == INCIDENT_DRAINED) /* also by a signal, when it stops */
+        snprintf(out, WORDS_SIZE, "began to drain");
+    else
+        snprintf(out, WORDS_SIZE, "%s%s%s", words[incident->kind], reason[0] ? ": " : "", reason);
+}
+
+static bool contains_text(const struct incident *incident, const char *search)
+{
+    char words[WORDS_SIZE];
+
+    for (size_t i = 0; i < INCIDENT_TEXTS; i++) {
+        if (i != INCIDENT_SEEN_BY && i != INCIDENT_NODE_ID &&
+            strcasestr(incident->texts[i], search) != NULL)
+            return true;
+    }
+    describe_incident(incident, words);
+    return strcasestr(words, search) != NULL;
+}
+
+static bool passes_filter(const struct incident *incident, const struct incident_filter *filter)
+{
+    const char *const *texts = incident->texts;
+
+    return filter->kinds[incident->kind] && incident->at_ns <= filter->until_ns &&
+           call_wants(filter->cluster, texts[INCIDENT_CLUSTER]) &&
+           call_wants(filter->account, texts[INCIDENT_ACCOUNT]) &&
+           (call_wants(filter->node, texts[INCIDENT_NODE]) ||
+            call_wants(filter->node, texts[INCIDENT_NODE_ID])) &&
+           (filter->search[0] == '\0' || contains_text(incident, filter->search));
+}
+
+void api_incidents(struct api_call *call)
+{
+    struct incidents *incidents = &call->registry->incidents;
+    struct buffer *out = &call->reply->body;
+    struct incident_filter filter;
+    struct page page;
+    size_t first;
+
+    if (!read_incident_filter(call, &filter) || !call_page(call, &page))
+        return;
+    incidents_expire(incidents, call->registry->wall_ns);
+    first = incidents_find_time(incidents, filter.since_ns);
+    buffer_put_str(out, "{\"incidents\":[");
+    for (size_t i = incidents->count; i > first;) {
+        const struct incident *incident = incidents->entries[--i].incident;
+        char words[WORDS_SIZE];
+
+        if (!passes_filter(incident, &filter) || !page_takes(&page))
+            continue;
+        describe_incident(incident, words);
+        json_put_comma(out);
+        incident_json_begin(out, incident);
+        json_put_str(out, ",\"text\":", words);
+        buffer_put_str(out, "}");
+    }
+    page_end(&page, out);
+}
+
+/* --- GET /daemons ----------------------------------------------------------------------------- */
+
+static void put_daemon(struct buffer *out, const struct other_daemon *daemon, const char *state)
+{
+    json_put_comma(out);
+    json_put_str(out, "{\"id\":", daemon->id);
+    json_put_str(out, ",\"name\":", daemon->name);
+    json_put_str(out, ",\"version\":", daemon->version);
+    json_put_str(out, ",\"state\":", state);
+    json_put_number(out, ",\"nodes\":", daemon->nodes);
+    json_put_time(out, ",\"started\":", daemon->started_wall_ns);
+    json_put_time(out, ",\"heard\":", daemon->heard_wall_ns);
+    buffer_put_str(out, "}");
+}
+
+void api_daemons(struct api_call *call)
+{
+    const struct registry *registry = call->registry;
+    struct buffer *out = &call->reply->body;
+    struct other_daemon self = {.version = NATTER_VERSION,
+                                .started_wall_ns = registry->started_wall_ns,
+                                .nodes = registry->member_count,
+                                .heard_wall_ns = registry->wall_ns};
+
+    snprintf(self.id, sizeof self.id, "%s", registry->server_id);
+    snprintf(self.name, sizeof self.name, "%s", registry->name);
+    buffer_put_str(out, "{\"daemons\":[");
+    put_daemon(out, &self, "up");
+    for (size_t i = 0; i < registry->daemons.count; i++) {
+        const struct other_daemon *daemon = &registry->daemons.items[i];
+
+        if (daemons_is_shown(registry, daemon))
+            put_daemon(out, daemon, daemons_is_silent(registry, daemon) ? "silent" : "up");
+    }
+    json_put_number(out, "],\"incidents\":{\"changes\":", registry->incidents.last);
+    buffer_printf(out, ",\"saved\":%s}}", registry->incidents.is_saved ? "true" : "false");
+}

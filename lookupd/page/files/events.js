@@ -1,0 +1,98 @@
+// events: what has happened to nodes and clients in the last days. The whole list, and its beginning for other views.
+
+import { cluster, fullName, redraw } from './cluster.js';
+import { h } from './dom.js';
+import { ago, plural, whole } from './format.js';
+import { readEvents } from './incidents.js';
+import { addressOf, icon, linkToNode, note, searchField, selectField } from './parts.js';
+import { poll } from './poll.js';
+
+export const title = 'Events';
+
+const POLL_MS = 3000;
+const TYPING_MS = 200;
+const PAGE = 100;
+const LATEST = 8;
+const LATEST_CLIENTS = 4; // of these, if nodes have events too
+
+const KINDS = [['', 'Everything'], ['lost,returned,replaced,dismissed', 'Lost nodes'], ['drained,undrained', 'Drains'],
+    ['client', 'Clients cut off'], ['joined,left', 'Nodes that joined or left']];
+const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['15m', 'Last 15 minutes']];
+
+// --- one event
+
+const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
+
+export const linkToClient = (nodeId, { cid, name }) => h('a', { href: `${addressOf('clients', nodeId)}/${cid}` }, h('bdi', {}, name || `client ${cid}`));
+
+function sentence({ node, client, what }) {
+    const nodeLink = linkToNode(node.id, fullName(node));
+    return h('span', { class: 'what' }, client === null ? [h('strong', {}, nodeLink), ` ${what}`]
+        : [h('strong', {}, linkToClient(node.id, client)), ' on ', nodeLink, ` ${what}`]);
+}
+
+const details = ({ account, user, ip }) => h('span', { class: 'more' },
+    [['account ', account], ['user ', user], ['', ip]].filter(([, value]) => value).map(([name, value], i) => [i > 0 && ' · ', name, h('bdi', {}, value)]));
+
+// --- the latest, for the overview and the page of a node
+
+export function latestEvents(nodeId) {
+    const all = cluster.events.filter((event) => nodeId === undefined || event.node.id === nodeId);
+    let clients = Math.max(LATEST_CLIENTS, LATEST - all.filter((event) => event.client === null).length);
+    const shown = all.filter((event) => event.client === null || clients-- > 0).slice(0, LATEST);
+    return h('section', { class: 'card latest' }, h('h2', {}, 'Latest events', h('a', { href: '#/events' }, 'All events', icon('right'))),
+        shown.length === 0 ? note('Nothing has happened yet.')
+            : h('ol', {}, shown.map((event) => h('li', { key: event.key, class: `event ${event.severity}` }, icon(event.severity), sentence(event),
+                h('time', { datetime: event.at, title: new Date(event.at).toString() }, ago(event.at))))));
+}
+
+// --- the view
+
+const query = { kind: '', since: '', search: '', offset: 0, limit: PAGE };
+let list = null; // { events, total }
+let problem = null;
+
+const polling = poll(() => readEvents(query), (answer, text) => {
+    list = answer ?? list;
+    problem = text;
+    return POLL_MS;
+});
+
+export const enter = () => polling.start();
+export const leave = polling.stop;
+
+function ask(changes, delayMs) {
+    Object.assign(query, { offset: 0 }, changes);
+    polling.start(delayMs);
+    redraw();
+}
+
+const row = (event) => h('li', { key: event.key, class: `event ${event.severity}` },
+    h('time', { class: 'clock', datetime: event.at, title: event.at }, timeOfDay.format(new Date(event.at))), icon(event.severity),
+    h('span', { class: 'text' }, sentence(event), event.client !== null && details(event.client)), h('span', { class: 'ago' }, ago(event.at)));
+
+const days = () => [...Map.groupBy(list.events, (event) => day.format(new Date(event.at)))].map(([name, events]) =>
+    h('section', { key: name, class: 'card' }, h('h2', {}, name), h('ol', {}, events.map(row))));
+
+const pages = () => (list.total > PAGE || query.offset > 0) && h('div', { class: 'pages' },
+    h('button', { type: 'button', disabled: query.offset === 0, onclick: () => ask({ offset: query.offset - PAGE }) }, 'Newer'),
+    `${whole(query.offset + 1)} to ${whole(Math.min(query.offset + PAGE, list.total))}`,
+    h('button', { type: 'button', disabled: query.offset + PAGE >= list.total, onclick: () => ask({ offset: query.offset + PAGE }) }, 'Older'));
+
+function content() {
+    if (list === null) return problem === null && note('Reading the events…');
+    if (list.total === 0) return note(query.kind || query.since || query.search ? 'No event matches.' : 'Nothing has happened yet.');
+    return [days(), pages()];
+}
+
+export const view = () => [
+    h('div', { class: 'heading' }, h('h1', {}, 'Events'), h('p', {}, list !== null && plural(list.total, 'event')),
+        selectField({ label: 'Show', value: query.kind, options: KINDS, onchange: (kind) => ask({ kind }) }),
+        selectField({ label: 'Time', value: query.since, options: TIMES, onchange: (since) => ask({ since }) }),
+        searchField({ label: 'Search events', placeholder: 'Node, client, account, reason', value: query.search, oninput: (search) => ask({ search }, TYPING_MS) })),
+    problem !== null && h('p', { class: 'error', role: 'alert' }, icon('critical'), problem),
+    content(),
+    h('p', { key: 'about', class: 'about' }, `Times are in your time zone, ${timeOfDay.resolvedOptions().timeZone}.`, cluster.incidents?.saved === false
+        && [' This lookup daemon does not save events: see its option ', h('code', {}, 'incidents_file'), '.']),
+];

@@ -1,0 +1,30 @@
+// incidents: reads /incidents, as events for the views and the charts.
+//
+// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client }. <text> is a whole sentence, and <what> its
+// part after the name. <client> is null or { cid, name, user, account, ip }.
+
+import { get } from './api.js';
+
+const NODE_EVENTS = 100;
+const CLIENT_EVENTS = 30;
+
+const SEVERITIES = { 'node.lost': 'critical', 'client.cut_off': 'warning', 'node.drained': 'draining',
+    'node.joined': 'ok', 'node.returned': 'ok', 'node.replaced': 'ok', 'node.undrained': 'ok' };
+
+function eventOf({ at, kind, text: what, node: name = '', node_id: id, cluster = '', cid, client: clientName, user, account, ip }) {
+    const client = kind.startsWith('client.') ? { cid, name: clientName ?? `client ${cid}`, user, account, ip } : null;
+    return { key: `${kind} ${id} ${cid} ${at}`, at, kind, severity: SEVERITIES[kind] ?? 'info', what, node: { id, name, cluster }, client,
+        text: client === null ? `${name} ${what}` : `${client.name} on ${name} ${what}` };
+}
+
+// <query> has the parameters of /incidents.
+export async function readEvents(query) {
+    const { incidents, total } = await get(`incidents?${new URLSearchParams(query)}`);
+    return { events: incidents.map(eventOf), total };
+}
+
+// The newest first. A crowd of clients does not hide what has happened to nodes.
+export async function readLatestEvents() {
+    const lists = await Promise.all([readEvents({ kind: 'node', limit: NODE_EVENTS }), readEvents({ kind: 'client', limit: CLIENT_EVENTS })]);
+    return lists.flatMap((list) => list.events).sort((a, b) => Date.parse(b.at) - Date.parse(a.at));
+}

@@ -1,0 +1,99 @@
+/* incidents: what has happened to nodes and clients in the last days, in the order of time.
+ *
+ * Several lookup daemons see the same incident, each at a slightly different time. The list keeps it once.
+ *
+ * Ownership  The list owns its incidents. A pointer to one is valid until the next change.
+ * Threads    One.
+ * Limits     Incidents of nodes and those of clients have INCIDENTS_MAX and INCIDENTS_BYTES_MAX each, so neither can push out the
+ *            other. At a limit, the account with the most incidents loses its oldest. For nodes, the most frequent kind does.
+ * Cost       Adding looks at each entry once. */
+#ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
+#define NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
+
+#include "lib/base/clock.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define INCIDENTS_MAX 5000
+#define INCIDENTS_BYTES_MAX ((size_t)1 << 20) /* of their texts */
+#define INCIDENTS_KEPT_NS (CLOCK_NS_A_SECOND * 3600 * 24 * 7)
+#define INCIDENTS_SAME_NS (CLOCK_NS_A_SECOND * 30) /* two daemons see one incident within this */
+#define INCIDENTS_SHARES 1024                      /* accounts with the same hash count as one */
+#define INCIDENT_TEXT_MAX 255                      /* bytes; longer texts are cut */
+
+enum incident_kind {
+    INCIDENT_JOINED,
+    INCIDENT_LEFT,
+    INCIDENT_LOST,
+    INCIDENT_RETURNED, /* the same process as the lost one */
+    INCIDENT_REPLACED, /* the cluster has as many nodes as before it was lost */
+    INCIDENT_DISMISSED,
+    INCIDENT_DRAINED,
+    INCIDENT_UNDRAINED,
+    INCIDENT_CUT_OFF, /* a client */
+    INCIDENT_KINDS
+};
+
+enum incident_text {
+    INCIDENT_CLUSTER,
+    INCIDENT_NODE,
+    INCIDENT_NODE_ID,
+    INCIDENT_ZONE, /* of a node that is gone */
+    INCIDENT_REASON,
+    INCIDENT_BY, /* a user of the HTTP API */
+    INCIDENT_CLIENT,
+    INCIDENT_USER,
+    INCIDENT_ACCOUNT,
+    INCIDENT_IP,
+    INCIDENT_SEEN_BY, /* the beginning of a daemon's ID */
+    INCIDENT_TEXTS
+};
+
+struct incident {
+    enum incident_kind kind;
+    uint64_t at_ns;  /* wall clock, in whole milliseconds */
+    uint64_t cid;    /* INCIDENT_CUT_OFF */
+    uint32_t nodes;  /* INCIDENT_LOST: the size of the cluster before; 0: no node is missing */
+    uint64_t number; /* set by the list: counts its changes, from 1 */
+    const char *texts[INCIDENT_TEXTS]; /* in the list never NULL, and printable UTF-8 */
+};
+
+struct incident_entry {
+    struct incident *incident;
+    uint32_t node_hash; /* bytes_hash() of the node's ID */
+    uint16_t share;
+    bool is_of_client;
+};
+
+struct incident_budget {
+    size_t count;
+    size_t bytes;
+    uint16_t shares[INCIDENTS_SHARES]; /* incidents of each account, or kind */
+};
+
+/* All zero: empty. */
+struct incidents {
+    struct incident_entry *entries; /* the oldest first */
+    size_t count;
+    size_t cap;
+    uint64_t last;                     /* the highest number */
+    struct incident_budget budgets[2]; /* by is_of_client */
+    bool is_saved;                     /* set by the runtime: its last write to a file worked */
+};
+
+/* Adds a copy of <incident>, whose texts may be NULL. Returns false if it is known already, too old, more than an hour ahead of
+ * <wall_ns>, or if memory runs out. A known incident learns who caused it, if that was missing; then it gets a new number. */
+bool incidents_add(struct incidents *incidents, const struct incident *incident, uint64_t wall_ns);
+
+/* Removes those that are older than INCIDENTS_KEPT_NS. */
+void incidents_expire(struct incidents *incidents, uint64_t wall_ns);
+
+/* The index of the first incident at or after this time. <count> if there is none. */
+size_t incidents_find_time(const struct incidents *incidents, uint64_t wall_ns);
+
+const char *incident_kind_name(enum incident_kind kind); /* such as "node.lost" */
+
+void incidents_fini(struct incidents *incidents);
+
+#endif

@@ -1,0 +1,76 @@
+#include "lookupd/registry/members/incident_json.h"
+
+#include "lib/base/json_text.h"
+#include "lookupd/registry/members/json_read.h"
+#include "lookupd/registry/members/lost_nodes.h"
+
+#define LINE_BYTES_MAX 8192
+
+static const char *const text_names[INCIDENT_TEXTS] = {
+    [INCIDENT_CLUSTER] = "cluster", [INCIDENT_NODE] = "node",       [INCIDENT_NODE_ID] = "node_id",
+    [INCIDENT_REASON] = "reason",   [INCIDENT_BY] = "by",           [INCIDENT_CLIENT] = "client",
+    [INCIDENT_USER] = "user",       [INCIDENT_ACCOUNT] = "account", [INCIDENT_IP] = "ip",
+    [INCIDENT_SEEN_BY] = "seen_by", [INCIDENT_ZONE] = "zone",
+};
+
+void incident_json_begin(struct buffer *out, const struct incident *incident)
+{
+    char at[CLOCK_TEXT_SIZE];
+
+    clock_write(incident->at_ns, at);
+    buffer_printf(out, "{\"at\":\"%s\",\"kind\":\"%s\"", at, incident_kind_name(incident->kind));
+    for (size_t i = 0; i < INCIDENT_TEXTS; i++) {
+        if (incident->texts[i][0] == '\0')
+            continue;
+        buffer_printf(out, ",\"%s\":", text_names[i]);
+        json_text_put(out, bytes_of_str(incident->texts[i]));
+    }
+    if (incident->cid != 0)
+        buffer_printf(out, ",\"cid\":%llu", (unsigned long long)incident->cid);
+    if (incident->nodes != 0)
+        buffer_printf(out, ",\"nodes\":%u", incident->nodes);
+}
+
+bool incident_json_read(const json_t *object, struct incident *out)
+{
+    const char *kind = json_read_text(object, "kind");
+
+    *out = (struct incident){.at_ns = json_read_time_ns(object, "at"),
+                             .cid = json_read_number(object, "cid"),
+                             .nodes = (uint32_t)json_read_number(object, "nodes")};
+    while (out->kind < INCIDENT_KINDS && strcmp(incident_kind_name(out->kind), kind) != 0)
+        out->kind++;
+    for (size_t i = 0; i < INCIDENT_TEXTS; i++)
+        out->texts[i] = json_read_text(object, text_names[i]);
+    return out->kind < INCIDENT_KINDS && out->at_ns != 0 && out->texts[INCIDENT_NODE_ID][0] != '\0';
+}
+
+void incident_json_write_lines(struct buffer *out, const struct incidents *incidents,
+                               uint64_t after)
+{
+    for (size_t i = 0; i < incidents->count; i++) {
+        if (incidents->entries[i].incident->number <= after)
+            continue;
+        incident_json_begin(out, incidents->entries[i].incident);
+        buffer_put_str(out, "}\n");
+    }
+}
+
+size_t incident_json_load_lines(struct registry *registry, struct bytes lines)
+{
+    size_t invalid = 0;
+
+    while (lines.len > 0) {
+        struct bytes line = bytes_take_until(&lines, '\n');
+        json_t *object = line.len <= LINE_BYTES_MAX ? json_read(line) : NULL;
+        struct incident incident;
+
+        if (incident_json_read(object, &incident))
+            incidents_add(&registry->incidents, &incident, registry->wall_ns);
+        else
+            invalid++;
+        json_decref(object);
+    }
+    lost_nodes_restore(registry);
+    return invalid;
+}

@@ -1,0 +1,31 @@
+/* lost_nodes: how long nodes that are gone are shown, and when they are a problem.
+ *
+ * A node that left in order has a tombstone for tombstone_for, a lost one for a day. It ends earlier when a node of the same name
+ * and cluster registers, or an operator dismisses it. A lost node is *missing*, and so a problem, until its cluster has as many nodes
+ * as before: Kubernetes replaces a pod under a new name.
+ *
+ * Each step is an incident, so the file and other daemons can bring lost nodes back: see lost_nodes_restore().
+ *
+ * Threads   The registry's thread.
+ * Limits    See tombstones.h. */
+#ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_LOST_NODES_H
+#define NATTER_LOOKUPD_REGISTRY_MEMBERS_LOST_NODES_H
+
+#include "lookupd/registry/members/registry.h"
+
+#define LOST_NODES_SHOWN_NS (CLOCK_NS_A_SECOND * 3600 * 24)
+
+/* The member is registered when these are called. <reason> is that of struct tombstone. */
+void lost_nodes_joined(struct registry *registry, const struct member *member);
+void lost_nodes_left(struct registry *registry, const struct member *member, const char *reason);
+
+/* Frees <tombstone>. <user> may be "". */
+void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user);
+
+/* Adds and removes tombstones according to the incidents of the last day. Call it after adding some from elsewhere. */
+void lost_nodes_restore(struct registry *registry);
+
+/* Removes the tombstones that are due. Called by registry_tick(). */
+void lost_nodes_expire(struct registry *registry);
+
+#endif

@@ -1,0 +1,74 @@
+'use strict';
+// The web page during an incident: a node is killed, and a slow consumer is cut off.
+
+const assert = require('node:assert/strict');
+const { after, before, test } = require('node:test');
+const { Cluster, until } = require('../lookupd/cluster');
+const { CONFIG, cutOffSlowConsumer } = require('../lookupd/slow_consumer');
+const { openBrowser } = require('./browser');
+
+const cluster = new Cluster();
+let daemon;
+let nodes;
+let browser;
+let page;
+
+before(async () => {
+    daemon = await cluster.daemon({ lines: 'server_name: lookupd-1' });
+    await cluster.daemon({ lines: 'server_name: lookupd-2' });
+    nodes = [await cluster.node({ name: 'n1', config: CONFIG }), await cluster.node({ name: 'n2' })];
+    await until(async () => (await daemon.json('/incidents')).total === 2, 'both nodes have joined');
+    await nodes[1].kill();
+    await cutOffSlowConsumer(nodes[0], 'mailer');
+    browser = await openBrowser();
+    page = await browser.look(daemon, '', { expected: /status of 401/ });
+});
+
+after(async () => {
+    try {
+        await browser?.close();
+    } finally {
+        await cluster.end();
+    }
+});
+
+test('the overview names the lost node and the client, and links to it', async () => {
+    await page.sees(/n2\s+The node disconnected without notice[^]*n1\s+Slow consumers .* Latest: mailer/, '.problems');
+    await page.sees(/mailer on n1 was cut off: Slow Consumer[^]*n2 was lost/, '.latest');
+    const { incidents: [{ node_id: id, cid }] } = await daemon.json('/incidents?kind=client');
+    assert.equal(await page.evaluate(() => document.querySelector('.problems .text a').hash), `#/clients/${id}/${cid}`);
+});
+
+test('events are filtered and searched', async () => {
+    await page.goTo('events');
+    await page.sees(/\d\d:\d\d:\d\d\s+mailer on n1 .*\s+account \$G · 127\.0\.0\.1\s+(just now|\d+ \w+ ago)/, 'main');
+    await page.type('Search events', 'n2');
+    await page.sees('2 events');
+    await page.page.select('main select', 'joined,left');
+    await page.sees(/^\S+\s+n2 joined\s+.*$/, '.event');
+});
+
+test('the header shows the other lookup daemon', async () => {
+    await page.page.click('.connection');
+    await page.sees(/lookupd-1 serves this page\s+up[^]*lookupd-2\s+up/, '#daemons');
+    await page.keys('Escape');
+});
+
+test('an operator dismisses a lost node, is shown as logged in, and logs out', async () => {
+    await page.sees('guest', '.user');
+    await page.goTo('nodes');
+    await page.press('Dismiss n2');
+    await page.press('Dismiss');
+    await page.seesNot('n2', 'main');
+    await page.press('User: admin');
+    await page.sees('admin operator', '#user');
+    await page.page.authenticate(null);
+    await Promise.all([page.page.waitForNavigation(), page.press('Log out')]);
+    await page.sees('guest', '.user');
+});
+
+test('no node at all is a problem, also after the last one has left in order', async () => {
+    await nodes[0].stop();
+    await page.goTo('');
+    await page.sees('No node is registered', '.problems');
+});

@@ -1,0 +1,311 @@
+/* Lost nodes, the list of incidents, and what daemons tell each other. */
+#include "lib/nats/version.h"
+#include "lookupd/registry/members/incident_json.h"
+#include "tests/unit/lookupd/api_request.h"
+#include "tests/unit/lookupd/fixture.h"
+
+#include <criterion/criterion.h>
+
+#define HOUR 3600.0
+
+static void close_fixture(void)
+{
+    ask_fini();
+    fixture_close();
+}
+
+TestSuite(lost_nodes, .init = fixture_open, .fini = close_fixture);
+TestSuite(incidents, .init = fixture_open, .fini = close_fixture);
+TestSuite(daemons, .init = fixture_open, .fini = close_fixture);
+
+static size_t count_lost_problems(void)
+{
+    size_t count = count_of(ask_text("/problems"), "node_lost");
+
+    cr_expect_eq(count_of(ask_text("/metrics"), "lost_node_time_seconds{"), count);
+    return count;
+}
+
+/* Starts a new daemon with the lines of the old one's file. */
+static void restart_daemon(void)
+{
+    uint64_t wall_ns = fixture.wall_ns;
+    struct buffer lines;
+
+    buffer_init(&lines, SIZE_MAX);
+    incident_json_write_lines(&lines, &fixture.registry.incidents, 0);
+    fixture_close();
+    fixture_open();
+    fixture.wall_ns = wall_ns;
+    sleep_through(1);
+    cr_expect_eq(incident_json_load_lines(&fixture.registry, buffer_bytes(&lines)), 0);
+    buffer_fini(&lines);
+}
+
+/* --- lost nodes ------------------------------------------------------------------------------- */
+
+Test(lost_nodes, are_shown_for_a_day_and_others_for_a_minute)
+{
+    server_leaves(server_registers("a"));
+    server_leaves(server_registers_with("b", "farm", ",\"ldm\":true"));
+    sleep_through(23 * HOUR);
+    cr_expect_eq(fixture.registry.tombstones.count, 1);
+    expect_part("/nodes", "tombstones.0.lost", "true");
+    cr_expect_eq(count_lost_problems(), 1);
+    sleep_through(HOUR);
+    expect_part("/nodes", "tombstones", "[]");
+    expect_part("/problems", "problems.0.kind", "\"no_nodes\"");
+}
+
+Test(lost_nodes, end_when_their_name_returns_in_their_cluster)
+{
+    server_leaves(server_registers("a"));
+    server_registers_with("b", "farm", ",\"server_name\":\"name-a\"");
+    cr_expect_eq(count_lost_problems(), 1);
+    server_registers_with("c", "shop", ",\"server_name\":\"name-a\"");
+    expect_part("/nodes", "tombstones", "[]");
+}
+
+Test(lost_nodes, are_a_problem_until_the_cluster_has_as_many_nodes_as_before)
+{
+    struct server *a = server_registers("a");
+    struct server *b = server_registers("b");
+    struct server *c = server_registers("c");
+
+    server_leaves(a);
+    server_leaves(b);
+    server_leaves(c);
+    server_registers("a");
+    cr_expect_eq(count_lost_problems(), 2);
+    server_registers("d");
+    cr_expect_eq(count_lost_problems(), 1);
+    server_leaves(server_registers_with("e", "shop", ",\"ldm\":true"));
+    cr_expect_eq(count_lost_problems(), 0, "nor again when the cluster shrinks in order");
+    cr_expect_eq(count_of(ask_text("/nodes"), "\"lost\":true,\"missing\":false"), 2);
+}
+
+Test(lost_nodes, can_be_replaced_before_their_silence_is_noticed)
+{
+    struct server *a = server_registers("a");
+
+    a->is_silent = true;
+    pass(2);
+    server_registers("b");
+    pass(600);
+    server_leaves(a);
+    expect_part("/nodes", "tombstones.0.reason", "\"silent\"");
+    cr_expect_eq(count_lost_problems(), 0);
+}
+
+Test(lost_nodes, survive_a_restart_unless_they_are_back_or_dismissed)
+{
+    struct server *servers[] = {server_registers("a"), server_registers("b"), server_registers("c"),
+                                server_registers("d")};
+
+    for (size_t i = 0; i < 4; i++)
+        server_leaves(servers[i]);
+    sleep_through(HOUR);
+    server_registers("e"); /* replaces a */
+    server_registers("b");
+    ask_caller.name = "ann";
+    expect_part("POST /nodes/name-c/dismiss", "id", "\"c\"");
+    expect_answer("POST /nodes/name-e/dismiss", 404, "{\"message\":\"NODE_NOT_FOUND\"}");
+    expect_part("/incidents", "incidents.0.text", "\"was dismissed by ann\"");
+    restart_daemon();
+    cr_expect_eq(fixture.registry.tombstones.count, 2);
+    expect_part("/nodes", "tombstones.0.id", "\"d\"");
+    expect_part("/nodes", "tombstones.1.missing", "false");
+    cr_expect_eq(count_lost_problems(), 1);
+    sleep_through(23 * HOUR);
+    expect_part("/nodes", "tombstones", "[]");
+}
+
+Test(lost_nodes, are_not_pushed_out_by_nodes_that_leave_in_order)
+{
+    struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = "left"};
+
+    server_leaves(server_registers("a"));
+    left.since_wall_ns = fixture.wall_ns + 1;
+    for (unsigned i = 0; i < TOMBSTONES_MAX + 10; i++)
+        tombstones_add(&fixture.registry.tombstones, &left);
+    cr_expect_eq(fixture.registry.tombstones.count, TOMBSTONES_MAX);
+    cr_expect_eq(count_lost_problems(), 1);
+}
+
+/* --- the list --------------------------------------------------------------------------------- */
+
+static struct server *natter_registers(const char *id)
+{
+    fixture.options.gathers_incidents = true;
+    return server_registers_with(id, "shop", ",\"version\":\"" NATTER_VERSION "\"");
+}
+
+static void reports_closed_clients(struct server *server, unsigned count)
+{
+    const char *json = text_of("{\"server\":{\"id\":\"%s\"},\"statsz\":{\"total_connections\":%u}}",
+                               server->id, count);
+
+    says(server, "RMSG $SYS $SYS.SERVER.%s.STATSZ %zu\r\n%s\r\n", server->id, strlen(json), json);
+}
+
+static void cut_off(const char *account, uint64_t cid, const char *name)
+{
+    const struct incident incident = {
+        .kind = INCIDENT_CUT_OFF,
+        .at_ns = fixture.wall_ns,
+        .cid = cid,
+        .texts = {
+            [INCIDENT_NODE_ID] = "a", [INCIDENT_ACCOUNT] = account, [INCIDENT_CLIENT] = name}};
+
+    incidents_add(&fixture.registry.incidents, &incident, fixture.wall_ns);
+}
+
+Test(incidents, drains_are_listed_with_their_user_the_latest_first)
+{
+    server_registers("a");
+    ask_caller.name = "ann";
+    for (int i = 0; i < 2; i++) {
+        ask("POST /nodes/a/drain");
+        pass(1);
+        ask("POST /nodes/a/undrain");
+        pass(1);
+    }
+    expect_part("/incidents", "incidents.0.text", "\"was undrained by ann\"");
+    expect_part("/incidents?limit=1&offset=1", "incidents.0.text", "\"was drained by ann\"");
+    restart_daemon();
+    expect_part("/incidents", "total", "4");
+    expect_part("/incidents?kind=drained,node.lost", "total", "2");
+    expect_part("/incidents?kind=client", "total", "0");
+    expect_part("/incidents?since=3500ms", "total", "2");
+    expect_part("/incidents?until=2026-11-30T23:55:27.2%2B01:00", "total", "2");
+    expect_part("/incidents?search=UNDRAINED&node=name-a", "total", "2");
+    expect_part("/incidents?node=b", "total", "0");
+    expect_answer("/incidents?kind=x", 400, "{\"message\":\"INVALID_ARG_KIND\"}");
+    expect_answer("/incidents?since=x", 400, "{\"message\":\"INVALID_ARG_SINCE\"}");
+    sleep_through(7 * 24 * HOUR);
+    expect_part("/incidents", "total", "0");
+}
+
+#define CLOSED_CLIENTS                                                                             \
+    "{\"data\":{\"connections\":[{\"cid\":9,\"reason\":\"Client Closed\"},"                        \
+    "{\"cid\":8,\"reason\":\"Parse "                                                               \
+    "Error\"},{\"cid\":7,\"name\":\"mail\\ner\",\"account\":\"SHOP\","                             \
+    "\"reason\":\"Slow Consumer (Write Deadline)\",\"stop\":\"2026-11-30T22:55:20.5Z\"}]}}"
+
+Test(incidents, clients_that_were_cut_off_are_listed_once_and_named_in_the_problem)
+{
+    struct server *a = natter_registers("a");
+
+    for (unsigned closed = 3; closed <= 4; closed++) {
+        reports_closed_clients(a, closed);
+        answers_daemon(a, hears(a), CLOSED_CLIENTS);
+    }
+    reports_closed_clients(a, 4);
+    cr_expect_eq(count_of(hears(a), "CONNZ"), 0, "no client has closed since");
+    expect_part("/incidents?kind=client", "total", "1");
+    expect_part("/incidents?account=SHOP", "incidents.0.at", "\"2026-11-30T22:55:20.500Z\"");
+    expect_part("/incidents?account=WEB", "total", "0");
+    expect_part("/problems", "problems.0.clients",
+                "[{\"cid\":7,\"name\":\"mail?er\",\"account\":\"SHOP\"}]");
+}
+
+Test(incidents, crowd_of_one_account_pushes_out_only_its_own)
+{
+    const struct incident_budget *budget = &fixture.registry.incidents.budgets[true];
+    char name[1000] = "";
+    unsigned other = 0;
+
+    server_leaves(server_registers("a"));
+    cut_off("SHOP", 1, "mailer");
+    do { /* an account with another share */
+        other++;
+        cut_off(text_of("GREEDY%u", other), 1 + other, "");
+    } while (fixture.registry.incidents.entries[1].share ==
+             fixture.registry.incidents.entries[1 + other].share);
+    for (uint64_t cid = 100; cid < 100 + INCIDENTS_MAX; cid++)
+        cut_off(text_of("GREEDY%u", other), cid, "");
+    cr_expect_eq(budget->count, INCIDENTS_MAX);
+    memset(name, 'x', sizeof name - 1);
+    for (uint64_t cid = 10000; cid < 14000; cid++)
+        cut_off(text_of("GREEDY%u", other), cid, name);
+    cr_expect(budget->count < INCIDENTS_MAX && budget->bytes <= INCIDENTS_BYTES_MAX);
+    expect_part("/incidents", "incidents.0.cid", "13999");
+    expect_part("/incidents?account=SHOP", "total", "1");
+    expect_part("/incidents?kind=lost", "total", "1");
+}
+
+/* --- other daemons ---------------------------------------------------------------------------- */
+
+static void other_daemon_says(struct server *through, const char *members)
+{
+    const char *json = text_of("{\"id\":\"D2\",\"name\":\"two\",\"nodes\":3,%s}", members);
+
+    says(through, "RMSG $SYS $SYS.LOOKUPD %zu\r\n%s\r\n", strlen(json), json);
+}
+
+static void other_daemon_knows(struct server *through, unsigned number, const char *members)
+{
+    other_daemon_says(through,
+                      text_of("\"to\":\"%s\",\"last\":%u,\"upto\":%u,\"incidents\":[{\"at\":"
+                              "\"2026-11-30T22:55:28Z\",\"seen_by\":\"D2\",%s}]",
+                              fixture.registry.server_id, number, number, members));
+}
+
+#define ABOUT(kind, id, cluster)                                                                   \
+    "\"kind\":\"node." kind "\",\"node_id\":\"" id "\",\"node\":\"name-" id                        \
+    "\",\"cluster\":\"" cluster "\",\"nodes\":3"
+
+Test(daemons, fill_gaps_without_duplicates)
+{
+    struct server *a = natter_registers("a");
+
+    server_leaves(server_registers("b"));
+    says(a, "%s", info_line("a", "shop", ",\"ldm\":true"));
+    pass(5);
+    other_daemon_says(a, "\"last\":5");
+    cr_expect_eq(count_of(hears(a), "\"to\":\"D2\",\"after\":0}"), 1);
+    other_daemon_knows(a, 1, ABOUT("lost", "b", "shop"));
+    other_daemon_knows(a, 2, ABOUT("lost", "c", "shop"));
+    other_daemon_knows(a, 3, ABOUT("drained", "a", "shop") ",\"by\":\"ann\"");
+    expect_part("/incidents", "total", "3");
+    expect_part("/incidents?kind=drained", "incidents.0.by", "\"ann\"");
+    cr_expect_eq(count_lost_problems(), 2);
+    other_daemon_knows(a, 4, ABOUT("dismissed", "b", "shop"));
+    cr_expect_eq(count_lost_problems(), 1);
+    other_daemon_knows(a, 5, ABOUT("lost", "a", "shop"));
+    expect_part("/incidents?kind=lost&node=a", "total", "0"); /* it was here all the time */
+    other_daemon_says(a, "\"last\":5");
+    cr_expect_eq(count_of(hears(a), "$SYS.LOOKUPD"), 0, "nothing is missing");
+}
+
+Test(daemons, exchange_only_incidents_of_the_cluster_of_the_node)
+{
+    struct server *a = natter_registers("a");
+    const char *text;
+
+    server_leaves(server_registers("b"));
+    server_leaves(server_registers_with("c", "farm", ""));
+    other_daemon_knows(a, 1, ABOUT("lost", "d", "farm"));
+    expect_part("/incidents?node=d", "total", "0");
+    hears(a);
+    other_daemon_says(a, text_of("\"to\":\"%s\",\"after\":0", fixture.registry.server_id));
+    text = hears(a);
+    cr_expect_eq(count_of(text, "name-b"), 1, "%s", text);
+    cr_expect_eq(count_of(text, "name-c"), 0, "%s", text);
+}
+
+Test(daemons, are_listed_with_their_state)
+{
+    struct server *a = natter_registers("a");
+
+    reports_closed_clients(a, 0);
+    cr_expect_eq(count_of(hears(a), "RMSG $SYS $SYS.LOOKUPD "), 1);
+    other_daemon_says(a, "\"last\":0");
+    expect_part("/daemons", "daemons.1.name", "\"two\"");
+    expect_part("/daemons", "daemons.1.state", "\"up\"");
+    pass(21);
+    expect_part("/daemons", "daemons.1.state", "\"silent\"");
+    says(a, "RMSG $SYS $SYS.LOOKUPD 11\r\n{\"id\":\"D3\"}\r\n");
+    expect_part("/daemons", "daemons.1.id", "\"D3\""); /* its successor */
+    cr_expect_str_eq(part_of("/daemons", "daemons.2"), "nothing");
+}
