@@ -216,6 +216,7 @@ data:
         user: "operator"
       }]
     }
+    incidents_file: "/var/lib/natter-lookupd/incidents.jsonl"
     port: 4160
     reload_on_change: true
     server_name: $POD_NAME
@@ -323,7 +324,8 @@ spec:
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: lookupd
       annotations:
-        natter/restart-options: "07575a8404f51d83"
+        natter/restart-options: "953ad5d9f7263352"
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: incidents
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -362,6 +364,8 @@ spec:
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
+        - name: incidents
+          emptyDir: {sizeLimit: 32Mi}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/lookupd.conf]
@@ -388,6 +392,7 @@ spec:
           volumeMounts:
             - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
             - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
+            - {name: incidents, mountPath: /var/lib/natter-lookupd}
       containers:
         - name: lookupd
           args: [-c, /etc/natter/configuration/lookupd.conf]
@@ -428,6 +433,7 @@ spec:
           volumeMounts:
             - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
             - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
+            - {name: incidents, mountPath: /var/lib/natter-lookupd}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -64,15 +64,15 @@ tests:
     interval: 1m
     input_series:
       - series: natter_lookupd_lost_node_time_seconds{instance="l1:4161", cluster="shop", node="a", id="NA", reason="closed"}
-        values: _x6 360 stale
+        values: _x6 360x15 stale
       - series: natter_lookupd_lost_node_time_seconds{instance="l2:4161", cluster="shop", node="a", id="NA", reason="silent"}
-        values: _x6 361 stale
+        values: _x6 361x15 stale
       - series: natter_lookupd_lost_node_time_seconds{instance="l1:4161", cluster="shop", node="b", id="NB", reason="closed"}
-        values: _x6 360 stale
+        values: _x6 360x15 stale
       - series: natter_node_subjects{instance="l1:4161", cluster="shop", node="b", id="NB2"}
         values: _x6 0x20
       - series: natter_lookupd_lost_node_time_seconds{instance="l1:4161", cluster="shop", node="c", id="NC", reason="silent"}
-        values: _x6 360 stale
+        values: _x6 360x15 stale
       - series: natter_node_subjects{instance="l2:4161", cluster="shop", node="c", id="NC"}
         values: 0x30
     alert_rule_test:

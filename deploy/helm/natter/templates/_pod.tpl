@@ -43,6 +43,8 @@
 {{- if .root.Values.leafnodes.secretName }}
 - {name: leafnodes, mountPath: /etc/natter/leafnodes, readOnly: true}
 {{- end }}
+{{- else }}
+- {name: incidents, mountPath: /var/lib/natter-lookupd}
 {{- end }}
 {{- if .root.Values.tls.clients.enabled }}
 - {name: clients-tls, mountPath: /etc/natter/tls/clients, readOnly: true}
@@ -69,6 +71,9 @@
 - name: leafnodes
   secret: {secretName: {{ . }}}
 {{- end }}
+{{- else }}
+- name: incidents
+  emptyDir: {sizeLimit: 32Mi}
 {{- end }}
 {{- range $for := list "clients" "cluster" }}
 {{- if (index $.root.Values.tls $for).enabled }}
@@ -131,6 +136,9 @@ labels:
   {{- include "natter.selector" . | nindent 2 }}
 annotations:
   natter/restart-options: {{ include "natter.restartHash" . | quote }}
+  {{- if eq .component "lookupd" }}
+  cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: incidents
+  {{- end }}
   {{- if .root.Values.monitoring.annotations }}
   prometheus.io/scrape: "true"
   prometheus.io/path: /metrics
