@@ -1,0 +1,113 @@
+#include "lib/base/tree.h"
+
+#include <assert.h>
+#include <stdint.h>
+
+/* The mixer of SplitMix64. */
+static uint64_t priority_of(const struct tree_node *node)
+{
+    uint64_t x = (uintptr_t)node;
+
+    x = (x ^ (x >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    x = (x ^ (x >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return x ^ (x >> 31);
+}
+
+void tree_add(struct tree_node **root, struct tree_node *node, tree_compare_fn *compare,
+              const void *key)
+{
+    uint64_t priority = priority_of(node);
+    struct tree_node **before = &node->left;
+    struct tree_node **after = &node->right;
+    struct tree_node *rest;
+
+    while (*root != NULL && priority_of(*root) > priority)
+        root = compare(key, *root) < 0 ? &(*root)->left : &(*root)->right;
+    rest = *root;
+    *root = node;
+    /* Split the subtree that was here into the two children. */
+    while (rest != NULL) {
+        if (compare(key, rest) < 0) {
+            *after = rest;
+            after = &rest->left;
+            rest = rest->left;
+        } else {
+            *before = rest;
+            before = &rest->right;
+            rest = rest->right;
+        }
+    }
+    *before = NULL;
+    *after = NULL;
+}
+
+void tree_remove(struct tree_node **root, tree_compare_fn *compare, const void *key)
+{
+    struct tree_node *before;
+    struct tree_node *after;
+
+    for (;;) {
+        int order;
+
+        assert(*root != NULL);
+        order = compare(key, *root);
+        if (order == 0)
+            break;
+        root = order < 0 ? &(*root)->left : &(*root)->right;
+    }
+    before = (*root)->left;
+    after = (*root)->right;
+    /* Join its two children. */
+    while (before != NULL && after != NULL) {
+        if (priority_of(before) > priority_of(after)) {
+            *root = before;
+            root = &before->right;
+            before = before->right;
+        } else {
+            *root = after;
+            root = &after->left;
+            after = after->left;
+        }
+    }
+    *root = before != NULL ? before : after;
+}
+
+static void push(struct tree_walk *walk, struct tree_node *node)
+{
+    assert(walk->count < sizeof walk->ahead / sizeof(struct tree_node *));
+    walk->ahead[walk->count++] = node;
+}
+
+void tree_walk_begin(struct tree_walk *walk, struct tree_node *root, tree_compare_fn *compare,
+                     const void *key)
+{
+    walk->count = 0;
+    while (root != NULL) {
+        if (compare(key, root) < 0) {
+            push(walk, root);
+            root = root->left;
+        } else {
+            root = root->right;
+        }
+    }
+}
+
+struct tree_node *tree_walk_next(struct tree_walk *walk)
+{
+    struct tree_node *node;
+
+    if (walk->count == 0)
+        return NULL;
+    node = walk->ahead[--walk->count];
+    for (struct tree_node *next = node->right; next != NULL; next = next->left)
+        push(walk, next);
+    return node;
+}
+
+struct tree_node *tree_after(struct tree_node *root, tree_compare_fn *compare, const void *key)
+{
+    struct tree_walk walk;
+
+    tree_walk_begin(&walk, root, compare, key);
+    return walk.count == 0 ? NULL : walk.ahead[walk.count - 1];
+}
