@@ -372,6 +372,7 @@ void auth_free(struct auth *auth)
     for (size_t i = 0; i < auth->account_count; i++) {
         mappings_free(auth->accounts[i].mappings);
         mappings_free(auth->accounts[i].unrouted);
+        free(auth->accounts[i].last_value.rules);
         imports_free(auth->accounts[i].imports);
         free(auth->accounts[i].rate_limit);
     }

@@ -16,6 +16,7 @@
 #include "lib/nats/nkey.h"
 #include "node/auth/distinguished_name.h"
 #include "node/auth/imports.h"
+#include "node/auth/last_value_option.h"
 #include "node/auth/mappings.h"
 #include "node/auth/permissions.h"
 #include "node/auth/rate_limit.h"
@@ -68,6 +69,7 @@ struct auth_account {
     int64_t max_payload;       /* bytes, headers included */
     int64_t max_leafnodes;
     struct rate_limit *rate_limit; /* shared by all clients of the account; NULL: none */
+    struct last_value_option last_value;
     bool uses_jetstream; /* its clients may use the streams of nats-servers in the cluster */
 };
 
@@ -103,9 +105,10 @@ struct auth {
 struct auth_sources {
     const struct conf_value *authorization;
     const struct conf_value *accounts;
-    const struct conf_value *mappings; /* for the global account */
-    const struct conf_value *unrouted; /* the same */
-    const struct conf_value *of_nodes; /* permissions of routes: import and export */
+    const struct conf_value *mappings;   /* for the global account */
+    const struct conf_value *unrouted;   /* the same */
+    const struct conf_value *last_value; /* the same */
+    const struct conf_value *of_nodes;   /* permissions of routes: import and export */
     const struct conf_value *jetstream;
     bool is_in_cluster;
     const char *no_auth_user;

@@ -419,6 +419,12 @@ static void read_limits(struct auth_reading *r, const struct conf_value *block,
             read_limit(r, value, &account->max_payload);
         else if (auth_is_key(value, "max_leafnodes max_leafs"))
             read_limit(r, value, &account->max_leafnodes);
+        else if (auth_is_key(value, "max_last_values"))
+            read_limit(r, value, &account->last_value.max_count);
+        else if (auth_is_key(value, "max_last_value_bytes"))
+            read_limit(r, value, &account->last_value.max_bytes);
+        else if (auth_is_key(value, "max_last_value_age"))
+            last_value_read_age(r, value, &account->last_value.max_age_ns);
         else if (!rate_limit_is_key(value))
             auth_error_at_key(r, value);
     }
@@ -489,6 +495,7 @@ static void add_account(struct auth_reading *r, const struct auth_account *accou
     }
     mappings_free(account->mappings);
     mappings_free(account->unrouted);
+    free(account->last_value.rules);
     free(account->rate_limit);
 }
 
@@ -498,7 +505,10 @@ static struct auth_account account_without_limits(const char *name)
                                  .max_connections = -1,
                                  .max_subscriptions = -1,
                                  .max_payload = -1,
-                                 .max_leafnodes = -1};
+                                 .max_leafnodes = -1,
+                                 .last_value = {.max_count = LAST_VALUE_COUNT_DEFAULT,
+                                                .max_bytes = LAST_VALUE_BYTES_DEFAULT,
+                                                .max_age_ns = -1}};
 }
 
 /* See auth_read_jetstream(). */
@@ -545,6 +555,8 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
             read_mappings(r, value, &account.mappings);
         else if (auth_is_key(value, "unrouted"))
             read_mappings(r, value, &account.unrouted);
+        else if (auth_is_key(value, "last_value"))
+            last_value_read(r, value, &account.last_value);
         else if (auth_is_key(value, "jetstream"))
             read_use_of_jetstream(r, value, &account);
         else if (auth_is_key(value, "msg_trace trace_dest"))
@@ -582,9 +594,10 @@ void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
 void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
                       const struct conf_value *limits)
 {
-    const struct conf_value *any = sources->mappings != NULL   ? sources->mappings
-                                   : sources->unrouted != NULL ? sources->unrouted
-                                                               : limits;
+    const struct conf_value *any = sources->mappings != NULL     ? sources->mappings
+                                   : sources->unrouted != NULL   ? sources->unrouted
+                                   : sources->last_value != NULL ? sources->last_value
+                                                                 : limits;
     struct auth_account account = account_without_limits(AUTH_GLOBAL_ACCOUNT);
 
     if (any == NULL)
@@ -593,6 +606,8 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
         read_mappings(r, sources->mappings, &account.mappings);
     if (sources->unrouted != NULL)
         read_mappings(r, sources->unrouted, &account.unrouted);
+    if (sources->last_value != NULL)
+        last_value_read(r, sources->last_value, &account.last_value);
     if (limits != NULL)
         read_limits(r, limits, &account);
     add_account(r, &account, any->place);

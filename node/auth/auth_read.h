@@ -78,6 +78,13 @@ void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sour
 struct rate_limit *rate_limit_read(struct auth_reading *r, const struct conf_value *block);
 bool rate_limit_is_key(const struct conf_value *value);
 
+/* Adds the entries of "last_value" to <option>, or reports errors. */
+void last_value_read(struct auth_reading *r, const struct conf_value *list,
+                     struct last_value_option *option);
+
+/* Reads a duration, a number of seconds, or -1. Leaves *out_ns unchanged after reporting an error. */
+void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns);
+
 /* Reports a password or token that is a damaged hash. */
 void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password);
 

@@ -116,8 +116,9 @@ struct options {
     /* authentication; <auth> is built from these blocks and flags */
     const struct conf_value *authorization;
     const struct conf_value *accounts;
-    const struct conf_value *mappings; /* for the global account */
-    const struct conf_value *unrouted; /* the same */
+    const struct conf_value *mappings;   /* for the global account */
+    const struct conf_value *unrouted;   /* the same */
+    const struct conf_value *last_value; /* the same */
     const struct conf_value *jetstream;
     char *no_auth_user;   /* user of clients without credentials; empty: none */
     char *system_account; /* empty: "$SYS" */

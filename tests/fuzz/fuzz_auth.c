@@ -105,6 +105,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     sources.accounts = conf_find(conf_root(conf), "accounts");
     sources.mappings = conf_find(conf_root(conf), "mappings");
     sources.unrouted = conf_find(conf_root(conf), "unrouted");
+    sources.last_value = conf_find(conf_root(conf), "last_value");
     sources.no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text;
     auth = auth_build(&sources, &listener);
     assert((auth == NULL) == (complaints > 0));

@@ -20,6 +20,8 @@
 #include <stdint.h>
 
 struct imports;
+struct last_value_store;
+struct last_values;
 struct mappings;
 struct rate_limit;
 struct subscription;
@@ -96,6 +98,7 @@ struct account {
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
     /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept while memory is short */
     _Atomic uint64_t client_bytes;
+    _Atomic uint64_t last_value_bytes;
     _Atomic uint32_t connections;        /* current clients */
     _Atomic uint32_t logged_in;          /* those of them that have sent CONNECT */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */
@@ -118,6 +121,9 @@ struct account {
     _Atomic(struct rate_limit *) rate_limit;   /* shared by all its clients */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
+
+    _Atomic(struct last_value_store *) last_values; /* NULL until it has that option */
+    struct last_values *all_last_values;
 
     _Atomic(struct account *) next;
     struct account *next_in_bucket;
@@ -170,6 +176,7 @@ void account_fini(struct account *account); /* call it after all clients have le
 static inline uint64_t account_memory_bytes(const struct account *account)
 {
     return atomic_load_explicit(&account->subscription_bytes, memory_order_relaxed) +
+           atomic_load_explicit(&account->last_value_bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->client_bytes, memory_order_relaxed);
 }
 

@@ -11,7 +11,7 @@ static_assert(AUTH_ACCOUNTS_MAX + ACCOUNTS_REMOTE_MAX <= ACCOUNTS_MAX,
 
 void accounts_init(struct accounts *accounts, struct account_lock *lock)
 {
-    *accounts = (struct accounts){.lock = lock};
+    *accounts = (struct accounts){.lock = lock, .last_values.due_ns = UINT64_MAX};
 }
 
 void accounts_fini(struct accounts *accounts)
@@ -21,6 +21,7 @@ void accounts_fini(struct accounts *accounts)
     while (account != NULL) {
         struct account *next = accounts_next(account);
 
+        last_values_fini(account);
         if (account->is_owned) {
             account_fini(account);
             free(account);
@@ -71,6 +72,7 @@ static void add_account(struct accounts *accounts, struct account *account)
     account->index = atomic_load(&accounts->count);
     account->has_cluster = accounts->has_cluster;
     account->changes = &accounts->changes;
+    account->all_last_values = &accounts->last_values;
     account->next_in_bucket = atomic_load_explicit(bucket, memory_order_relaxed);
     atomic_store_explicit(bucket, account, memory_order_release);
     if (accounts->last == NULL)
@@ -127,7 +129,8 @@ struct account *accounts_take(struct accounts *accounts, struct bytes name)
     return account;
 }
 
-static void apply_configuration(struct account *account, const struct auth_account *configured)
+/* False when out of memory. */
+static bool apply_configuration(struct account *account, const struct auth_account *configured)
 {
     account_set_limits(account,
                        &(struct account_limits){.max_connections = configured->max_connections,
@@ -144,6 +147,7 @@ static void apply_configuration(struct account *account, const struct auth_accou
     account_write_end(account);
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
+    return last_values_configure(account, &configured->last_value);
 }
 
 /* Clients keep publishing meanwhile, so accounts that stay configured are never reset in between. */
@@ -163,11 +167,11 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
         if (account == NULL)
             continue;
         account->is_configured = true;
-        apply_configuration(account, configured);
+        is_complete &= apply_configuration(account, configured);
     }
     for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
         if (!a->is_configured)
-            apply_configuration(a, &none);
+            is_complete &= apply_configuration(a, &none);
     }
     return is_complete;
 }
@@ -175,8 +179,11 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
 void accounts_join_cluster(struct accounts *accounts)
 {
     accounts->has_cluster = true;
-    for (struct account *a = accounts->first; a != NULL; a = accounts_next(a))
+    for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
+        last_values_set_subscribed(a, false);
         a->has_cluster = true;
+        last_values_set_subscribed(a, true);
+    }
 }
 
 /* --- changes --------------------------------------------------------------------------------- */
@@ -205,6 +212,7 @@ void accounts_check(const struct accounts *accounts)
         assert(a->is_listed || !a->has_cluster || !local_interest_has_changed(&a->local_interest));
         interest_check(&a->interest);
         local_interest_check(&a->local_interest);
+        last_values_check(a);
         listed += a->is_listed;
     }
     for (struct account *a = atomic_load(&accounts->changes.first); a != NULL; a = a->next_changed)

@@ -17,6 +17,7 @@
 
 #include "lib/base/bytes.h"
 #include "node/broker/account/account.h"
+#include "node/broker/account/last_values.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -40,6 +41,7 @@ struct accounts {
     struct account *first;    /* linked by <next>, in order of creation */
     struct account *last;
     struct account_changes changes;
+    struct last_values last_values;
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
 };
 
@@ -68,7 +70,7 @@ static inline struct account *accounts_next(const struct account *account)
     return atomic_load_explicit(&account->next, memory_order_acquire);
 }
 
-/* Creates the accounts of the configuration, and applies limits, mappings, imports and rate limits
+/* Creates the accounts of the configuration, and applies limits, mappings, imports, last_value and rate limits
  * to all accounts. The previous configuration may be freed once every shard has new options
  * (turn.h). Returns false if accounts are missing, because memory ran out or more than ACCOUNTS_MAX
  * have been created since the node started. Any thread, but only one at a time. */

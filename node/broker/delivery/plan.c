@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "node/auth/permissions.h"
 #include "node/broker/account/account.h"
+#include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/stream_import.h"
@@ -211,6 +212,8 @@ static bool is_for_one_subject(const struct subscription *sub, struct bytes subj
 static bool collect_without_sid(struct builder *builder, struct subscription *sub)
 {
     builder->depends_on_subject = true;
+    if (last_values_is_subscription(sub))
+        return true;
     if (client_of(sub->peer) != NULL)
         return collect_imported(builder, sub->stream_import);
     if (sub->peer->shard->index != builder->cache->own_shard)

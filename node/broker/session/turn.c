@@ -131,6 +131,12 @@ bool turn_goes_on(struct shard *shard)
 
 /* --- the rest of a turn ------------------------------------------------------------------------ */
 
+static uint64_t last_values_due(const struct shard *shard)
+{
+    return shard->index == SHARD_HOME ? last_values_next_due(&shard->broker->accounts.last_values)
+                                      : UINT64_MAX;
+}
+
 void turn_tick(struct shard *shard, uint64_t now_ns)
 {
     struct timer *due;
@@ -141,11 +147,18 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
 
         deadline->act(deadline, now_ns);
     }
+    if (last_values_due(shard) <= now_ns)
+        last_values_tick(&shard->broker->accounts.last_values, now_ns);
 }
 
 uint64_t turn_next_due(const struct shard *shard)
 {
-    return timers_next_due(&shard->timers);
+    uint64_t timers_ns = timers_next_due(&shard->timers);
+    uint64_t values_ns = last_values_due(shard);
+
+    if (values_ns < shard->now_ns)
+        values_ns = shard->now_ns;
+    return timers_ns < values_ns ? timers_ns : values_ns;
 }
 
 void turn_end(struct shard *shard)

@@ -2,10 +2,14 @@
 
 #include "lib/base/random.h"
 #include "node/auth/auth.h"
+#include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+
+/* Owns the subscriptions for last values. Nothing is ever sent to it. */
+static struct peer last_values_peer = {.type = PEER_INTERNAL};
 
 bool broker_init(struct broker *broker, const struct options *options, struct account_lock *lock)
 {
@@ -33,6 +37,7 @@ bool broker_init(struct broker *broker, const struct options *options, struct ac
     }
     address_limits_init(&broker->address_limits, lock);
     accounts_init(&broker->accounts, lock);
+    broker->accounts.last_values.peer = &last_values_peer;
     accounts_adopt(&broker->accounts, &broker->global);
     accounts_adopt(&broker->accounts, &broker->system);
     return true;

@@ -407,6 +407,9 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
 
     end->budget.bytes = atomic_load(&end->pressure->budget_bytes);
     share_sockets(end, shard);
+    if (shard->index == SHARD_HOME)
+        last_values_set_memory(&shard->broker->accounts.last_values, end->budget.bytes,
+                               end->budget.level >= MEMORY_SHORT);
     if (end->budget.bytes == MEMORY_BUDGET_NONE && end->logged == MEMORY_NORMAL)
         return;
     used = measure(end->pressure, shard);

@@ -251,6 +251,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .accounts = o->accounts,
                                    .mappings = o->mappings,
                                    .unrouted = o->unrouted,
+                                   .last_value = o->last_value,
                                    .jetstream = o->jetstream,
                                    .is_in_cluster = options_have_cluster(o),
                                    .of_nodes = options_route_permissions(o),

@@ -176,6 +176,11 @@ static const struct option options_table[] = {
      .help = "Messages of the account $G that have no subscriber are published again to these "
              "subjects, which are written as mappings are. See [the accounts "
              "guide](../guides/accounts.md#catch-messages-without-subscribers)"},
+    {"last_value", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(last_value),
+     .default_label = "none", .is_reloadable = true,
+     .help = "Subjects of the account $G whose newest message the node keeps in memory for new "
+             "subscribers: a list of subjects, or of blocks with subject and max_age. See [the "
+             "accounts guide](../guides/accounts.md#limit-last-values)"},
     {"jetstream", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(jetstream),
      .default_label = "accounts decide", .is_reloadable = true,
      .help = "Clients use the streams of nats-servers in the same cluster. This node stores "

@@ -65,6 +65,7 @@ static inline struct auth *build_auth(const char *text)
         &(struct auth_sources){.authorization = conf_find(conf_root(conf), "authorization"),
                                .accounts = conf_find(conf_root(conf), "accounts"),
                                .mappings = conf_find(conf_root(conf), "mappings"),
+                               .last_value = conf_find(conf_root(conf), "last_value"),
                                .jetstream = conf_find(conf_root(conf), "jetstream"),
                                .is_in_cluster = conf_find(conf_root(conf), "cluster") != NULL,
                                .no_auth_user = string_at("no_auth_user"),

@@ -22,6 +22,7 @@ static const char *const shown[] = {
     "accounts",
     "mappings",
     "unrouted",
+    "last_value",
     "cluster.permissions",
     "cluster.authorization.permissions",
     NULL,

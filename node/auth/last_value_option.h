@@ -1,0 +1,35 @@
+/* last_value_option: the subjects of which an account keeps the newest message, and the limits for that.
+ *
+ *     last_value: [ "prices.>", { subject: "presence.*", max_age: 1m } ]
+ *     limits { max_last_values: 1000, max_last_value_bytes: 1mb, max_last_value_age: 24h }
+ *
+ * The store is node/broker/account/last_values.h.
+ *
+ * Ownership  struct auth owns the rules. Patterns belong to the configuration. */
+#ifndef NATTER_NODE_AUTH_LAST_VALUE_OPTION_H
+#define NATTER_NODE_AUTH_LAST_VALUE_OPTION_H
+
+#include <stdint.h>
+
+#define LAST_VALUE_RULES_MAX 256    /* of one account */
+#define LAST_VALUE_SUBJECT_MAX 1024 /* bytes; longer subjects have no value */
+
+#define LAST_VALUE_COUNT_DEFAULT 1000000
+#define LAST_VALUE_BYTES_DEFAULT (INT64_C(256) << 20)
+
+struct last_value_rule {
+    const char *pattern;
+    int64_t max_age_ns; /* -1: no limit */
+};
+
+/* Limits are -1 if there is none. */
+struct last_value_option {
+    struct last_value_rule *rules; /* the first one that matches a subject applies */
+    uint32_t rule_count;
+    uint32_t rule_cap;
+    int64_t max_count;
+    int64_t max_bytes;
+    int64_t max_age_ns;
+};
+
+#endif

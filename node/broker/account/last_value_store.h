@@ -1,0 +1,129 @@
+/* last_value_store: how an account's last values are kept. Internal to last_values.c and last_value_cursor.c.
+ *
+ *     by_hash       finds the entry of a subject
+ *     by_subject    all entries in the order of their subjects, for patterns such as prices.ACME.*
+ *     values        by age: for reading, expiry and eviction
+ *     deletions     the same
+ *
+ * Those who go through entries in several steps remember a key, not an entry. So entries can be freed at any time.
+ *
+ * Threads    Everything needs the lock of struct last_values, except the atomics. */
+#ifndef NATTER_NODE_BROKER_ACCOUNT_LAST_VALUE_STORE_H
+#define NATTER_NODE_BROKER_ACCOUNT_LAST_VALUE_STORE_H
+
+#include "lib/base/table.h"
+#include "lib/base/tree.h"
+#include "node/auth/last_value_option.h"
+#include "node/broker/account/account.h"
+#include "node/broker/account/last_values.h"
+
+/* A place in the order of age. */
+struct age_key {
+    int64_t time_ns; /* of publishing; negative if that was before the clock began */
+    uint64_t change; /* the number of the change that stored it */
+};
+
+#define AGE_KEY_FIRST ((struct age_key){INT64_MIN, 0})
+
+/* A value or a deletion. */
+struct stored_value {
+    struct tree_node by_age; /* first */
+    struct age_key key;
+    struct tree_node by_subject;
+    uint64_t put_number;   /* of the subject's last message; 0: it has only been merged */
+    uint64_t first_change; /* that created the subject's entry */
+    uint64_t origin;
+    uint32_t payload_len; /* 0: a deletion */
+    uint32_t header_len;
+    uint16_t subject_len;
+    uint16_t spare; /* bytes after the payload */
+    uint8_t rule;   /* index; not valid while the store is reviewed */
+    char text[];    /* subject, payload */
+};
+
+/* A place in the order of subjects. */
+struct subject_key {
+    size_t len;
+    char text[LAST_VALUE_SUBJECT_MAX];
+};
+
+struct store_rule {
+    struct subscription *sub; /* has the pattern */
+    bool is_subscribed;
+    int64_t max_age_ns;   /* INT64_MAX: no limit */
+    bool sweeps;          /* it is the first rule with this limit */
+    struct age_key swept; /* no value up to here has this limit */
+    /* If a pattern returns before its former entries have been freed, these have missed messages. They are those up to this change. */
+    uint64_t since;
+};
+
+struct last_value_store {
+    struct last_values *all;
+    struct account *account;
+    struct last_value_store *next;
+
+    struct store_rule *rules;
+    _Atomic uint32_t rule_count;
+    _Atomic uint32_t generation;
+    uint64_t count_max;
+    uint64_t bytes_max;
+
+    struct table by_hash;
+    struct tree_node *by_subject;
+    struct tree_node *values;
+    struct tree_node *deletions;
+    int64_t merged_ns; /* the latest time of a merged entry */
+    struct last_value_stats stats;
+
+    bool
+        is_reviewed; /* the rules have changed, and entries after <reviewed> have not been checked */
+    struct subject_key reviewed;
+};
+
+static inline struct bytes stored_subject(const struct stored_value *v)
+{
+    return bytes_of(v->text, v->subject_len);
+}
+
+/* Both return NULL for NULL. */
+static inline struct stored_value *stored_by_age(struct tree_node *node)
+{
+    return (struct stored_value *)node;
+}
+
+static inline struct stored_value *stored_by_subject(struct tree_node *node)
+{
+    return node == NULL ? NULL : (void *)((char *)node - offsetof(struct stored_value, by_subject));
+}
+
+static inline int age_key_compare(const struct age_key *a, const struct age_key *b)
+{
+    if (a->time_ns != b->time_ns)
+        return a->time_ns < b->time_ns ? -1 : 1;
+    return a->change < b->change ? -1 : a->change > b->change;
+}
+
+static inline void subject_key_set(struct subject_key *key, struct bytes subject)
+{
+    key->len = subject.len;
+    memcpy(key->text, subject.data, subject.len);
+}
+
+/* For the trees. The keys are a struct age_key and a struct bytes. */
+int stored_compare_age(const void *key, const struct tree_node *node);
+int stored_compare_subject(const void *key, const struct tree_node *node);
+
+/* Takes the lock, and advances all->now_ns. The clocks of shards differ a little, and ages must not. */
+void last_values_lock(struct last_values *all, uint64_t now_ns);
+void last_values_unlock(struct last_values *all);
+
+/* Returns the entry of a subject, or NULL. */
+struct stored_value *stored_find(const struct last_value_store *store, struct bytes subject);
+
+/* False if it has expired or is no longer named, and only waits to be freed. */
+bool stored_is_valid(const struct last_value_store *store, const struct stored_value *v);
+
+struct last_value stored_describe(const struct last_value_store *store,
+                                  const struct stored_value *v);
+
+#endif

@@ -1,0 +1,810 @@
+#include "node/broker/account/last_values.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/nats/subject.h"
+#include "node/broker/account/last_value_store.h"
+#include "node/broker/account/subscription.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for its rule");
+
+#define NO_RULE (-1)
+
+/* For each entry: its slot in the table, and what malloc() adds. */
+#define OVERHEAD_BYTES 32
+
+#define MEMORY_SHARE 2        /* all stores together may have this part of the node's memory */
+#define SMALL_MEMORY_SHARE 16 /* a store with less may grow while memory is short */
+
+/* A large value may need more room than this makes. last_values_tick() evicts the rest. */
+#define EVICTIONS_A_CHANGE_MAX 64
+
+/* The work of last_values_tick(), in estimated nanoseconds. */
+#define TICK_WORK_NS 500000
+#define WORK_NS_A_SEARCH 300
+#define WORK_NS_A_REMOVAL 2000
+#define WORK_NS_A_RULE 20
+
+/* Marks the node's own subscriptions. Other servers give a weight only to queue groups. */
+#define OWN_WEIGHT UINT32_MAX
+
+void last_values_lock(struct last_values *all, uint64_t now_ns)
+{
+    account_lock_write(all->lock);
+    if ((int64_t)now_ns > all->now_ns)
+        all->now_ns = (int64_t)now_ns;
+}
+
+void last_values_unlock(struct last_values *all)
+{
+    account_lock_write_end(all->lock);
+}
+
+/* --- entries --------------------------------------------------------------------------------- */
+
+int stored_compare_age(const void *key, const struct tree_node *node)
+{
+    return age_key_compare(key, &((const struct stored_value *)node)->key);
+}
+
+int stored_compare_subject(const void *key, const struct tree_node *node)
+{
+    const struct bytes *subject = key;
+    const struct stored_value *v =
+        (const void *)((const char *)node - offsetof(struct stored_value, by_subject));
+    int order = memcmp(subject->data, v->text,
+                       subject->len < v->subject_len ? subject->len : v->subject_len);
+
+    return order != 0 ? order : (int)subject->len - (int)v->subject_len;
+}
+
+static bool has_subject(const void *item, const void *key)
+{
+    return bytes_equal(stored_subject(item), *(const struct bytes *)key);
+}
+
+struct stored_value *stored_find(const struct last_value_store *store, struct bytes subject)
+{
+    return table_find(&store->by_hash, bytes_hash(subject), has_subject, &subject);
+}
+
+static int find_rule(const struct last_value_store *store, struct bytes subject)
+{
+    uint32_t count = atomic_load_explicit(&store->rule_count, memory_order_relaxed);
+
+    for (uint32_t i = 0; i < count; i++) {
+        if (subject_matches(subscription_pattern(store->rules[i].sub), subject))
+            return (int)i;
+    }
+    return NO_RULE;
+}
+
+static int rule_of(const struct last_value_store *store, const struct stored_value *v)
+{
+    int rule;
+
+    if (!store->is_reviewed)
+        return v->rule;
+    rule = find_rule(store, stored_subject(v));
+    return rule != NO_RULE && v->key.change > store->rules[rule].since ? rule : NO_RULE;
+}
+
+static uint64_t max_age_of(const struct last_value_store *store, int rule, bool is_deletion)
+{
+    return (uint64_t)(is_deletion ? LAST_VALUE_DELETION_NS : store->rules[rule].max_age_ns);
+}
+
+static uint64_t age_of(const struct last_value_store *store, const struct stored_value *v)
+{
+    return (uint64_t)store->all->now_ns - (uint64_t)v->key.time_ns;
+}
+
+bool stored_is_valid(const struct last_value_store *store, const struct stored_value *v)
+{
+    int rule = rule_of(store, v);
+
+    return rule != NO_RULE && age_of(store, v) < max_age_of(store, rule, v->payload_len == 0);
+}
+
+struct last_value stored_describe(const struct last_value_store *store,
+                                  const struct stored_value *v)
+{
+    return (struct last_value){.subject = stored_subject(v),
+                               .payload = bytes_of(v->text + v->subject_len, v->payload_len),
+                               .header_len = v->header_len,
+                               .age_ns = age_of(store, v),
+                               .origin = v->origin};
+}
+
+static uint64_t bytes_for(size_t text_len)
+{
+    return offsetof(struct stored_value, text) + text_len + OVERHEAD_BYTES;
+}
+
+static uint64_t bytes_of_entry(const struct stored_value *v)
+{
+    return bytes_for((size_t)v->subject_len + v->payload_len + v->spare);
+}
+
+static void count_bytes(struct last_value_store *store, uint64_t added, uint64_t removed)
+{
+    struct last_values *all = store->all;
+
+    store->stats.bytes = store->stats.bytes + added - removed;
+    all->bytes = all->bytes + added - removed;
+    atomic_store_explicit(&store->account->last_value_bytes, store->stats.bytes,
+                          memory_order_relaxed);
+    if (store->stats.bytes > all->largest->stats.bytes)
+        all->largest = store;
+}
+
+static void add_by_age(struct last_value_store *store, struct stored_value *v)
+{
+    tree_add(v->payload_len == 0 ? &store->deletions : &store->values, &v->by_age,
+             stored_compare_age, &v->key);
+    ++*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
+}
+
+static void remove_by_age(struct last_value_store *store, const struct stored_value *v)
+{
+    tree_remove(v->payload_len == 0 ? &store->deletions : &store->values, stored_compare_age,
+                &v->key);
+    --*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
+}
+
+/* Frees an entry that the table no longer has. */
+static void free_entry(struct last_value_store *store, struct stored_value *v)
+{
+    struct bytes subject = stored_subject(v);
+
+    remove_by_age(store, v);
+    tree_remove(&store->by_subject, stored_compare_subject, &subject);
+    count_bytes(store, 0, bytes_of_entry(v));
+    free(v);
+}
+
+static void remove_entry(struct last_value_store *store, struct stored_value *v)
+{
+    table_remove(&store->by_hash, bytes_hash(stored_subject(v)), v);
+    free_entry(store, v);
+}
+
+static struct stored_value *oldest_of(struct tree_node *root)
+{
+    return stored_by_age(tree_after(root, stored_compare_age, &AGE_KEY_FIRST));
+}
+
+/* --- limits ---------------------------------------------------------------------------------- */
+
+static uint64_t memory_share(const struct last_values *all, uint64_t share)
+{
+    uint64_t bytes = atomic_load_explicit(&all->memory_bytes, memory_order_relaxed);
+
+    return bytes == 0 ? UINT64_MAX : bytes / share;
+}
+
+/* Returns the option that limits the store now, or NULL if it is within all limits. */
+static const char *exceeded_limit(const struct last_value_store *store)
+{
+    if (table_count(&store->by_hash) > store->count_max)
+        return "max_last_values";
+    if (store->stats.bytes > store->bytes_max)
+        return "max_last_value_bytes";
+    return NULL;
+}
+
+static bool exceeds_memory(const struct last_values *all)
+{
+    return all->bytes > memory_share(all, MEMORY_SHARE);
+}
+
+/* Evicts one entry, if the store or the node has too many. False if there was no need. */
+static bool evict_one(struct last_value_store *store)
+{
+    const char *limit = exceeded_limit(store);
+    struct stored_value *v;
+
+    if (limit == NULL) {
+        if (!exceeds_memory(store->all))
+            return false;
+        limit = "max_memory";
+        if (store->deletions == NULL && store->all->largest->stats.bytes > store->stats.bytes)
+            store = store->all->largest;
+    }
+    v = oldest_of(store->deletions != NULL ? store->deletions : store->values);
+    if (v == NULL)
+        return false;
+    log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
+                    store->account->name, (int)v->subject_len, v->text, limit);
+    store->stats.evicted++;
+    remove_entry(store, v);
+    return true;
+}
+
+/* Returns why the store cannot take an entry of <bytes> in place of <old>, which may be NULL. NULL: it can. */
+static const char *why_no_room(const struct last_value_store *store, const struct stored_value *old,
+                               uint64_t bytes)
+{
+    const struct last_values *all = store->all;
+
+    if (old != NULL && bytes <= bytes_of_entry(old))
+        return NULL;
+    if (bytes > store->bytes_max)
+        return "max_last_value_bytes";
+    if (bytes > memory_share(all, MEMORY_SHARE) ||
+        (atomic_load_explicit(&all->is_memory_short, memory_order_relaxed) &&
+         store->stats.bytes + bytes > memory_share(all, SMALL_MEMORY_SHARE)) ||
+        (exceeds_memory(all) && store->stats.bytes + bytes > all->largest->stats.bytes / 2))
+        return "max_memory";
+    return exceeded_limit(store); /* eviction has not caught up with an earlier change */
+}
+
+/* --- changes --------------------------------------------------------------------------------- */
+
+/* One call of last_values_put() or last_values_merge(). */
+struct change {
+    const struct last_value *value;
+    struct stored_value *old; /* NULL: the subject has no entry */
+    struct age_key key;
+    uint64_t put_number;
+    int rule;
+};
+
+static bool fits_into(const struct stored_value *v, size_t payload_len)
+{
+    size_t room = (size_t)v->payload_len + v->spare;
+
+    return payload_len <= room && room - payload_len <= 32 + room / 4 &&
+           room - payload_len <= UINT16_MAX;
+}
+
+/* Returns a new entry in place of the old one, with room for the payload. It is not yet in the order of age. Returns NULL and sets *why
+ * if there is no room; nothing has changed then. */
+static struct stored_value *allocate_entry(struct last_value_store *store, const struct change *c,
+                                           size_t payload_len, const char **why)
+{
+    struct bytes subject = c->value->subject;
+    /* A value that has grown will probably grow again. */
+    bool has_grown = c->old != NULL && c->old->payload_len > 0 && payload_len > c->old->payload_len;
+    size_t spare = !has_grown                         ? 0
+                   : payload_len / 8 < UINT16_MAX - 8 ? payload_len / 8 + 8
+                                                      : UINT16_MAX;
+    size_t text_len = subject.len + payload_len + spare;
+    size_t size = offsetof(struct stored_value, text) + text_len;
+    struct stored_value *v;
+
+    *why = subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long"
+                                                : why_no_room(store, c->old, bytes_for(text_len));
+    if (*why != NULL)
+        return NULL;
+    v = malloc(size < sizeof *v ? sizeof *v : size);
+    if (v == NULL || (c->old == NULL && !table_add(&store->by_hash, bytes_hash(subject), v))) {
+        free(v);
+        *why = "out_of_memory";
+        return NULL;
+    }
+    *v = (struct stored_value){.first_change = c->key.change,
+                               .payload_len = (uint32_t)payload_len,
+                               .subject_len = (uint16_t)subject.len,
+                               .spare = (uint16_t)spare};
+    memcpy(v->text, subject.data, subject.len);
+    if (c->old != NULL) {
+        v->first_change = c->old->first_change;
+        table_replace(&store->by_hash, bytes_hash(subject), c->old, v);
+        free_entry(store, c->old);
+    }
+    tree_add(&store->by_subject, &v->by_subject, stored_compare_subject, &subject);
+    count_bytes(store, bytes_of_entry(v), 0);
+    return v;
+}
+
+static void refuse_change(struct last_value_store *store, const struct change *c, const char *why)
+{
+    struct bytes subject = c->value->subject;
+
+    if (c->old != NULL)
+        remove_entry(store, c->old);
+    store->stats.refused++;
+    log_ratelimited(LOG_WARN, "last_value.refused",
+                    "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->account->name,
+                    (int)(subject.len < 200 ? subject.len : 200), subject.data,
+                    c->value->payload.len, why);
+}
+
+/* False if the subject has no entry afterwards. */
+static bool apply_change(struct last_value_store *store, const struct change *c)
+{
+    size_t payload_len = last_value_is_deletion(c->value) ? 0 : c->value->payload.len;
+    struct stored_value *v = c->old;
+    const char *why = NULL;
+    int evictions = 0;
+
+    if (v != NULL && fits_into(v, payload_len)) {
+        remove_by_age(store, v);
+        v->spare = (uint16_t)((size_t)v->payload_len + v->spare - payload_len);
+        v->payload_len = (uint32_t)payload_len;
+    } else if ((v = allocate_entry(store, c, payload_len, &why)) == NULL) {
+        refuse_change(store, c, why);
+        return false;
+    }
+    v->key = c->key;
+    v->put_number = c->put_number;
+    v->origin = c->value->origin;
+    v->rule = (uint8_t)c->rule;
+    v->header_len = payload_len == 0 ? 0 : c->value->header_len;
+    if (payload_len > 0)
+        memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
+    add_by_age(store, v);
+    while (evictions < EVICTIONS_A_CHANGE_MAX && evict_one(store))
+        evictions++;
+    return evictions == 0 || stored_find(store, c->value->subject) != NULL;
+}
+
+/* False if the option does not name the subject. */
+static bool begin_change(const struct last_value_store *store, struct change *c)
+{
+    c->old = stored_find(store, c->value->subject);
+    c->rule =
+        c->old != NULL && !store->is_reviewed ? c->old->rule : find_rule(store, c->value->subject);
+    return c->rule != NO_RULE;
+}
+
+bool last_values_put(struct account *account, const struct last_value *value, uint64_t now_ns,
+                     uint64_t *number)
+{
+    struct last_values *all = account->all_last_values;
+    struct last_value_store *store = atomic_load(&account->last_values);
+    struct change c = {.value = value};
+    bool is_stored = false;
+
+    last_values_lock(all, now_ns);
+    *number = c.put_number = ++all->number;
+    c.key = (struct age_key){all->now_ns, all->number};
+    if (store != NULL && begin_change(store, &c))
+        is_stored = apply_change(store, &c) || last_value_is_deletion(value);
+    else if (c.old != NULL)
+        remove_entry(store, c.old);
+    last_values_unlock(all);
+    return is_stored;
+}
+
+static enum last_value_merge merge(struct last_value_store *store, const struct last_value *value,
+                                   last_value_wins_fn *wins, void *arg)
+{
+    struct change c = {.value = value};
+
+    if (!begin_change(store, &c) ||
+        value->age_ns >= max_age_of(store, c.rule, last_value_is_deletion(value)))
+        return LAST_VALUE_IGNORED;
+    c.key.time_ns = store->all->now_ns - (int64_t)value->age_ns;
+    if (c.old != NULL) {
+        struct last_value present = stored_describe(store, c.old);
+
+        if (stored_is_valid(store, c.old) && !wins(arg, value, &present))
+            return LAST_VALUE_KEPT;
+        c.put_number = c.old->put_number;
+        if (c.key.time_ns < c.old->key.time_ns)
+            c.key.time_ns = c.old->key.time_ns;
+    }
+    c.key.change = ++store->all->number;
+    if (c.key.time_ns > store->merged_ns)
+        store->merged_ns = c.key.time_ns;
+    return apply_change(store, &c) ? LAST_VALUE_MERGED : LAST_VALUE_FAILED;
+}
+
+enum last_value_merge last_values_merge(struct account *account, const struct last_value *value,
+                                        uint64_t now_ns, last_value_wins_fn *wins, void *arg)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    enum last_value_merge result;
+
+    if (store == NULL)
+        return LAST_VALUE_IGNORED;
+    last_values_lock(store->all, now_ns);
+    result = merge(store, value, wins, arg);
+    last_values_unlock(store->all);
+    return result;
+}
+
+/* --- questions ------------------------------------------------------------------------------- */
+
+bool last_values_is_subscription(const struct subscription *sub)
+{
+    return !subscription_has_sid(sub) && subscription_is_plain(sub) && sub->weight == OWN_WEIGHT;
+}
+
+bool last_values_are_kept(const struct account *account)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    return store != NULL && atomic_load(&store->rule_count) > 0;
+}
+
+uint32_t last_values_generation(const struct account *account)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    return store == NULL ? 0 : atomic_load(&store->generation);
+}
+
+bool last_values_overlap(const struct account *account, struct bytes pattern)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    bool overlaps = false;
+
+    if (store == NULL || atomic_load(&store->rule_count) == 0)
+        return false;
+    last_values_lock(store->all, 0);
+    for (uint32_t i = 0; i < atomic_load(&store->rule_count) && !overlaps; i++)
+        overlaps = subject_overlap(subscription_pattern(store->rules[i].sub), pattern);
+    last_values_unlock(store->all);
+    return overlaps;
+}
+
+uint64_t last_values_number(const struct account *account)
+{
+    uint64_t number;
+
+    last_values_lock(account->all_last_values, 0);
+    number = account->all_last_values->number;
+    last_values_unlock(account->all_last_values);
+    return number;
+}
+
+bool last_values_get(struct account *account, struct bytes subject, uint64_t now_ns,
+                     last_value_fn *take, void *arg)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    const struct stored_value *v;
+    bool is_found;
+
+    if (store == NULL)
+        return false;
+    last_values_lock(store->all, now_ns);
+    v = stored_find(store, subject);
+    is_found = v != NULL && v->payload_len > 0 && stored_is_valid(store, v);
+    if (is_found) {
+        struct last_value value = stored_describe(store, v);
+
+        take(arg, &value);
+    }
+    last_values_unlock(store->all);
+    return is_found;
+}
+
+void last_values_add_stats(const struct account *account, struct last_value_stats *sum)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    if (store == NULL)
+        return;
+    last_values_lock(store->all, 0);
+    sum->values += store->stats.values;
+    sum->deletions += store->stats.deletions;
+    sum->bytes += store->stats.bytes;
+    sum->evicted += store->stats.evicted;
+    sum->refused += store->stats.refused;
+    last_values_unlock(store->all);
+}
+
+/* --- work without traffic -------------------------------------------------------------------- */
+
+/* Gives entries their new rules after a reload, and frees those without one. These functions subtract from *work_ns, and stop at 0. */
+static void review_entries(struct last_value_store *store, int64_t *work_ns)
+{
+    while (store->is_reviewed && *work_ns > 0) {
+        struct bytes after = bytes_of(store->reviewed.text, store->reviewed.len);
+        struct stored_value *v =
+            stored_by_subject(tree_after(store->by_subject, stored_compare_subject, &after));
+        int rule;
+
+        if (v == NULL) {
+            store->is_reviewed = false;
+            return;
+        }
+        subject_key_set(&store->reviewed, stored_subject(v));
+        rule = rule_of(store, v);
+        *work_ns -= WORK_NS_A_SEARCH + (int64_t)atomic_load(&store->rule_count) * WORK_NS_A_RULE;
+        if (rule == NO_RULE) {
+            remove_entry(store, v);
+            *work_ns -= WORK_NS_A_REMOVAL;
+        } else {
+            v->rule = (uint8_t)rule;
+        }
+    }
+}
+
+/* Looks once at each entry that has reached <max_age_ns>, and frees it unless it has a longer limit. */
+static void expire_entries(struct last_value_store *store, struct tree_node *const *root,
+                           struct age_key *swept, int64_t max_age_ns, int64_t *work_ns)
+{
+    while (*work_ns > 0) {
+        struct stored_value *v = stored_by_age(tree_after(*root, stored_compare_age, swept));
+
+        *work_ns -= WORK_NS_A_SEARCH;
+        if (v == NULL || age_of(store, v) < (uint64_t)max_age_ns)
+            return;
+        *swept = v->key;
+        if (!stored_is_valid(store, v)) {
+            remove_entry(store, v);
+            *work_ns -= WORK_NS_A_REMOVAL;
+        }
+    }
+}
+
+static void tick_store(struct last_value_store *store, int64_t *work_ns)
+{
+    struct age_key first = AGE_KEY_FIRST;
+
+    review_entries(store, work_ns);
+    expire_entries(store, &store->deletions, &first, LAST_VALUE_DELETION_NS, work_ns);
+    for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
+        struct store_rule *rule = &store->rules[i];
+
+        if (rule->sweeps)
+            expire_entries(store, &store->values, &rule->swept, rule->max_age_ns, work_ns);
+    }
+    while (*work_ns > 0 && exceeded_limit(store) != NULL && evict_one(store))
+        *work_ns -= WORK_NS_A_REMOVAL;
+}
+
+void last_values_tick(struct last_values *all, uint64_t now_ns)
+{
+    int64_t work_ns = TICK_WORK_NS;
+
+    last_values_lock(all, now_ns);
+    for (struct last_value_store *store = all->first; store != NULL; store = store->next) {
+        if (store->stats.bytes > all->largest->stats.bytes)
+            all->largest = store;
+    }
+    while (work_ns > 0 && exceeds_memory(all) && evict_one(all->largest))
+        work_ns -= WORK_NS_A_REMOVAL;
+    if (all->ticked == NULL) {
+        all->ticked = all->first;
+        all->has_backlog = false;
+    }
+    /* Each store gets one step in a round, so that none has to wait for the backlog of another. */
+    while (all->ticked != NULL && work_ns > 0) {
+        int64_t left_ns = TICK_WORK_NS;
+
+        tick_store(all->ticked, &left_ns);
+        all->has_backlog |= left_ns <= 0;
+        work_ns -= TICK_WORK_NS - left_ns;
+        all->ticked = all->ticked->next;
+    }
+    atomic_store(&all->due_ns,
+                 now_ns + (all->has_backlog || work_ns <= 0 ? CLOCK_NS_A_MS : CLOCK_NS_A_SECOND));
+    last_values_unlock(all);
+}
+
+/* --- the option ------------------------------------------------------------------------------ */
+
+static bool subscribe_rule(struct account *account, struct store_rule *rule)
+{
+    if (!rule->is_subscribed)
+        rule->is_subscribed = account_subscribe(account, rule->sub) == STATUS_OK;
+    return rule->is_subscribed;
+}
+
+static void unsubscribe_rule(struct account *account, struct store_rule *rule)
+{
+    if (rule->is_subscribed)
+        account_unsubscribe(account, rule->sub);
+    rule->is_subscribed = false;
+}
+
+static void free_rules(struct account *account, struct store_rule *rules, uint32_t count)
+{
+    for (uint32_t i = 0; rules != NULL && i < count; i++) {
+        unsubscribe_rule(account, &rules[i]);
+        subscription_free(rules[i].sub);
+    }
+    free(rules);
+}
+
+static int64_t max_age_in(const struct last_value_option *option, uint32_t rule)
+{
+    int64_t own_ns =
+        option->rules[rule].max_age_ns < 0 ? INT64_MAX : option->rules[rule].max_age_ns;
+
+    return option->max_age_ns >= 0 && option->max_age_ns < own_ns ? option->max_age_ns : own_ns;
+}
+
+/* Returns NULL when out of memory. */
+static struct store_rule *new_rules(struct account *account, const struct last_value_option *option)
+{
+    struct store_rule *rules = calloc(option->rule_count + 1, sizeof *rules);
+
+    for (uint32_t i = 0; rules != NULL && i < option->rule_count; i++) {
+        struct subscription_request request = {.pattern = bytes_of_str(option->rules[i].pattern)};
+        struct store_rule *rule = &rules[i];
+
+        rule->max_age_ns = max_age_in(option, i);
+        rule->swept = AGE_KEY_FIRST;
+        rule->sweeps = rule->max_age_ns != INT64_MAX;
+        for (uint32_t before = 0; before < i; before++)
+            rule->sweeps = rule->sweeps && rules[before].max_age_ns != rule->max_age_ns;
+        rule->sub = subscription_new(account->all_last_values->peer, &request);
+        if (rule->sub != NULL)
+            rule->sub->weight = OWN_WEIGHT;
+        if (rule->sub == NULL || !subscribe_rule(account, rule)) {
+            free_rules(account, rules, i + 1);
+            return NULL;
+        }
+    }
+    return rules;
+}
+
+static bool has_rules_of(const struct last_value_store *store,
+                         const struct last_value_option *option)
+{
+    bool is_same = atomic_load(&store->rule_count) == option->rule_count;
+
+    for (uint32_t i = 0; is_same && i < option->rule_count; i++) {
+        const struct store_rule *rule = &store->rules[i];
+
+        is_same = rule->is_subscribed && rule->max_age_ns == max_age_in(option, i) &&
+                  bytes_equal_str(subscription_pattern(rule->sub), option->rules[i].pattern);
+    }
+    return is_same;
+}
+
+/* Returns NULL if no rule has exactly this pattern. */
+static const struct store_rule *rule_with_pattern(const struct last_value_store *store,
+                                                  const char *pattern)
+{
+    for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
+        if (bytes_equal_str(subscription_pattern(store->rules[i].sub), pattern))
+            return &store->rules[i];
+    }
+    return NULL;
+}
+
+/* Only this thread changes rules and their subscriptions, so it reads them without the lock. */
+static bool replace_rules(struct last_value_store *store, const struct last_value_option *option)
+{
+    struct store_rule *rules = new_rules(store->account, option);
+    struct store_rule *former = store->rules;
+    uint32_t former_count = atomic_load(&store->rule_count);
+    bool has_new_pattern = false;
+
+    if (rules == NULL)
+        return false;
+    for (uint32_t i = 0; i < option->rule_count; i++) {
+        const struct store_rule *same = rule_with_pattern(store, option->rules[i].pattern);
+
+        has_new_pattern |= same == NULL;
+        rules[i].since = same == NULL ? UINT64_MAX : same->since;
+    }
+    last_values_lock(store->all, 0);
+    for (uint32_t i = 0; i < option->rule_count; i++) {
+        if (!store->is_reviewed || rules[i].since == UINT64_MAX)
+            rules[i].since = store->is_reviewed ? store->all->number : 0;
+    }
+    store->rules = rules;
+    atomic_store(&store->rule_count, option->rule_count);
+    atomic_fetch_add(&store->generation, has_new_pattern);
+    store->is_reviewed = store->by_subject != NULL;
+    store->reviewed.len = 0;
+    last_values_unlock(store->all);
+    free_rules(store->account, former, former_count);
+    return true;
+}
+
+/* Returns NULL when out of memory. */
+static struct last_value_store *new_store(struct account *account)
+{
+    struct last_values *all = account->all_last_values;
+    struct last_value_store *store = calloc(1, sizeof *store);
+
+    if (store == NULL)
+        return NULL;
+    store->all = all;
+    store->account = account;
+    store->merged_ns = INT64_MIN;
+    last_values_lock(all, 0);
+    store->next = all->first;
+    all->first = store;
+    if (all->largest == NULL)
+        all->largest = store;
+    last_values_unlock(all);
+    atomic_store(&account->last_values, store);
+    return store;
+}
+
+bool last_values_configure(struct account *account, const struct last_value_option *option)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    bool is_done;
+
+    if (store == NULL && option->rule_count == 0)
+        return true;
+    if (store == NULL && (store = new_store(account)) == NULL)
+        return false;
+    last_values_lock(store->all, 0);
+    if (option->rule_count > 0) {
+        store->count_max = (uint64_t)option->max_count; /* -1 becomes the largest number */
+        store->bytes_max = (uint64_t)option->max_bytes;
+    }
+    last_values_unlock(store->all);
+    is_done = has_rules_of(store, option) || replace_rules(store, option);
+    last_values_lock(store->all, 0);
+    atomic_store(&store->all->due_ns, (uint64_t)store->all->now_ns);
+    last_values_unlock(store->all);
+    return is_done;
+}
+
+void last_values_set_subscribed(struct account *account, bool is_subscribed)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+
+    for (uint32_t i = 0; store != NULL && i < atomic_load(&store->rule_count); i++) {
+        if (is_subscribed)
+            subscribe_rule(account, &store->rules[i]);
+        else
+            unsubscribe_rule(account, &store->rules[i]);
+    }
+}
+
+void last_values_fini(struct account *account)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    struct stored_value *v;
+
+    if (store == NULL)
+        return;
+    free_rules(account, store->rules, atomic_load(&store->rule_count));
+    for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
+        free(v);
+    table_fini(&store->by_hash);
+    free(store);
+    atomic_store(&account->last_values, NULL);
+}
+
+/* --- checks ---------------------------------------------------------------------------------- */
+
+/* Returns the bytes of the entries. */
+static uint64_t check_by_age(const struct last_value_store *store, bool are_deletions)
+{
+    struct age_key before = AGE_KEY_FIRST;
+    const struct stored_value *v;
+    struct tree_walk walk;
+    uint64_t bytes = 0;
+    uint64_t count = 0;
+
+    tree_walk_begin(&walk, are_deletions ? store->deletions : store->values, stored_compare_age,
+                    &before);
+    for (; (v = stored_by_age(tree_walk_next(&walk))) != NULL; count++) {
+        assert(age_key_compare(&before, &v->key) < 0 && v->key.time_ns <= store->all->now_ns);
+        assert((v->payload_len == 0) == are_deletions);
+        assert(stored_find(store, stored_subject(v)) == v);
+        assert(store->is_reviewed || v->rule == find_rule(store, stored_subject(v)));
+        before = v->key;
+        bytes += bytes_of_entry(v);
+    }
+    assert(count == (are_deletions ? store->stats.deletions : store->stats.values));
+    return bytes;
+}
+
+void last_values_check(const struct account *account)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct bytes before = bytes_of("", 0);
+    struct tree_node *node;
+    struct tree_walk walk;
+    uint64_t count = 0;
+
+    if (store == NULL)
+        return;
+    assert(check_by_age(store, false) + check_by_age(store, true) == store->stats.bytes);
+    tree_walk_begin(&walk, store->by_subject, stored_compare_subject, &before);
+    for (; (node = tree_walk_next(&walk)) != NULL; count++) {
+        assert(stored_compare_subject(&before, node) < 0);
+        before = stored_subject(stored_by_subject(node));
+    }
+    assert(count == table_count(&store->by_hash));
+    assert(count == store->stats.values + store->stats.deletions);
+}
