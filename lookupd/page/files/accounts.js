@@ -1,23 +1,48 @@
-// accounts: the account whose subjects and services are shown.
+// accounts: the account whose subjects and services are shown. The address contains it: #/subjects?account=SHOP
 
 import { get } from './api.js';
-import { redraw } from './cluster.js';
-import { selectField } from './parts.js';
+import { whole } from './format.js';
+import { addressOf, selectField } from './parts.js';
+import { watched } from './poll.js';
 
-const DEFAULT = '$G';
+export const GLOBAL_ACCOUNT = '$G';
+const POLL_MS = 10_000;
 
-let names = [DEFAULT];
-let account = DEFAULT;
+// How much an account has to show in each view.
+const COUNTS = {
+    subjects: (account) => account.subjects - account.internal_subjects,
+    services: (account) => account.service_instances,
+};
 
-export const currentAccount = () => account;
+const watch = watched((path) => get(path), { pauseMs: () => POLL_MS });
+const readAccounts = () => watch('accounts?limit=1000');
 
-export async function readAccounts() {
-    const answer = await get('accounts?limit=1000').catch(() => null);
-    if (answer !== null) names = [...new Set([DEFAULT, ...answer.accounts.map(({ name }) => name)])];
-    redraw();
+// The accounts with subscriptions.
+export const knownAccounts = () => readAccounts().answer?.accounts ?? [];
+
+let last = null; // the account that was shown last, in any view
+
+// The account in the address. Without one, chooses an account that has something to show, and writes it there. Null until that is known.
+export function accountOf(route) {
+    const { answer, problem } = readAccounts();
+    if (!route.query.get('account')) {
+        if (answer === null && problem === null) return null;
+        const count = COUNTS[route.view];
+        const some = knownAccounts().filter((account) => count(account) > 0).sort((a, b) => count(b) - count(a));
+        if (some.length === 0) return GLOBAL_ACCOUNT;
+        const { name } = some.find((account) => account.name === last) ?? some[0];
+        route.query.set('account', name);
+        // The address may have changed already, before its event.
+        if (location.hash === route.hash) history.replaceState(null, '', location.href.split('#')[0] + addressOf(route.view, route.name, { account: name }));
+    }
+    last = route.query.get('account');
+    return last;
 }
 
-export function accountField(onchange) {
-    return names.length > 1 && selectField({ label: 'Account', value: account, options: names.map((name) => [name, name]),
-        onchange: (name) => { account = name; onchange(); redraw(); } });
+export function accountField(route, account) {
+    const others = knownAccounts();
+    const options = others.map((other) => [other.name, route.view === 'subjects' ? `${other.name} (${whole(COUNTS.subjects(other))})` : other.name]);
+    if (account !== null && !others.some(({ name }) => name === account)) options.unshift([account, account]);
+    return options.some(([name]) => name !== GLOBAL_ACCOUNT) && selectField({ key: 'account', label: 'Account', value: account, options,
+        onchange: (name) => { location.hash = addressOf(route.view, route.name, { account: name }); } });
 }

@@ -27,7 +27,7 @@ function readAddress() {
     const [view, ...rest] = path.split('/');
     let name = rest.join('/');
     try { name = decodeURIComponent(name); } catch { /* typed by hand: take it as it is */ }
-    return { view: Object.hasOwn(views, view) ? view : 'overview', name, query: new URLSearchParams(query.join('?')) };
+    return { view: Object.hasOwn(views, view) ? view : 'overview', name, query: new URLSearchParams(query.join('?')), hash: location.hash };
 }
 
 const titleOfRoute = () => (route.name === '' ? views[route.view].title : views[route.view].titleOf?.(route.name) ?? route.name);

@@ -1,79 +1,130 @@
 // clients: the connections of all nodes. The daemon asks the nodes; slow clients come first.
+//
+// The address has the filters: #/clients?node=ID&account=SHOP&state=closed&subject=orders.paid&sort=sent
 
+import { GLOBAL_ACCOUNT, knownAccounts } from './accounts.js';
 import { get } from './api.js';
-import { redraw } from './cluster.js';
+import * as client from './client.js';
+import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
-import { ago, milliseconds, plural, short, size, whole } from './format.js';
-import { icon, linkToNode, note, searchField, selectField, state } from './parts.js';
-import { poll } from './poll.js';
+import { ago, compareNames, milliseconds, plural, short, size, whole } from './format.js';
+import { addressOf, icon, linkTo, linkToClient, linkToNode, note, searchField, selectField } from './parts.js';
+import { watched } from './poll.js';
 import { table } from './table.js';
 
 export const title = 'Clients';
+export const { titleOf } = client;
 
 const LIMIT = 50;
+const CARD_LIMIT = 10;
 const OFFSET_MAX = 4000; // the daemon's limit
 const POLL_MS = 3000;
-const SORTS = [['pending', 'Most waiting data'], ['msgs', 'Most messages'], ['subs', 'Most subscriptions'], ['cid', 'Oldest connection']];
+const STATES = [['', 'Open'], ['closed', 'Closed'], ['all', 'All']];
+const SORTS = [['pending', 'Most waiting data'], ['sent', 'Most messages sent'], ['msgs', 'Most messages received'], ['subs', 'Most subscriptions'],
+    ['connected', 'Oldest connection']];
 
 let search = '';
-let sort = 'pending';
 let offset = 0;
-let answer = null;
-let error = null;
+let shownQuery = ''; // the filters that <offset> belongs to
 
-const polling = poll(() => get(`clients?${new URLSearchParams({ search, sort, limit: LIMIT, offset })}`), (result, problem) => {
-    answer = result ?? answer;
-    error = problem;
-    return POLL_MS;
-});
-
-export const { start: enter, stop: leave } = polling;
-
-function ask(changes) {
-    ({ search = search, sort = sort, offset = 0 } = changes);
-    redraw();
-    polling.start(150); // while somebody types
+export function leave() {
+    search = '';
+    offset = 0;
 }
 
+const watch = watched((path) => get(path), { pauseMs: () => POLL_MS, isSmooth: true });
+const watchNode = watched((path) => get(path), { pauseMs: () => POLL_MS });
+
+const sub = (text) => h('span', { class: 'sub' }, h('bdi', {}, text));
+
 const columns = [
-    { key: 'name', title: 'Client', show: (c) => [h('span', { class: 'main' }, c.name || `client ${c.cid}`), h('span', { class: 'sub' }, `${c.ip}:${c.port}`)] },
-    { key: 'state', title: 'State', show: (c) => state(c.slow ? 'slow' : 'ok') },
-    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('span', { class: 'main' }, c.user || '–'), c.account !== '$G' && h('span', { class: 'sub' }, c.account)] },
-    { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, c.node) },
-    { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.pending_bytes) },
+    { key: 'name', title: 'Client', show: (c) => [h('span', { class: 'main' }, linkToClient(c.node_id, c.cid, c.name)), sub(`${c.ip}:${c.port}`)] },
+    { key: 'state', title: 'State', show: client.stateOf },
+    { key: 'reason', title: 'Closed', show: (c) => (c.closed ? [h('span', { class: 'main' }, c.reason), sub(ago(c.closed))] : null) },
+    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main' }, c.user || '–'), c.account !== GLOBAL_ACCOUNT && sub(c.account)] },
+    { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, client.nodeOf(c)) },
+    { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.closed ? null : c.pending_bytes) },
     { key: 'in', title: 'Sent', isNumber: true, show: (c) => short(c.in_msgs) },
     { key: 'out', title: 'Received', isNumber: true, show: (c) => short(c.out_msgs) },
     { key: 'subs', title: 'Subs', isNumber: true, isLess: true, isOnPhone: true, show: (c) => whole(c.subscriptions) },
-    { key: 'rtt', title: 'Round trip', isNumber: true, isLess: true, show: (c) => milliseconds(c.rtt_ms) },
-    { key: 'library', title: 'Library', isLess: true, show: (c) => [c.lang, c.version].filter(Boolean).join(' ') || '–' },
+    { key: 'rtt', title: 'Round trip', isNumber: true, isLess: true, show: (c) => milliseconds(c.rtt_ms || null) },
+    { key: 'library', title: 'Library', isLess: true, show: (c) => h('bdi', {}, [c.lang, c.version].filter(Boolean).join(' ') || '–') },
     { key: 'since', title: 'Connected', isLess: true, show: (c) => ago(c.connected) },
 ];
 
-function pages({ total, clients }) {
-    if (total <= LIMIT) return null;
-    return h('nav', { class: 'pages', 'aria-label': 'Pages of clients' },
-        h('button', { type: 'button', disabled: offset === 0, onclick: () => ask({ offset: Math.max(0, offset - LIMIT) }) }, 'Previous'),
-        h('span', {}, `${whole(offset + 1)}–${whole(offset + clients.length)} of ${whole(total)}`),
-        h('button', { type: 'button', disabled: offset + LIMIT >= total || offset + LIMIT > OFFSET_MAX, onclick: () => ask({ offset: offset + LIMIT }) }, 'Next'));
+function clientTable(rows, ...hidden) {
+    hidden.push(...(rows.some((c) => c.closed) ? ['rtt', 'library'] : ['reason']));
+    return table({ label: 'Clients', columns: columns.filter(({ key }) => !hidden.includes(key)), rows, sorting: {}, keyOf: (c) => `${c.node_id} ${c.cid}` });
 }
 
-function content() {
-    if (error !== null) return note(error);
-    if (answer === null) return note('Asking the nodes…');
+const caution = (text) => h('p', { class: 'error caution' }, icon('warning'), text);
+
+export const missingNodes = (answer) => [
+    answer.missing_nodes.length > 0 && caution(`No answer in time from ${answer.missing_nodes.join(', ')}: clients there are missing.`),
+    answer.incomplete_nodes.length > 0 && caution(`${answer.incomplete_nodes.join(', ')}: too many clients to search them all.`),
+];
+
+// --- the clients of one node, for its page
+
+export function clientsCard(node) {
+    const { answer, problem, warning } = watchNode(`clients?${new URLSearchParams({ node, limit: CARD_LIMIT })}`);
+    const link = (text, state) => h('a', { href: addressOf('clients', '', { node, state }) }, text);
+    return h('section', { key: 'clients', class: 'card node-clients' },
+        h('h2', {}, 'Clients', h('span', { class: 'links' }, link(answer?.total > CARD_LIMIT ? `All ${whole(answer.total)} clients` : 'All clients'), link('Closed clients', 'closed'))),
+        warning,
+        answer === null ? note(problem ?? 'Asking the node…') : [missingNodes(answer),
+            answer.clients.length > 0 ? clientTable(answer.clients, 'node') : answer.missing_nodes.length === 0 && note('No client is connected.')]);
+}
+
+// --- the list
+
+const sortsOf = (state) => (state === 'closed' ? [['closed', 'Last closed'], ...SORTS.filter(([key]) => key !== 'pending')] : SORTS);
+
+function readFilters(query) {
+    const [node, account, subject, state, sort] = ['node', 'account', 'subject', 'state', 'sort'].map((name) => query.get(name) ?? '');
+    return { node, account, subject: account && subject, state: STATES.some(([key]) => key === state) ? state : '',
+        sort: sortsOf(state).some(([key]) => key === sort) ? sort : '' };
+}
+
+const sortOf = ({ sort, state }) => sort || sortsOf(state)[0][0];
+
+function filterFields(filters, rows) {
+    const field = (name, label, options, value = filters[name]) => selectField({ key: name, label, value,
+        options: options.some(([key]) => key === value) ? options : [...options, [value, value]],
+        onchange: (chosen) => { location.hash = addressOf('clients', '', { ...filters, [name]: chosen }); } });
+    const accounts = [...new Set([...knownAccounts().map(({ name }) => name), ...rows.map((c) => c.account)])].sort(compareNames);
+    return h('div', { key: 'filters', class: 'filters' },
+        field('state', 'State', STATES),
+        field('node', 'Node', [['', 'All'], ...cluster.nodes.map((node) => [node.id, fullName(node)])]),
+        field('account', 'Account', [['', 'All'], ...accounts.map((name) => [name, name])]),
+        field('sort', 'First', sortsOf(filters.state), sortOf(filters)),
+        filters.subject !== '' && h('p', { class: 'muted' }, 'Only those that receive ', linkTo('subjects', filters.subject, { account: filters.account }), ' · ',
+            h('a', { href: addressOf('clients', '', { ...filters, subject: '' }) }, 'Show all')));
+}
+
+function pages({ total, clients, offset: first }) {
+    if (total <= LIMIT && first === 0) return null;
+    const turn = (to) => { offset = to; redraw(); };
+    return h('nav', { key: 'pages', class: 'pages', 'aria-label': 'Pages of clients' },
+        h('button', { type: 'button', disabled: offset === 0, onclick: () => turn(Math.max(0, offset - LIMIT)) }, 'Previous'),
+        h('span', {}, clients.length === 0 ? 'No more' : `${whole(first + 1)}–${whole(first + clients.length)} of ${whole(total)}`),
+        h('button', { type: 'button', disabled: offset + LIMIT >= total || offset + LIMIT > OFFSET_MAX, onclick: () => turn(offset + LIMIT) }, 'Next'));
+}
+
+function list(query) {
+    if (String(query) !== shownQuery) offset = 0;
+    shownQuery = String(query);
+    const filters = readFilters(query);
+    const { answer, problem, warning } = watch(`clients?${new URLSearchParams({ ...filters, sort: sortOf(filters), search, limit: LIMIT, offset })}`);
+    const none = search !== '' ? 'No client matches this search.' : shownQuery !== '' ? 'No client matches these filters.' : 'No client is connected.';
     return [
-        answer.missing_nodes?.length > 0 && h('p', { class: 'error caution' }, icon('warning'), `No answer in time from ${answer.missing_nodes.join(', ')}: clients there are missing.`),
-        answer.incomplete_nodes?.length > 0 && h('p', { class: 'error caution' }, icon('warning'), `${answer.incomplete_nodes.join(', ')}: too many clients to search them all.`),
-        answer.clients.length === 0 ? note(search === '' ? 'No client is connected.' : 'No client matches this search.')
-            : table({ label: 'Clients', columns, rows: answer.clients, sorting: {}, keyOf: (c) => `${c.node_id} ${c.cid}` }),
-        pages(answer),
+        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Clients'), h('p', {}, answer && plural(answer.total, 'client')),
+            searchField({ label: 'Search clients', placeholder: 'Name, user or address', value: search, oninput: (text) => { search = text; offset = 0; redraw(); } })),
+        filterFields(filters, answer?.clients ?? []),
+        warning,
+        answer === null ? note(problem ?? 'Asking the nodes…')
+            : [missingNodes(answer), answer.clients.length === 0 ? note(none) : clientTable(answer.clients), pages(answer)],
     ];
 }
 
-export function view() {
-    return [
-        h('div', { class: 'heading' }, h('h1', {}, 'Clients'), answer && h('p', {}, plural(answer.total, 'client')),
-            searchField({ label: 'Search clients', placeholder: 'Name, user or address', value: search, oninput: (text) => ask({ search: text }) }),
-            selectField({ label: 'First', value: sort, options: SORTS, onchange: (key) => ask({ sort: key }) })),
-        content(),
-    ];
-}
+export const view = ({ name, query }) => (name === '' ? list(query) : client.view(name));

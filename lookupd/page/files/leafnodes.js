@@ -65,6 +65,7 @@ export function leafnodeCard(nodeId) {
     const rows = leafnodes.rows.filter((row) => nodeId === undefined || row.node_id === nodeId);
     const shown = nodeId === undefined ? columns : columns.filter(({ key }) => key !== 'node');
     return rows.length > 0 && h('section', { key: 'leafnodes', class: 'card leafnodes' }, h('h2', {}, 'Leaf nodes and hubs'),
+        watch.warning(),
         table({ label: 'Leaf nodes and hubs', columns: shown, rows, sorting: {}, keyOf }),
         leafnodes.total > rows.length && nodeId === undefined && h('p', { class: 'legend' }, `The first ${whole(rows.length)} of ${whole(leafnodes.total)}.`));
 }

@@ -1,6 +1,7 @@
 // nodes: all nodes in a table, and a page for each, where an operator can drain it.
 
 import { explain, get, post } from './api.js';
+import { clientsCard } from './clients.js';
 import { cluster, fullName, hasSeveralClusters, redraw, refresh } from './cluster.js';
 import { h } from './dom.js';
 import { ago, duration, percent, plural, short, size, version, whole } from './format.js';
@@ -160,6 +161,7 @@ function one(name) {
                 mine?.isRunning ? 'Waiting…' : isUp ? 'Drain…' : 'Undrain…')),
         mine?.error && h('p', { class: 'error', role: 'alert' }, icon('critical'), mine.error),
         charts(node.id),
+        clientsCard(node.id),
         leafnodeCard(node.id),
         h('div', { class: 'columns even' },
             h('section', { class: 'card' }, h('h2', {}, 'Node'), facts([

@@ -9,6 +9,7 @@ import { leafnodeCard, watch } from './leafnodes.js';
 import { dismissButton } from './lost.js';
 import { icon, linkToNode, note } from './parts.js';
 import { clusterPicture } from './picture.js';
+import { talkersCard } from './talkers.js';
 
 export const title = 'Overview';
 export const { start: enter, stop: leave } = watch;
@@ -62,6 +63,7 @@ export function view() {
             h('section', { class: 'card' }, h('h2', {}, 'Nodes and routes'),
                 cluster.nodes.length === 0 ? note('Start a node with ', h('code', {}, '--lookupd'), ' and the address of this daemon.') : clusterPicture()),
             latestEvents()),
+        talkersCard(),
         leafnodeCard(),
     ];
 }

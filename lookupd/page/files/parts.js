@@ -43,10 +43,10 @@ export const linkToNode = (id, name) => h('a', { href: addressOf('nodes', id) },
 
 export const note = (text, ...more) => h('p', { class: 'empty' }, text, more);
 
-export function searchField({ label, value, oninput, placeholder = label }) {
-    return h('label', { class: 'search' }, icon('search'), h('span', { class: 'for-readers' }, label),
+export function searchField({ label, value, oninput, onenter, placeholder = label }) {
+    return h('label', { key: 'search', class: 'search' }, icon('search'), h('span', { class: 'for-readers' }, label),
         h('input', { type: 'search', value, placeholder, autocomplete: 'off', spellcheck: 'false', 'data-search': 'yes',
-            oninput: (event) => oninput(event.target.value) }));
+            oninput: (event) => oninput(event.target.value), onkeydown: (event) => { if (event.key === 'Enter') onenter?.(); } }));
 }
 
 export function selectField({ label, value, options, onchange, ...rest }) {

@@ -1,44 +1,28 @@
 // services: NATS micro-services, with their instances and endpoints. Instances that do not answer are marked, not hidden.
 
-import { currentAccount, accountField, readAccounts } from './accounts.js';
+import { accountField, accountOf } from './accounts.js';
 import { get } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, milliseconds, plural, whole } from './format.js';
-import { icon, linkTo, linkToNode, note, searchField, state } from './parts.js';
-import { poll } from './poll.js';
+import { addressOf, icon, linkTo, linkToNode, note, searchField, state } from './parts.js';
+import { watched } from './poll.js';
 import { sortBy, sorted, table } from './table.js';
 
 export const title = 'Services';
 
 const POLL_MS = 5000;
 
-let services = null;
-let opened = { name: '', instances: null }; // the service that is shown alone
+let account = null; // in the address
 let search = '';
-let error = null;
 const sorting = sortBy('name');
 
-const readOne = (name, query) => get(`services/${encodeURIComponent(name)}?${query}`)
-    .catch((problem) => { if (problem.message === 'SERVICE_NOT_FOUND') return { instances: [] }; throw problem; });
-
 // Shows what the daemon knows, then lets it ask the services for their statistics again and again, which takes up to two seconds.
-const polling = poll((round) => {
-    const query = new URLSearchParams({ account: currentAccount(), limit: 1000, ...(round > 0 && { refresh: 1 }) });
-    return opened.name === '' ? get(`services?${query}`) : readOne(opened.name, query);
-}, (answer, problem, round) => {
-    services = answer?.services ?? services;
-    opened.instances = answer?.instances ?? opened.instances;
-    error = problem;
-    return round > 0 ? POLL_MS : 0;
-});
+const watch = watched((path, round) => get(round > 0 ? `${path}&refresh=1` : path)
+    .catch((problem) => { if (problem.message === 'SERVICE_NOT_FOUND') return { instances: [] }; throw problem; }),
+{ pauseMs: (round) => (round > 0 ? POLL_MS : 0) });
 
-export function enter() {
-    readAccounts();
-    polling.start();
-}
-
-export const leave = polling.stop;
+const read = (path) => (account === null ? { answer: null, problem: null } : watch(`${path}?${new URLSearchParams({ account, limit: 1000 })}`));
 
 // --- the list
 
@@ -58,7 +42,7 @@ const statistics = [
 ];
 
 const columns = [
-    { key: 'name', title: 'Service', value: (s) => s.name, show: (s) => linkTo('services', s.name) },
+    { key: 'name', title: 'Service', value: (s) => s.name, show: (s) => linkTo('services', s.name, { account }) },
     { key: 'state', title: 'State', value: (s) => -s.silent, show: health },
     { key: 'instances', title: 'Instances', isNumber: true, value: (s) => s.instances, show: (s) => whole(s.instances) },
     { key: 'nodes', title: 'Nodes', isNumber: true, isLess: true, isOnPhone: true, value: (s) => s.nodes, show: (s) => whole(s.nodes) },
@@ -66,14 +50,16 @@ const columns = [
     { key: 'since', title: 'Since', isLess: true, isOnPhone: true, value: (s) => s.since, show: (s) => ago(s.since) },
 ];
 
-function list() {
+function list(route) {
+    const { answer, problem, warning } = read('services');
+    const services = answer?.services ?? null;
     const text = search.toLowerCase();
     const rows = (services ?? []).filter((service) => service.name.toLowerCase().includes(text));
     return [
-        h('div', { class: 'heading' }, h('h1', {}, 'Services'), services !== null && h('p', {}, plural(services.length, 'service')),
-            searchField({ label: 'Search services', value: search, oninput: (value) => { search = value; redraw(); } }),
-            accountField(polling.start)),
-        error !== null ? note(error) : services === null ? note('Reading the services…')
+        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Services'), h('p', {}, services !== null && plural(services.length, 'service')), accountField(route, account),
+            searchField({ label: 'Search services', value: search, oninput: (value) => { search = value; redraw(); } })),
+        warning,
+        services === null ? note(problem ?? 'Reading the services…')
             : rows.length === 0 ? note(services.length === 0 ? 'No service is running in this account. NATS micro-services appear here by themselves.' : 'No service matches this search.')
                 : table({ label: 'Services', columns, rows: sorted(rows, columns, sorting), sorting, keyOf: (service) => `${service.cluster} ${service.name}` }),
     ];
@@ -82,34 +68,33 @@ function list() {
 // --- one service
 
 const endpointColumns = [
-    { key: 'endpoint', title: 'Endpoint', show: (e) => h('span', { class: 'main' }, e.name) },
-    { key: 'subject', title: 'Subject', show: (e) => linkTo('subjects', e.subject) },
+    { key: 'endpoint', title: 'Endpoint', show: (e) => h('bdi', { class: 'main' }, e.name) },
+    { key: 'subject', title: 'Subject', show: (e) => linkTo('subjects', e.subject, { account }) },
     ...statistics.map(({ value, ...column }) => column),
 ];
 
 function instanceCard(instance) {
     return h('section', { key: instance.id, class: 'card instance' },
-        h('h2', {}, h('code', {}, instance.id), state(instance.status), instance.version && h('span', { class: 'muted' }, `version ${instance.version}`),
+        h('h2', {}, h('code', {}, h('bdi', {}, instance.id)), state(instance.status), instance.version && h('span', { class: 'muted' }, 'version ', h('bdi', {}, instance.version)),
             h('span', { class: 'muted' }, 'on ', linkToNode(instance.node.id, instance.node.name), `, since ${ago(instance.since)}`)),
         instance.status === 'silent' && h('p', { class: 'error caution' }, icon('silent'), 'It is subscribed, but did not answer when the lookup daemon asked for its statistics.'),
-        instance.last_error && h('p', { class: 'error' }, icon('warning'), `Last error: ${instance.last_error}`),
+        instance.last_error && h('p', { class: 'error' }, icon('warning'), h('span', {}, 'Last error: ', h('bdi', {}, instance.last_error))),
         instance.endpoints?.length > 0 && table({ label: `Endpoints of ${instance.id}`, columns: endpointColumns, rows: instance.endpoints, sorting: {},
             keyOf: (endpoint) => `${endpoint.name} ${endpoint.subject}` }));
 }
 
-function one(name) {
-    const { instances } = opened;
+function one(route) {
+    const { answer, problem, warning } = read(`services/${encodeURIComponent(route.name)}`);
+    const instances = answer?.instances ?? null;
     return [
-        h('a', { class: 'back', href: '#/services' }, icon('back'), 'All services'),
-        h('div', { class: 'heading' }, h('h1', {}, name), instances !== null && h('p', {}, plural(instances.length, 'instance'))),
-        error !== null ? note(error) : instances === null ? note('Reading its instances…') : instances.length === 0 ? note('This service is not running.') : instances.map(instanceCard),
+        h('a', { class: 'back', href: addressOf('services', '', { account }) }, icon('back'), 'All services'),
+        h('div', { class: 'heading' }, h('h1', {}, h('bdi', {}, route.name)), h('p', {}, instances !== null && plural(instances.length, 'instance')), accountField(route, account)),
+        warning,
+        instances === null ? note(problem ?? 'Reading its instances…') : instances.length === 0 ? note('This service is not running in this account.') : instances.map(instanceCard),
     ];
 }
 
-export function view({ name }) {
-    if (opened.name !== name) {
-        opened = { name, instances: null };
-        polling.start();
-    }
-    return name === '' ? list() : one(name);
+export function view(route) {
+    account = accountOf(route);
+    return route.name === '' ? list(route) : one(route);
 }

@@ -2,14 +2,15 @@
 //
 // Only the rows in view exist as elements, so the length of the list makes no difference.
 
-import { accountField, currentAccount, readAccounts } from './accounts.js';
+import { accountField, accountOf, GLOBAL_ACCOUNT } from './accounts.js';
 import { get } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
-import { compareNames, plural, whole } from './format.js';
+import { plural, whole } from './format.js';
 import { stopListening, messagePanels } from './messages.js';
-import { addressOf, icon, linkToNode, note, searchField } from './parts.js';
-import { poll } from './poll.js';
+import { addressOf, icon, note, searchField } from './parts.js';
+import { poll, watched } from './poll.js';
+import { subscribersCard } from './subscribers.js';
 
 export const title = 'Subjects';
 
@@ -17,8 +18,8 @@ const ROW = 30; // pixels
 const PAGE = 1000;
 const SUBJECTS_MAX = 20_000; // beyond these, the search asks the daemon
 const POLL_MS = 5000;
-const INTEREST_POLL_MS = 3000;
 
+let account = null; // of these subjects; null while the view is not shown
 let subjects = []; // { subject, nodes, queues }
 let total = null;
 let error = null;
@@ -34,7 +35,7 @@ const prefix = () => (/^[$_]/.test(search) || (total ?? 0) > SUBJECTS_MAX ? sear
 async function read(round, isWanted) {
     const begun = Date.now();
     const found = new Map();
-    const query = new URLSearchParams({ account: currentAccount(), prefix: prefix(), limit: PAGE });
+    const query = new URLSearchParams({ account, prefix: prefix(), limit: PAGE });
     let size = 1;
     for (let offset = 0; offset < Math.min(size, SUBJECTS_MAX) && isWanted(); offset += PAGE) {
         const answer = await get(`subjects?${query}&offset=${offset}`);
@@ -58,15 +59,15 @@ function add(found, entry) {
     else if (other.cluster !== entry.cluster) Object.assign(other, { nodes: other.nodes + entry.nodes, queues: [...other.queues, ...entry.queues] });
 }
 
-export function enter() {
-    readAccounts();
-    polling.start();
+function showAccount(name) {
+    if (name === account) return;
+    [account, subjects, total, error, tree] = [name, [], null, null, null];
+    if (account === null) polling.stop();
+    else polling.start();
 }
 
 export function leave() {
-    polling.stop();
-    interestPolling.stop();
-    interest = null;
+    showAccount(null);
     stopListening();
 }
 
@@ -152,7 +153,7 @@ const patternOf = (row) => (row.entry === null ? `${row.path}.>` : row.path);
 
 function select(row) {
     active = row.path;
-    location.hash = addressOf('subjects', patternOf(row));
+    location.hash = addressOf('subjects', patternOf(row), { account });
 }
 
 // A click on a branch also opens it, and a second one closes it.
@@ -211,7 +212,7 @@ function rowOf(row, index, selected) {
         style: { top: `${index * ROW}px`, '--level': row.level - 1 }, onclick: () => choose(row, patternOf(row) === selected) },
     row.isBranch ? h('span', { class: 'twist', onclick: (event) => { event.stopPropagation(); active = row.path; toggle(row, !row.isOpen); } }, icon('right'))
         : h('span', { class: 'twist' }),
-    h('span', { class: 'token' }, row.label), h('span', { class: 'sub' }, summary(row)));
+    h('bdi', { class: 'token' }, row.label), h('span', { class: 'sub' }, summary(row)));
 }
 
 function treeBox(selected) {
@@ -219,53 +220,48 @@ function treeBox(selected) {
     const first = Math.max(0, Math.floor((box?.scrollTop ?? 0) / ROW) - 10);
     const last = Math.min(rows.length, first + Math.ceil((box?.clientHeight ?? 800) / ROW) + 20);
     const activeIndex = rows.findIndex((row) => row.path === active);
-    return h('div', { class: 'tree', role: 'tree', tabindex: '0', 'aria-label': 'Subjects', onkeydown: onKey, onscroll: redraw,
+    return h('div', { key: 'tree', class: 'tree', role: 'tree', tabindex: '0', 'aria-label': 'Subjects', onkeydown: onKey, onscroll: redraw,
         'aria-activedescendant': activeIndex >= first && activeIndex < last ? `row-${activeIndex}` : null,
         ref: (element) => { box = element; } },
     h('div', { class: 'rows', role: 'presentation', style: { height: `${rows.length * ROW}px` } },
         rows.slice(first, last).map((row, i) => rowOf(row, first + i, selected))));
 }
 
-// --- the subscribers of one subject
+// --- opening a subject that somebody has typed: the tree may have only patterns that match it, or belong to another account
 
-let interest = null; // { subject, account, nodes, error }
+const OFFERS_MAX = 5;
 
-const interestPolling = poll(() => get(`lookup?${new URLSearchParams({ subject: interest.subject, account: interest.account, limit: 200 })}`)
-    .catch((problem) => { if (problem.message === 'SUBJECT_NOT_FOUND') return { nodes: [] }; throw problem; }), (answer, problem) => {
-    interest.nodes = answer?.nodes.sort((a, b) => compareNames(a.name, b.name)) ?? interest.nodes;
-    interest.error = problem;
-    return INTEREST_POLL_MS;
-});
+const typedSubject = () => (/^[^\s.]+(\.[^\s.]+)*$/.test(search.trim()) ? search.trim() : null);
+const accountsPath = (subject) => `accounts?${new URLSearchParams({ subject })}`;
+const watchAccounts = watched((path) => get(path), { pauseMs: () => POLL_MS, isSmooth: true });
 
-function readInterest(subject) {
-    const account = currentAccount();
-    if (interest?.subject === subject && interest.account === account) return;
-    interest = { subject, account, nodes: null, error: null };
-    interestPolling.start();
+// The accounts in which somebody receives it, the present one first.
+const receiving = (answer) => (answer?.accounts ?? []).map(({ name }) => name).sort((a, b) => (b === account) - (a === account));
+
+async function openTyped() {
+    const subject = typedSubject();
+    if (subject === null) return;
+    const before = location.hash;
+    const [best = account] = receiving(await get(accountsPath(subject)).catch(() => null));
+    if (location.hash === before) location.hash = addressOf('subjects', subject, { account: best });
 }
 
-const subscribers = ({ plain, queues }) => [
-    plain && h('li', { key: 'plain' }, 'subscribers'),
-    queues.map(({ name, members }) => h('li', { key: `queue ${name}` }, 'queue group ', h('strong', {}, name), members > 1 && ` × ${whole(members)}`)),
-];
-
-function interestOf(subject) {
-    readInterest(subject);
-    if (interest.error) return note(interest.error);
-    if (interest.nodes === null) return note('Asking the lookup daemon…');
-    if (interest.nodes.length === 0) return note('Nobody subscribes to this subject.');
-    return h('ul', { class: 'interest', 'aria-label': 'Nodes with subscribers' }, interest.nodes.map((node) => h('li', { key: node.id },
-        h('h3', {}, linkToNode(node.id, node.name), node.zone && h('span', { class: 'muted' }, node.zone)),
-        h('dl', {}, node.interest.slice(0, 20).map((item) => h('div', { key: item.subject }, h('dt', {}, item.subject), h('dd', {}, h('ul', {}, subscribers(item)))))),
-        node.interest_total > 20 && h('p', { class: 'muted' }, `and ${plural(node.interest_total - 20, 'more subject', 'more subjects')}`))));
+function offers() {
+    const subject = typedSubject();
+    if (subject === null) return null;
+    const names = receiving(watchAccounts(accountsPath(subject)).answer).slice(0, OFFERS_MAX);
+    return h('ul', { class: 'offers' }, (names.length > 0 ? names : [account]).map((name, i) => h('li', { key: name },
+        h('a', { href: addressOf('subjects', subject, { account: name }) }, icon('right'),
+            h('span', {}, 'Open ', h('strong', {}, h('bdi', {}, subject)), (name !== GLOBAL_ACCOUNT || names.length > 1) && [' in ', h('bdi', {}, name)]),
+            i === 0 && h('kbd', { 'aria-hidden': 'true' }, 'Enter')))));
 }
 
 function details(subject) {
-    if (subject === '') return h('section', { class: 'card details' }, note('Choose a subject to see its subscribers, to listen, and to publish.'));
+    if (subject === '' || account === null) return h('section', { class: 'card details' }, note('Choose a subject to see its subscribers, to listen, and to publish.'));
     return h('section', { class: 'details' },
-        h('a', { class: 'back only-narrow', href: '#/subjects' }, icon('back'), 'All subjects'),
-        h('div', { class: 'card' }, h('h2', { class: 'subject' }, subject), interestOf(subject)),
-        messagePanels(subject));
+        h('a', { class: 'back only-narrow', href: addressOf('subjects', '', { account }) }, icon('back'), 'All subjects'),
+        subscribersCard(subject, account),
+        messagePanels(subject, account));
 }
 
 // --- the view
@@ -276,20 +272,24 @@ function onSearch(text) {
     tree = null;
     if (box !== null) box.scrollTop = 0;
     redraw();
-    if (prefix() !== before) polling.start(200);
+    if (prefix() !== before && account !== null) polling.start(200);
 }
 
-export function view({ name }) {
+export function view(route) {
+    const { name } = route;
+    showAccount(accountOf(route));
+    stopListening(name);
     reveal(name);
     const { count } = grown();
     const figures = total === null ? '' : search !== '' ? `${whole(count)} of ${plural(total, 'subject')}` : plural(total, 'subject');
     return [
-        h('div', { class: 'heading' }, h('h1', {}, 'Subjects'), h('p', {}, figures),
-            searchField({ label: 'Search subjects', value: search, oninput: onSearch }), accountField(polling.start)),
+        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Subjects'), h('p', {}, figures), accountField(route, account),
+            searchField({ label: 'Search subjects', placeholder: 'Search, or type a subject', value: search, oninput: onSearch, onenter: openTyped })),
+        total !== null && polling.warning(),
         total > SUBJECTS_MAX && h('p', { class: 'muted' }, `The first ${whole(SUBJECTS_MAX)} are shown. Type how a subject begins to find others.`),
-        h('div', { class: `columns even ${name === '' ? 'no-choice' : 'has-choice'}` },
-            h('section', { class: 'card list' }, error !== null ? note(error) : total === null ? note('Reading the subjects…')
-                : count === 0 ? note(search === '' ? 'Nobody subscribes to anything in this account.' : 'No subject matches this search.') : treeBox(name)),
+        h('div', { key: 'columns', class: `columns even ${name === '' ? 'no-choice' : 'has-choice'}` },
+            h('section', { class: 'card list' }, account !== null && offers(), total === null ? note(error ?? 'Reading the subjects…')
+                : count === 0 ? note(search === '' ? 'Nobody subscribes to anything in this account.' : 'No subscription in this account matches this search.') : treeBox(name)),
             details(name)),
     ];
 }

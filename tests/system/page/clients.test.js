@@ -1,0 +1,136 @@
+'use strict';
+// Clients, subjects, services and requests on the web page, in a small cluster with several accounts.
+
+const assert = require('node:assert/strict');
+const { after, before, test } = require('node:test');
+const { Cluster, until } = require('../lookupd/cluster');
+const { startTenants } = require('./tenants');
+const { openBrowser } = require('./browser');
+
+const cluster = new Cluster();
+let scene;
+let browser;
+let page;
+
+before(async () => {
+    [scene, browser] = await Promise.all([startTenants(cluster), openBrowser()]);
+    page = await browser.look(scene.daemon, '', { expected: /status of (404|503)/ }); // nobody subscribes; no responders
+});
+
+after(async () => {
+    try {
+        await browser?.close();
+    } finally {
+        await scene?.end();
+        await cluster.end();
+    }
+});
+
+const address = () => page.evaluate(() => location.hash);
+
+async function choose(label, text) {
+    await until(() => page.evaluate((label, text) => {
+        const select = [...document.querySelectorAll('.select')].find((field) => field.firstChild.textContent === label)?.lastChild;
+        const option = [...select?.options ?? []].find((one) => one.text.startsWith(text));
+        if (option === undefined) return false;
+        select.value = option.value;
+        return select.dispatchEvent(new Event('change'));
+    }, label, text), `${label} offers ${text}`);
+}
+
+async function logInAtNodes(user) {
+    await page.type('User', user);
+    await page.type('Password', 'sesame');
+}
+
+test('overview names the client that floods, and leads to its page', async () => {
+    await page.sees(/Subject.*\s+clicks\.home\s+WEB · no subscribers/, '.talkers');
+    await page.sees(/Client.*\s+flood\s+WEB · on b/, '.talkers');
+    await page.press('flood', 'link');
+    await page.sees(/Sent\s+[1-9][\d.]*k?\s+messages\/s/, '.tiles');
+    await page.sees('clicks.home', '.unheard');
+});
+
+test('services start with an account that has some, and the search field stays in its place', async () => {
+    await page.evaluate(() => {
+        window.places = new Set();
+        window.observer = new MutationObserver(() => window.places.add(JSON.stringify(document.querySelector('.services .search')?.getBoundingClientRect())));
+        window.observer.observe(document.getElementById('app'), { childList: true, subtree: true });
+    });
+    await page.goTo('services');
+    await page.sees('stock', 'tbody');
+    assert.equal(await page.evaluate(() => { window.observer.disconnect(); return [...window.places].filter(Boolean).length; }), 1);
+    assert.equal(await address(), '#/services?account=STORE');
+    await page.press('stock', 'link');
+    await page.sees(/Last error: .*out of stock/, '.instance');
+});
+
+test('request shows the reply with its headers, errors of services, and that nobody responds', async () => {
+    await page.goTo('subjects/stock.level?account=STORE');
+    await logInAtNodes('store');
+    await page.type('Headers', 'Item: tea');
+    await page.press('Request');
+    await page.sees(/Item: tea\s+7 left/, '.publish .messages');
+    await page.type('Subject', 'stock.reserve');
+    await page.press('Request');
+    await page.sees('The service reports an error: 500 out of stock', '.publish');
+    await page.type('Subject', 'stock.nothing');
+    await page.press('Request');
+    await page.sees('No responders', '.publish');
+});
+
+test('typed subject opens in the account that receives it, with the names of its clients', async () => {
+    await page.goTo('subjects?account=STORE');
+    await page.type('Search subjects', 'orders.eu.paid');
+    await page.sees('Open orders.eu.paid in SHOP', '.offers');
+    await page.keys('Enter');
+    await page.sees(/orders\.\*\.paid\s+queue group invoices: invoices-1/, '.interest');
+    await page.sees(/orders\.eu\.>\s+subscribers: audit/, '.interest');
+    assert.equal(await address(), '#/subjects/orders.eu.paid?account=SHOP');
+    await page.press('audit', 'link');
+    await page.sees('orders.eu.>', '.subscriptions');
+});
+
+test('listener in another account gets a hint, and stops when another subject is chosen', async () => {
+    const listeners = async () => (await scene.daemon.json('/clients?search=natter-lookupd')).total;
+    await page.goTo('subjects/orders.eu.paid?account=SHOP');
+    await logInAtNodes('web');
+    await page.press('Start');
+    await page.sees('You listen in the account WEB.', '.listen');
+    await page.press('Stop');
+    await logInAtNodes('shop');
+    await page.press('Start');
+    await page.sees('orders.eu.paid', '.listen .messages');
+    await page.goTo('subjects/orders.us.paid?account=SHOP');
+    await until(async () => await listeners() === 0, 'the listener has left');
+});
+
+test('node lists its clients, and filters stay in the address', async () => {
+    await page.goTo('nodes/b');
+    await page.sees('flood', '.node-clients');
+    await page.press('All clients', 'link');
+    await choose('Account', 'SHOP');
+    await page.sees('1 client', '.heading');
+    await page.sees('audit', 'tbody');
+    assert.match(await address(), /^#\/clients\?node=\w+&account=SHOP$/);
+});
+
+test('page of a closed client says why it was closed', async () => {
+    await scene.cutOff('sleeper');
+    await page.goTo('clients?state=closed');
+    await page.sees(/sleeper[^]*Slow Consumer/, 'tbody');
+    await page.press('sleeper', 'link');
+    await page.sees(/Slow Consumer \(Pending Bytes\)\. It read too slowly/, '.closed-reason');
+});
+
+test('failed request keeps the rows, and says that they are old', async () => {
+    await page.goTo('clients?account=WEB');
+    await page.sees('flood', 'tbody');
+    await page.evaluate(() => {
+        const { fetch } = window;
+        window.fetch = async (url, options) => (String(url).includes('/clients?') ? new Response('{"message":"TOO_MANY_REQUESTS"}', { status: 503 }) : fetch(url, options));
+    });
+    await choose('First', 'Oldest connection');
+    await page.sees(/These figures are \d+ s old\. The lookup daemon is waiting/, '.old');
+    await page.sees('flood', 'tbody');
+});
