@@ -23,6 +23,12 @@
     X(LOSS_SLOW_CONSUMER, "slow_consumer",                                                         \
       "the subscriber has read too slowly and was disconnected",                                   \
       "Make the subscriber faster, or share its work in a queue group.")                           \
+    X(LOSS_REPLACED, "replaced",                                                                   \
+      "a newer message of its subject has taken its place, by a rule of slow_subscribers",         \
+      "Remove the rule if the subscriber needs every message.")                                    \
+    X(LOSS_DROPPED_OLDEST, "dropped_oldest",                                                       \
+      "too much has waited for the subscriber, and a rule of slow_subscribers drops the oldest",   \
+      "Make the subscriber faster, or raise max_pending of the rule.")                             \
     X(LOSS_CONNECTION_CLOSED, "connection_closed", "the connection to the subscriber has ended",   \
       "Let the subscriber drain before it exits, and check its network.")                          \
     X(LOSS_NO_QUEUE_MEMBER, "no_queue_member",                                                     \

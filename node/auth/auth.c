@@ -282,6 +282,20 @@ static bool read_flags(struct auth_reading *r, const struct auth_sources *source
     return r->user != NULL || r->password != NULL || r->auth->token != NULL;
 }
 
+/* Tools in the system account need every event and answer. */
+static void read_slow_rules(struct auth_reading *r, const struct conf_value *value)
+{
+    struct auth *auth = r->auth;
+    const struct slow_rule_list *list = value == NULL ? NULL : slow_rules_read(r, value);
+
+    auth->sole.slow_rules.of[SLOW_OF_NODE] = list;
+    for (size_t i = 0; i < auth->user_count; i++) {
+        if (auth->system_account == NULL ||
+            strcmp(auth->users[i].account, auth->system_account) != 0)
+            auth->users[i].slow_rules.of[SLOW_OF_NODE] = list;
+    }
+}
+
 static void read_sources(struct auth_reading *r, const struct auth_sources *sources)
 {
     const struct conf_value *authorization = sources->authorization;
@@ -308,6 +322,7 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     choose_decoy(r->auth);
     choose_system_account(r, sources);
     auth_read_jetstream(r, sources);
+    read_slow_rules(r, sources->slow_subscribers);
     choose_no_auth_user(r, sources);
 }
 
@@ -378,6 +393,7 @@ void auth_free(struct auth *auth)
     }
     for (size_t i = 0; i < auth->user_count; i++)
         free(auth->users[i].rate_limit);
+    slow_rules_free(auth->slow_rule_lists);
     table_fini(&auth->by_name);
     table_fini(&auth->by_nkey);
     table_fini(&auth->by_dn);

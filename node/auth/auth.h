@@ -20,6 +20,7 @@
 #include "node/auth/mappings.h"
 #include "node/auth/permissions.h"
 #include "node/auth/rate_limit.h"
+#include "node/auth/slow_rules.h"
 
 #define AUTH_USERS_MAX 100000
 #define AUTH_ACCOUNTS_MAX 3000
@@ -49,8 +50,9 @@ struct user {
     const char *account;
     const struct permissions *permissions; /* NULL: no restrictions */
     struct rate_limit *rate_limit;         /* shared by all clients of this user; NULL: none */
-    unsigned connection_types;             /* 0: any */
-    struct conf_place place;               /* for error messages */
+    struct slow_rules slow_rules;
+    unsigned connection_types; /* 0: any */
+    struct conf_place place;   /* for error messages */
 };
 
 static inline bool user_allows_connection(const struct user *user, enum connection_type type)
@@ -98,6 +100,7 @@ struct auth {
     char decoy[PASSWORD_HASH_SIZE];  /* a hash to check unknown names against; or "" */
     int64_t timeout_ns;              /* for a client to send its credentials */
     struct permissions *permissions; /* all of them, linked by <next> */
+    struct slow_rule_list *slow_rule_lists; /* the same */
     const struct permissions *of_nodes; /* for routes: "import" and "export"; NULL: all subjects */
 };
 
@@ -110,6 +113,7 @@ struct auth_sources {
     const struct conf_value *last_value; /* the same */
     const struct conf_value *of_nodes;   /* permissions of routes: import and export */
     const struct conf_value *jetstream;
+    const struct conf_value *slow_subscribers; /* for all accounts but the system account */
     bool is_in_cluster;
     const char *no_auth_user;
     struct conf_place no_auth_user_place;

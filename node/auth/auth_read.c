@@ -169,6 +169,8 @@ static void read_user_field(struct auth_reading *r, const struct conf_value *val
         read_connection_types(r, value, user);
     else if (auth_is_key(value, "limits"))
         read_user_limits(r, value, user);
+    else if (auth_is_key(value, "slow_subscribers"))
+        user->slow_rules.of[SLOW_OF_USER] = slow_rules_read(r, value);
     else if (auth_is_key(value, "proxy_required"))
         auth_error_missing(r, value, PROXY_ADVICE);
     else
@@ -534,6 +536,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
 {
     struct auth_account account = account_without_limits(block->key);
     const struct permissions *defaults = NULL;
+    const struct slow_rule_list *slow_rules = NULL;
     size_t first = r->auth->user_count;
 
     if (block->used_as_variable)
@@ -557,6 +560,8 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
             read_mappings(r, value, &account.unrouted);
         else if (auth_is_key(value, "last_value"))
             last_value_read(r, value, &account.last_value);
+        else if (auth_is_key(value, "slow_subscribers"))
+            slow_rules = slow_rules_read(r, value);
         else if (auth_is_key(value, "jetstream"))
             read_use_of_jetstream(r, value, &account);
         else if (auth_is_key(value, "msg_trace trace_dest"))
@@ -565,6 +570,8 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
             auth_error_at_key(r, value);
     }
     apply_default_permissions(r, first, defaults);
+    for (size_t i = first; i < r->auth->user_count; i++)
+        r->auth->users[i].slow_rules.of[SLOW_OF_ACCOUNT] = slow_rules;
     add_account(r, &account, block->key_place);
 }
 

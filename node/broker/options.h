@@ -119,6 +119,7 @@ struct options {
     const struct conf_value *mappings;   /* for the global account */
     const struct conf_value *unrouted;   /* the same */
     const struct conf_value *last_value; /* the same */
+    const struct conf_value *slow_subscribers;
     const struct conf_value *jetstream;
     char *no_auth_user;   /* user of clients without credentials; empty: none */
     char *system_account; /* empty: "$SYS" */

@@ -173,6 +173,12 @@ static const struct page_field fields[] = {
     {"version", page_str_if, FACT(version)},
 };
 
+static const struct page_field waiting_fields[] = {
+    {"slow_rule", page_str_if, FACT(slow_rule)},
+    {"waiting_bytes", page_u64_at, FACT(waiting)},
+    {"dropped_msgs", page_u64_at, FACT(dropped_msgs)},
+};
+
 static void put_times(struct page *page, const struct client_facts *facts)
 {
     uint64_t end_ns = facts->stopped_ns != 0 ? facts->stopped_ns : page->now_ns;
@@ -224,6 +230,8 @@ static void begin_connection(const struct connz_query *query, struct page *page,
     page_str(page, "kind", "Client");
     page_str(page, "type", facts->port_kind == PORT_WEBSOCKET ? "websocket" : "nats");
     page_fields(page, fields, sizeof fields / sizeof fields[0], facts);
+    if (facts->slow_rule[0] != '\0' || facts->waiting > 0)
+        page_fields(page, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);
     put_times(page, facts);
     put_tls(page, facts);
     if (query->shows_users)

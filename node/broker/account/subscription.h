@@ -83,6 +83,12 @@ static inline bool subscription_ends_soon(const struct subscription *sub)
     return sub->deliver_max != 0 && sub->deliver_max - sub->delivered <= SUBSCRIPTION_SOON;
 }
 
+/* Whether a client's subscription has received its maximum. */
+static inline bool subscription_is_exhausted(const struct subscription *sub)
+{
+    return sub->deliver_max != 0 && sub->delivered >= sub->deliver_max;
+}
+
 /* The arguments of SUB or RS+. The strings only need to be valid during the call. */
 struct subscription_request {
     struct bytes pattern;

@@ -7,9 +7,12 @@
 #include "node/broker/client/client_rate_limit.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/replay.h"
 #include "node/broker/client/stream_import.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/broker/shard/trace.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -19,7 +22,7 @@
 #define REGROUP_SINGLY_MAX 64
 
 /* Each idle connection has one, and malloc() rounds up in steps of 16 bytes. */
-static_assert(sizeof(struct client) <= 744, "keep idle connections small");
+static_assert(sizeof(struct client) <= 760, "keep idle connections small");
 
 /* --- +OK and -ERR ---------------------------------------------------------------------------- */
 
@@ -235,11 +238,16 @@ size_t client_memory_bytes(const struct client *c)
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         bytes += texts[i] == NULL ? 0 : strlen(texts[i]);
-    return bytes + (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
+    return bytes + client_waiting_bytes(c) +
+           (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
 }
 
 void client_drop_subscription(struct client *c, struct subscription *sub)
 {
+    if (c->waiting != NULL) {
+        replay_forget(c, sub);
+        waiting_forget(c, sub);
+    }
     client_count_subscription_bytes(c, -(int64_t)subscription_bytes(sub));
     stream_import_remove(c, sub);
     table_remove(&c->subs, bytes_hash(subscription_sid(sub)), sub);
@@ -268,6 +276,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     }
     client_count_subscription_bytes(c, (int64_t)subscription_bytes(sub));
     st = stream_import_add(c, sub);
+    if (st == STATUS_OK)
+        st = replay_begin(c, sub);
     if (st != STATUS_OK)
         client_drop_subscription(c, sub);
     return st;
@@ -275,6 +285,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 
 void client_limit_subscription(struct client *c, struct subscription *sub, uint32_t max)
 {
+    if (max == 0)
+        waiting_flush(c, sub);
     if (max == 0 || sub->delivered >= max) {
         client_drop_subscription(c, sub);
         return;
@@ -314,6 +326,10 @@ void client_regroup(struct peer *p)
     }
     stream_import_touch_all(c);
     account_write_end(c->account);
+    if (c->waiting != NULL) {
+        waiting_follow_client(c);
+        replay_follow_client(c);
+    }
 }
 
 void client_set_checked(struct client *c)
@@ -337,6 +353,70 @@ void client_options_changed(struct peer *p)
     p->limits.headers_allowed = p->headers;
     if (has_changed)
         client_update_info(c);
+}
+
+/* --- messages that wait ---------------------------------------------------------------------- */
+
+const struct slow_rules *client_slow_rules(const struct client *c)
+{
+    static const struct slow_rules none;
+
+    return c->user == NULL ? &none : &c->user->slow_rules;
+}
+
+void client_refill(struct peer *p, enum refill how)
+{
+    struct client *c = client_of(p);
+
+    if (c->waiting == NULL)
+        return;
+    if (how == REFILL_SOME)
+        replay_refill(c);
+    waiting_refill(c, how);
+}
+
+size_t client_waiting_bytes(const struct client *c)
+{
+    return c->waiting == NULL ? 0 : c->waiting->bytes + replay_bytes(c);
+}
+
+bool client_send_message(struct subscription *sub, struct bytes subject, struct bytes text,
+                         size_t payload_bytes)
+{
+    struct peer *p = sub->peer;
+    struct shard *shard = p->shard;
+
+    if (!outbox_append(&p->outbox, &shard->slices, shard->writer.block, text.data, text.len))
+        return false;
+    writer_commit(&shard->writer, text.len);
+    outbox_mark(&p->outbox, p->out_msgs);
+    sub->delivered++;
+    p->out_msgs++;
+    p->out_bytes += payload_bytes;
+    p->active_ns = shard->now_ns;
+    shard->stats.out_msgs++;
+    shard->stats.out_bytes += payload_bytes;
+    peer_mark_dirty(p);
+    if (trace_is_on())
+        trace_delivery(sub, subject, 1);
+    return true;
+}
+
+void client_note_delivered(struct client *c, struct subscription *sub, bool ended_soon)
+{
+    if (subscription_is_exhausted(sub))
+        client_drop_subscription(c, sub);
+    else if (!ended_soon && subscription_ends_soon(sub))
+        client_touch_subscription(c, sub);
+}
+
+/* The client is closing. */
+static void drop_waiting(struct client *c)
+{
+    if (c->waiting == NULL)
+        return;
+    replay_forget(c, NULL);
+    waiting_clear(c);
 }
 
 /* --- creation and removal -------------------------------------------------------------------- */
@@ -414,6 +494,7 @@ bool client_shed(struct peer *p)
     if (table_count(&c->subs) <= SHED_COUNT)
         return true;
     record_closed(c);
+    drop_waiting(c);
     while (count < SHED_COUNT && bytes < SHED_BYTES) {
         struct subscription *sub = table_next(&c->subs, &c->shed_at);
 
@@ -437,6 +518,8 @@ void client_free(struct peer *p)
     struct client *c = client_of(p);
 
     record_closed(c);
+    drop_waiting(c);
+    free(c->waiting);
     client_auth_end(c);
     stream_import_remove_all(c);
     account_unsubscribe_all(c->account, &c->subs);
@@ -467,8 +550,11 @@ void client_check(const struct peer *p)
     table_check(&c->subs);
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;) {
         assert(sub->peer == p);
-        assert(sub->deliver_max == 0 || sub->delivered < sub->deliver_max);
+        /* After a flush it stays until the next message for it. */
+        assert(!subscription_is_exhausted(sub) || c->waiting != NULL);
     }
+    if (c->waiting != NULL)
+        waiting_check(c);
     stream_import_check(c);
     assert(c->is_checked || !c->pedantic);
     assert((c->permission_cache != NULL) == (c->permissions != NULL));

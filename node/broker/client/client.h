@@ -20,10 +20,12 @@ struct certificate;
 struct permissions;
 struct auth;
 struct permission_cache;
+struct slow_rules;
 struct subscription;
 struct subscription_request;
 struct user;
 struct verification;
+struct waiting;
 
 struct client {
     struct peer peer;        /* first */
@@ -45,11 +47,13 @@ struct client {
     bool is_logged_in;           /* its CONNECT was accepted */
     bool has_new_login;          /* it has sent CONNECT: see system_account/client_events.h */
     bool is_recorded;            /* among the closed clients, for monitoring */
+    bool may_wait;               /* it has rules of slow_subscribers, or <waiting> */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */
     /* imported subscriptions, in other accounts: see stream_import.h */
     struct table stream_imports;
+    struct waiting *waiting; /* messages that are not in its outbox yet; NULL: never needed */
     struct connect_options connect;
 
     /* authentication: see client_auth.h */
@@ -132,7 +136,7 @@ void client_update_info(struct client *c);
  * once for consecutive messages to one subject. */
 void client_set_checked(struct client *c);
 
-/* Invalidates the plans that contain its subscriptions. */
+/* Invalidates the plans that contain its subscriptions. If it has moved to another shard, its timers follow. */
 void client_regroup(struct peer *p);
 
 /* Applies new options. Limits apply from the next operation on. */
@@ -140,6 +144,23 @@ void client_options_changed(struct peer *p);
 
 /* The user's name or nkey, for logs and monitoring. "" if not authenticated. */
 const char *client_user_name(const struct client *c);
+
+/* Its rules of slow_subscribers. Never NULL. */
+const struct slow_rules *client_slow_rules(const struct client *c);
+
+/* Moves messages that wait (waiting.h, replay.h) to its outbox: see peer_refill(). */
+void client_refill(struct peer *p, enum refill how);
+
+/* Memory for these messages. */
+size_t client_waiting_bytes(const struct client *c);
+
+/* Appends one such message for <sub> to the outbox, and counts it. <text> must be the room that writer_reserve() has just returned. Takes no
+ * lock and closes nobody. False when out of memory. */
+bool client_send_message(struct subscription *sub, struct bytes subject, struct bytes text,
+                         size_t payload_bytes);
+
+/* Call this afterwards. Removes <sub> if it has received its maximum. <ended_soon> is what subscription_ends_soon() said before. */
+void client_note_delivered(struct client *c, struct subscription *sub, bool ended_soon);
 
 /* The number of its subscriptions. */
 uint32_t client_subscription_count(const struct client *c);
@@ -157,7 +178,7 @@ void client_count_subscription_bytes(struct client *c, int64_t bytes);
 enum status client_add_subscription(struct client *c, const struct subscription_request *request);
 
 /* UNSUB: removes and frees the subscription once <max> messages have been delivered since it began.
- * Immediately if that is already so, or if <max> is 0. */
+ * Immediately if that is already so, or if <max> is 0: then the messages that wait for it are sent. */
 void client_limit_subscription(struct client *c, struct subscription *sub, uint32_t max);
 
 /* Whether the client's permissions allow it to receive messages with this subject. It may have subscribed to a pattern of which only a

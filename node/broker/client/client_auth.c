@@ -7,6 +7,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_rate_limit.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -29,6 +30,18 @@ static void set_permissions(struct client *c, const struct permissions *permissi
     c->permissions = permissions;
     account_write_end(c->account);
     if (client_subscription_count(c) > 0)
+        client_regroup(&c->peer);
+}
+
+/* Call this when <user> has changed. Plans contain the rules of their subscribers. */
+static void update_slow_rules(struct client *c)
+{
+    bool might_wait = c->may_wait;
+
+    c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));
+    if (c->waiting != NULL)
+        waiting_rules_changed(c);
+    if ((might_wait || c->may_wait) && client_subscription_count(c) > 0)
         client_regroup(&c->peer);
 }
 
@@ -72,6 +85,7 @@ static enum status apply_user(struct client *c, const struct auth *auth, const s
     set_permissions(c, permissions);
     c->auth = auth;
     c->user = user;
+    update_slow_rules(c);
     client_set_checked(c);
     c->is_admitted = true;
     free_certificate(c);

@@ -3,6 +3,7 @@
 #include "node/auth/auth.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/waiting.h"
 
 #include <assert.h>
 #include <stddef.h>
@@ -29,6 +30,8 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .status = p->status,
         .rtt_ns = p->rtt_ns,
         .pending = p->outbox.pending,
+        .waiting = client->waiting == NULL ? 0 : client->waiting->bytes,
+        .dropped_msgs = client->waiting == NULL ? 0 : client->waiting->dropped,
         .in_msgs = p->in_msgs,
         .in_bytes = p->in_bytes,
         .out_msgs = p->out_msgs,
@@ -44,6 +47,7 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .version = or_empty(client->connect.version),
         .user = client_user_name(client),
         .account = client->account->name,
+        .slow_rule = waiting_rule_text(client),
     };
 }
 
@@ -65,6 +69,7 @@ static const struct {
     {offsetof(struct client_facts, version), CLOSED_CLIENT_TEXT_MAX},
     {offsetof(struct client_facts, user), CLIENT_USER_MAX},
     {offsetof(struct client_facts, account), ACCOUNT_NAME_MAX},
+    {offsetof(struct client_facts, slow_rule), SLOW_RULE_TEXT_SIZE},
 };
 
 #define TEXT_FIELDS (sizeof text_fields / sizeof text_fields[0])

@@ -34,6 +34,8 @@ struct client_facts {
     enum status status;    /* why it closed */
     uint64_t rtt_ns;       /* 0: not measured */
     uint64_t pending;      /* bytes */
+    uint64_t waiting;      /* bytes that are not in its outbox yet: see waiting.h */
+    uint64_t dropped_msgs; /* of those */
     uint64_t in_msgs;
     uint64_t in_bytes;
     uint64_t out_msgs;
@@ -49,6 +51,7 @@ struct client_facts {
     const char *version;
     const char *user; /* see client_user_name() */
     const char *account;
+    const char *slow_rule; /* see waiting_rule_text() */
 };
 
 /* Fills <out>. Its strings are valid until the client sends something or disconnects. */

@@ -175,6 +175,44 @@ enum status stream_import_rebuild(struct client *c)
     return st;
 }
 
+/* --- finding --------------------------------------------------------------------------------- */
+
+struct search {
+    const struct subscription *original;
+    bool (*accepts)(const struct stream_import *imported, void *arg);
+    void *arg;
+};
+
+static bool is_accepted(const void *item, const void *key)
+{
+    const struct search *search = key;
+
+    return is_import_of(item, search->original) && search->accepts(item, search->arg);
+}
+
+const struct stream_import *
+stream_import_find(const struct client *c, const struct subscription *original,
+                   bool (*accepts)(const struct stream_import *imported, void *arg), void *arg)
+{
+    struct search search = {.original = original, .accepts = accepts, .arg = arg};
+    uint32_t collisions = table_collisions;
+    const struct stream_import *found =
+        table_find(&c->stream_imports, hash_of(original), is_accepted, &search);
+
+    table_collisions = collisions; /* the others of this subscription were counted, too */
+    return found;
+}
+
+uint64_t stream_import_id(const struct stream_import *imported)
+{
+    char name[TRANSFORM_RESULT_MAX];
+    struct bytes pattern = subscription_pattern(imported->sub);
+
+    return bytes_digest(stream_import_subject(imported, pattern, name),
+                        bytes_digest(pattern, imported->account->index)) |
+           1;
+}
+
 /* --- invalidating plans ---------------------------------------------------------------------- */
 
 static void invalidate_plans(const struct stream_import *imported)
@@ -182,20 +220,16 @@ static void invalidate_plans(const struct stream_import *imported)
     interest_touch(&imported->account->interest, &imported->sub->entry);
 }
 
-/* Always returns false, so that table_find() calls it for every match. */
-static bool invalidate_if_of(const void *item, const void *key)
+static bool invalidate_and_go_on(const struct stream_import *imported, void *arg)
 {
-    if (is_import_of(item, key))
-        invalidate_plans(item);
+    (void)arg;
+    invalidate_plans(imported);
     return false;
 }
 
 void stream_import_touch(const struct client *c, const struct subscription *original)
 {
-    uint32_t collisions = table_collisions;
-
-    table_find(&c->stream_imports, hash_of(original), invalidate_if_of, original);
-    table_collisions = collisions; /* the matches were counted, too */
+    stream_import_find(c, original, invalidate_and_go_on, NULL);
 }
 
 void stream_import_touch_all(const struct client *c)

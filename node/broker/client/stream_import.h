@@ -51,8 +51,16 @@ enum status stream_import_rebuild(struct client *c);
 void stream_import_touch(const struct client *c, const struct subscription *original);
 void stream_import_touch_all(const struct client *c);
 
+/* Returns the first imported subscription of <original> for which <accepts> returns true, or NULL. */
+const struct stream_import *
+stream_import_find(const struct client *c, const struct subscription *original,
+                   bool (*accepts)(const struct stream_import *imported, void *arg), void *arg);
+
+/* Returns a number that tells the imported subscriptions of one subscription apart, also after a reload. Never 0. */
+uint64_t stream_import_id(const struct stream_import *imported);
+
 /* Maps <subject> of the exporting account to the client's account. The result may be in <out>. It
- * is empty if the subject has no name there. */
+ * is empty if the subject has no name there. If <imported> is NULL, it is <subject>. */
 struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,
                                    char out[TRANSFORM_RESULT_MAX]);
 

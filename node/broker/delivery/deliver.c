@@ -1,15 +1,20 @@
 #include "node/broker/delivery/deliver.h"
 
 #include "lib/base/array.h"
+#include "node/auth/slow_rules.h"
+#include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/waiting.h"
+#include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/forward.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
@@ -76,11 +81,6 @@ static void allow_responses(struct shard *shard, struct client *to, const struct
     }
 }
 
-static bool is_exhausted(const struct subscription *sub)
-{
-    return sub->deliver_max != 0 && sub->delivered >= sub->deliver_max;
-}
-
 /* Appends the rendered messages to one subscriber's outbox. */
 static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
                                   const struct selection *what)
@@ -89,7 +89,7 @@ static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
     struct peer *to = sub->peer;
     bool ended_soon = subscription_ends_soon(sub);
 
-    if (is_exhausted(sub))
+    if (subscription_is_exhausted(sub))
         return; /* its last message was this one, received by another import */
     delivery_note_pending(d, to->outbox.pending);
     deliver_pieces(shard, to, &to->outbox, what);
@@ -164,6 +164,130 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
         reached++;
     }
     batch_drop_pieces(&d->batch);
+    return reached;
+}
+
+static inline uint32_t deliver_groups(struct shard *shard)
+{
+    const struct plan *p = shard->delivery->plan;
+    uint32_t reached = 0;
+
+    for (uint32_t i = 0; i < p->group_count; i++)
+        reached += deliver_group(shard, &p->groups[i]);
+    return reached;
+}
+
+/* --- last values, and messages that may wait -------------------------------------------------- */
+
+/* Keeps the last message of the batch, which has just entered this node. */
+static void store_batch(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    const struct message *m = &d->batch.messages[d->batch.count - 1];
+    const struct route *route = d->from == NULL ? NULL : route_of(d->from);
+    struct last_value value = {
+        .subject = plan_subject(d->plan),
+        .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
+        .header_len = m->header_len,
+        .origin = route == NULL ? 0 : bytes_digest(bytes_of_str(route->info.server_id), 0)};
+
+    d->number = 0;
+    if (!tracing_note_node(shard) || d->stored_subject.len > 0)
+        return;
+    last_values_put(d->account, &value, shard->now_ns, &d->number);
+    /* A client on another shard may have subscribed since the plan was found, and read the store before this message. */
+    if (!plan_is_current(d->plan)) {
+        d->plan->plain_shards |=
+            atomic_load(&shard->broker->used_shards) & ~(UINT64_C(1) << shard->index);
+    }
+}
+
+/* Whether the batch comes from another shard, and may have been stored before a subscription here began. */
+static bool may_be_replayed(const struct shard *shard)
+{
+    const struct delivery *d = shard->delivery;
+
+    return d->scope == DELIVER_TO_PLAIN && d->number != 0 && d->number <= shard->replayed_number;
+}
+
+/* Gives one subscriber the batch, now or later. <passing> are the messages that it gets if they need not wait. */
+static void deliver_or_wait(struct shard *shard, const struct waiting_messages *what,
+                            const struct selection *passing)
+{
+    struct delivery *d = shard->delivery;
+    struct client *c = client_of(what->sub->peer);
+    size_t least_pending = d->least_pending;
+
+    if (!waiting_may_pass(c, what)) {
+        if (c->peer.allows_responses && &c->peer != d->from)
+            allow_responses(shard, c, passing);
+        waiting_add(c, what);
+        delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes);
+    } else if (d->batch.piece_count > 0 ||
+               batch_render(&d->batch, &shard->writer, what->form, passing)) {
+        deliver_to_subscriber(shard, what->sub, passing);
+    } else {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, passing->count, NULL);
+    }
+    if (what->rule != NULL)
+        d->least_pending = least_pending; /* it does not set the publisher's pace */
+}
+
+/* The same as deliver_group(), for subscribers that may have a rule, or get stored messages. */
+static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_group *g)
+{
+    struct delivery *d = shard->delivery;
+    struct form form = {.headers = g->headers, .reply_cut = reply_cut(d)};
+    struct selection passing = batch_select_all(&d->batch, &form);
+    struct waiting_messages what = {.rule = g->rule,
+                                    .subject = d->stored_subject.len > 0
+                                                   ? d->stored_subject
+                                                   : plan_subject_for(d->plan, g->name),
+                                    .form = &form,
+                                    .messages = d->batch.messages,
+                                    .count = d->batch.count};
+    uint32_t reached = 0;
+
+    if (!write_prefix(d, d->plan->members[g->member_at], g->name, &form)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)what.count * g->member_count, NULL);
+        return g->member_count;
+    }
+    if (g->rule != NULL && g->rule->every_ns != 0) {
+        d->next[what.count - 1] = BATCH_END;
+        passing = batch_select_chain(&d->batch, &form, d->next, (uint16_t)(what.count - 1));
+    }
+    what.bytes = passing.tail_bytes + passing.count * form.prefix.len;
+    for (uint32_t i = next_accepting_member(d, g, 0); i < g->member_count;
+         i = next_accepting_member(d, g, i + 1), reached++) {
+        what.sub = d->plan->members[g->member_at + i];
+        if (subscription_is_exhausted(what.sub) ||
+            (may_be_replayed(shard) &&
+             waiting_came_before(client_of(what.sub->peer), what.sub, d->number)))
+            continue;
+        if (!tracing_is_only(shard))
+            deliver_or_wait(shard, &what, &passing);
+        if (shard->trace != NULL)
+            tracing_note_subscriber(shard, what.sub, plan_subject_for(d->plan, g->name));
+    }
+    batch_drop_pieces(&d->batch);
+    return reached;
+}
+
+/* Delivers to the plain subscriptions of a plan with <is_special>. Not inlined, to keep deliver_batch() small. */
+__attribute__((noinline)) static uint32_t deliver_special(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    const struct plan *p = d->plan;
+    bool may_wait = p->may_wait || may_be_replayed(shard);
+    uint32_t reached = p->is_stored;
+
+    if (p->is_stored && d->scope != DELIVER_TO_PLAIN)
+        store_batch(shard);
+    if (!may_wait)
+        return reached + deliver_groups(shard);
+    for (uint32_t i = 0; i < p->group_count; i++)
+        reached += deliver_waiting_group(shard, &p->groups[i]);
+    d->work_ns += p->member_count * WORK_NS_A_DELIVERY;
     return reached;
 }
 
@@ -457,6 +581,7 @@ static uint32_t send_to_plain_shards(struct shard *shard)
         struct shard_batch batch = shard_batch_for(d, (unsigned)__builtin_ctzll(left));
 
         batch.client_ref.copy = ++d->client_ref.copy;
+        batch.number = d->plan->is_stored ? d->number : 0;
         shard_messages_send(shard, &batch);
         count++;
     }
@@ -526,8 +651,8 @@ uint32_t deliver_batch(struct shard *shard)
     if (d->scope == DELIVER_REROUTED)
         return queue_reroute_all(shard);
     d->assignment_count = 0;
-    for (uint32_t i = 0; i < p->group_count && !is_for_queue; i++)
-        reached += deliver_group(shard, &p->groups[i]);
+    if (!is_for_queue)
+        reached = p->is_special ? deliver_special(shard) : deliver_groups(shard);
     if (goes_to_shards && !is_for_queue && p->plain_shards != 0)
         asked += send_to_plain_shards(shard);
     if (delivery_names_queues(d->scope))
@@ -566,7 +691,7 @@ uint32_t deliver_batch(struct shard *shard)
  * put a subscription into a plan twice. */
 static struct subscription *keep_if_exhausted(struct subscription *sub)
 {
-    if (!is_exhausted(sub) || sub->delivered == SEEN)
+    if (!subscription_is_exhausted(sub) || sub->delivered == SEEN)
         return NULL;
     sub->delivered = SEEN;
     return sub;
@@ -581,11 +706,11 @@ static void drop_subscription(struct subscription *sub)
 static bool has_exhausted(const struct plan *p)
 {
     for (uint32_t i = 0; i < p->member_count; i++) {
-        if (is_exhausted(p->members[i]))
+        if (subscription_is_exhausted(p->members[i]))
             return true;
     }
     for (uint32_t i = 0; i < p->queue_member_count; i++) {
-        if (is_exhausted(p->queue_members[i].sub))
+        if (subscription_is_exhausted(p->queue_members[i].sub))
             return true;
     }
     return false;

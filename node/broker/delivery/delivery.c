@@ -698,6 +698,7 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
     bool is_behind = false;
 
     note_account(shard, record->account);
+    shard->delivery->number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {
         struct message m;
         struct block *block = shard_messages_take_message(record, &m);

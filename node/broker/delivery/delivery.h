@@ -99,6 +99,7 @@ struct delivery {
     bool is_mapped; /* see struct publisher */
     bool
         skips_leafs; /* plain subscriptions of leaf nodes and hubs do not count: see delivery_publish_at_once() */
+    uint64_t number; /* of a stored batch, also from another shard: see last_values_put() */
     struct batch batch;
     uint32_t batch_limit; /* deliver the batch when it has this many messages */
     uint32_t misfits; /* subjects in a row that did not fit the plan before: see continue_batch() */

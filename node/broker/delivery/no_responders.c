@@ -27,23 +27,30 @@ static bool find_own_plain(struct interest_entry *entry, void *arg)
     return search->found == NULL;
 }
 
-void no_responders_send(struct client *c, struct bytes reply)
+struct subscription *no_responders_find_inbox(struct client *c, struct bytes reply)
 {
     struct responder_search search = {.c = c};
     uint32_t visited = INTEREST_VISITS_MAX;
 
     if (reply.len == 0 || c->peer.is_closing)
-        return;
+        return NULL;
     account_read(c->account);
     interest_match(&c->account->interest, reply, find_own_plain, &search, &visited);
     account_read_end(c->account);
     delivery_charge(c->peer.shard, c->account, visited * WORK_NS_A_NODE);
-    if (search.found == NULL)
+    return search.found;
+}
+
+void no_responders_send(struct client *c, struct bytes reply)
+{
+    const struct subscription *inbox = no_responders_find_inbox(c, reply);
+
+    if (inbox == NULL)
         return;
     peer_send(&c->peer, bytes_of_str("HMSG "));
     peer_send(&c->peer, reply);
     peer_send(&c->peer, bytes_of_str(" "));
-    peer_send(&c->peer, subscription_sid(search.found));
+    peer_send(&c->peer, subscription_sid(inbox));
     peer_send(&c->peer, bytes_of_str(" 16 16\r\n" HEADERS_NO_RESPONDERS "\r\n"));
 }
 

@@ -31,6 +31,7 @@
 struct client_ref;
 struct client;
 struct shard;
+struct subscription;
 
 /* A request that went only to other shards. */
 struct expected_reports {
@@ -51,5 +52,8 @@ void no_responders_expect(struct client *c, struct bytes reply, uint32_t reports
 /* Handles one report. Answers the client after the last one. Unknown clients and requests are ignored. */
 void no_responders_reported(struct shard *shard, const struct client_ref *client_ref,
                             struct bytes reply);
+
+/* Returns a subscription of the client without a queue group that matches <reply>. NULL if there is none, or the client is closing. */
+struct subscription *no_responders_find_inbox(struct client *c, struct bytes reply);
 
 #endif

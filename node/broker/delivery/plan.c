@@ -2,11 +2,13 @@
 
 #include "lib/base/array.h"
 #include "node/auth/permissions.h"
+#include "node/auth/slow_rules.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/stream_import.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
 #include "node/broker/delivery/delivery.h"
@@ -105,7 +107,9 @@ struct builder {
         bool accepts;
     } leafs[RECENT_LEAFS]; /* whose permissions were checked last; a ring */
     uint32_t leaf_count;
-    size_t listed_bytes; /* of all permissions that were checked */
+    const struct slow_rules *rules; /* that were searched last, for the plan's own subject */
+    const struct slow_rule *rule;   /* the result */
+    size_t listed_bytes;            /* of all permissions that were checked */
 };
 
 /* Returns how far away a node is. 0: as near as this node's own clients. */
@@ -181,6 +185,29 @@ static bool find_imported_name(struct builder *builder, const struct stream_impo
     return true;
 }
 
+/* Notes whether messages may have to wait at a plain subscription on this shard, and by which rule. */
+static void note_waiting(struct builder *builder, struct plan_match *match)
+{
+    const struct client *c = client_of(match->sub->peer);
+    const struct slow_rules *rules;
+
+    if (match->shard != builder->cache->own_shard || !c->may_wait ||
+        !subscription_is_plain(match->sub))
+        return;
+    rules = client_slow_rules(c);
+    if (match->name.len > 0) {
+        match->rule = slow_rules_find(rules, plan_subject_for(builder->plan, match->name));
+    } else {
+        if (rules != builder->rules)
+            builder->rule = slow_rules_find(rules, plan_subject(builder->plan));
+        builder->rules = rules;
+        match->rule = builder->rule;
+    }
+    builder->plan->may_wait |= match->rule != NULL || waiting_is_held(c, match->sub);
+    builder->depends_on_subject = builder->depends_on_subject || builder->plan->may_wait ||
+                                  slow_rules_overlap(rules, subscription_pattern(match->sub));
+}
+
 /* Adds a client in another account that imports the subject as a stream. */
 static bool collect_imported(struct builder *builder, const struct stream_import *stream_import)
 {
@@ -196,9 +223,11 @@ static bool collect_imported(struct builder *builder, const struct stream_import
         service_import_has_left(plan_origins(p), client_of(original->peer)->account))
         return true;
     match = add_match(builder, original);
-    if (match != NULL)
-        match->name = name;
-    return match != NULL;
+    if (match == NULL)
+        return false;
+    match->name = name;
+    note_waiting(builder, match);
+    return true;
 }
 
 /* Whether other subjects with the same patterns may not reach the subscription. */
@@ -208,12 +237,14 @@ static bool is_for_one_subject(const struct subscription *sub, struct bytes subj
            client_of(sub->peer)->permissions != NULL;
 }
 
-/* Adds a subscription without a sid: an imported one, or the one for service replies. */
+/* Adds a subscription without a sid: an imported one, one for last values, or the one for service replies. */
 static bool collect_without_sid(struct builder *builder, struct subscription *sub)
 {
     builder->depends_on_subject = true;
-    if (last_values_is_subscription(sub))
+    if (last_values_is_subscription(sub)) {
+        builder->plan->is_stored = true;
         return true;
+    }
     if (client_of(sub->peer) != NULL)
         return collect_imported(builder, sub->stream_import);
     if (sub->peer->shard->index != builder->cache->own_shard)
@@ -287,6 +318,8 @@ static bool collect_match(struct interest_entry *entry, void *arg)
                           : route_tier(route, builder->affinity);
         match->origin = sub->origin;
         match->headers = false;
+    } else {
+        note_waiting(builder, match);
     }
     return true;
 }
@@ -301,6 +334,12 @@ static int compare_bytes(struct bytes a, struct bytes b)
 static int compare_numbers(uint64_t a, uint64_t b)
 {
     return a < b ? -1 : a > b;
+}
+
+/* Users may have equal rules. */
+static uint64_t rule_id(const struct plan_match *match)
+{
+    return match->rule == NULL ? 0 : match->rule->id;
 }
 
 /* Order: plain subscriptions, then one queue group after the other. Within these: clients before
@@ -328,6 +367,8 @@ static int compare_matches(const void *left, const void *right)
         order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
     if (order == 0)
         order = compare_numbers(a->name.end, b->name.end);
+    if (order == 0 && a->rule != b->rule)
+        order = compare_numbers(rule_id(a), rule_id(b));
     return order;
 }
 
@@ -365,7 +406,7 @@ static void note_client(struct plan *p, struct plan_cache *cache, const struct s
 
 static bool same_group(const struct plan_match *a, const struct plan_match *b)
 {
-    return a->headers == b->headers && a->name.end == b->name.end &&
+    return a->headers == b->headers && a->name.end == b->name.end && rule_id(a) == rule_id(b) &&
            bytes_equal(subscription_sid(a->sub), subscription_sid(b->sub));
 }
 
@@ -376,8 +417,10 @@ static bool add_group(struct plan *p, const struct plan_match *match)
     if (!GROW(p->groups, p->group_cap, p->group_count + 1))
         return false;
     g = &p->groups[p->group_count++];
-    *g = (struct plan_group){
-        .name = match->name, .member_at = p->member_count, .headers = match->headers};
+    *g = (struct plan_group){.name = match->name,
+                             .member_at = p->member_count,
+                             .headers = match->headers,
+                             .rule = match->rule};
     return true;
 }
 
@@ -609,6 +652,7 @@ static void plan_clear(struct plan *p)
     p->copies = 0;
     p->delivers_singly = false;
     p->crosses_accounts = false;
+    p->is_stored = p->may_wait = false;
     p->depends_on_origins = false;
     p->has_too_many_wildcards = false;
 }
@@ -673,7 +717,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     p->stamp = interest_stamp(&account->interest, p->stamp_at);
     if (!collect_matches(&builder, shard, account))
         return false;
-    p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards;
+    p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
+    p->is_special = p->is_stored || p->may_wait;
     p->crosses_accounts = p->crosses_accounts || service_import_matches(account, plan_subject(p));
     add_system_service(p, shard, account);
     p->bypasses_batch = p->is_empty || p->crosses_accounts;

@@ -29,6 +29,7 @@
 struct account;
 struct peer;
 struct shard;
+struct slow_rule;
 struct subscription;
 
 /* The distance of queue members behind leaf nodes and hubs. They are further away than all nodes of the cluster: see queue_affinity. */
@@ -47,12 +48,13 @@ struct plan_name {
 };
 
 /* Plain subscriptions on this shard that receive the same bytes: same sid, same subject, same support of
- * headers. */
+ * headers, same rule of slow_subscribers. */
 struct plan_group {
     struct plan_name name;
     uint32_t member_at; /* into <members> */
     uint32_t member_count;
     bool headers;
+    const struct slow_rule *rule; /* NULL: none */
 };
 
 /* A queue group. One member receives each message. Members on other shards and nodes are only counted. With
@@ -127,6 +129,9 @@ struct plan {
     /* deliver each message before the next one: a client receives several copies of each, which
      * must arrive in order, or a subscription ends soon */
     bool delivers_singly;
+    bool is_stored;          /* the node keeps the last value of the subject: see last_values.h */
+    bool may_wait;           /* messages may have to wait at a subscription: see waiting.h */
+    bool is_special;         /* one of these two */
     bool depends_on_origins; /* there are stream imports, so other origins may need another plan */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
 
@@ -148,10 +153,11 @@ struct plan_match {
     bool is_remote; /* the subscription belongs to a route, leaf node or hub, not to a client */
     uint64_t cid;   /* of that connection; 0 for a client */
     unsigned shard;
-    unsigned tier;   /* distance: see queue_affinity */
-    bool is_leaf;    /* it belongs to a leaf node or hub */
-    uint64_t origin; /* of another node: see struct subscription */
-    bool headers;    /* a client on this shard that accepts headers */
+    unsigned tier;                /* distance: see queue_affinity */
+    bool is_leaf;                 /* it belongs to a leaf node or hub */
+    uint64_t origin;              /* of another node: see struct subscription */
+    bool headers;                 /* a client on this shard that accepts headers */
+    const struct slow_rule *rule; /* of such a client */
     struct plan_name name;
 };
 

@@ -371,6 +371,8 @@ static uint32_t request_system_service(struct shard *shard, const struct publish
 
     if (service == SYSTEM_SERVICE_USER)
         return system_service_describe_user(shard, from, e);
+    if (service == SYSTEM_SERVICE_LAST_VALUE)
+        return system_service_send_values(shard, from, e);
     return service == SYSTEM_SERVICE_ACCOUNT && from->hops == 0
                ? request_about_account(shard, from, e)
                : 0;

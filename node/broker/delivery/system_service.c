@@ -1,6 +1,7 @@
 #include "node/broker/delivery/system_service.h"
 
 #include "node/broker/client/client.h"
+#include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
@@ -47,7 +48,11 @@ static bool is_about_own_account(struct bytes subject)
 enum system_service system_service_find(const struct broker *broker, const struct account *account,
                                         struct bytes subject)
 {
-    if (broker->system_hooks.arg == NULL || !begins_with(subject, "$SYS."))
+    if (!begins_with(subject, "$SYS."))
+        return SYSTEM_SERVICE_NONE;
+    if (bytes_equal_str(subject, REPLAY_REQUEST_SUBJECT))
+        return SYSTEM_SERVICE_LAST_VALUE;
+    if (broker->system_hooks.arg == NULL)
         return SYSTEM_SERVICE_NONE;
     if (bytes_equal_str(subject, USER_INFO))
         return SYSTEM_SERVICE_USER;
@@ -87,6 +92,21 @@ uint32_t system_service_describe_user(struct shard *shard, const struct publishe
         delivery_charge(shard, client->account, DESCRIPTION_NS);
     }
     free(text);
+    return 1;
+}
+
+uint32_t system_service_send_values(struct shard *shard, const struct publisher *from,
+                                    const struct event *event)
+{
+    struct client *client = from->peer == NULL ? NULL : client_of(from->peer);
+    struct subscription *inbox;
+
+    if (client == NULL || from->hops > 0)
+        return 0;
+    inbox = tracing_note_node(shard) ? no_responders_find_inbox(client, event->reply) : NULL;
+    shard->delivery->work_ns += WORK_NS_AN_OPERATION;
+    if (inbox != NULL && client_may_receive(inbox, event->reply))
+        replay_request(client, inbox, event->reply, bytes_after(event->payload, event->header_len));
     return 1;
 }
 

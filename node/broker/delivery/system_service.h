@@ -3,6 +3,7 @@
  *     in the system account   $SYS.REQ.SERVER.PING, $SYS.REQ.SERVER.<id>.VARZ, $SYS.REQ.ACCOUNT.SHOP.CONNZ ...
  *                             go to the home shard (system_account/system_requests.h)
  *     in every account        $SYS.REQ.USER.INFO is answered by the shard of the client
+ *                             and so is $SYS.REQ.LAST_VALUE (client/replay.h)
  *     in all other accounts   $SYS.REQ.SERVER.PING.CONNZ, $SYS.REQ.ACCOUNT.PING.CONNZ and .STATZ become requests about this
  *                             account only, in the system account: $SYS.REQ.ACCOUNT.SHOP.CONNZ
  *
@@ -26,8 +27,9 @@ struct shard;
 
 enum system_service {
     SYSTEM_SERVICE_NONE,
-    SYSTEM_SERVICE_NODE,   /* a message to the node, in the system account */
-    SYSTEM_SERVICE_USER,   /* $SYS.REQ.USER.INFO */
+    SYSTEM_SERVICE_NODE, /* a message to the node, in the system account */
+    SYSTEM_SERVICE_USER, /* $SYS.REQ.USER.INFO */
+    SYSTEM_SERVICE_LAST_VALUE,
     SYSTEM_SERVICE_ACCOUNT /* a request of another account about itself */
 };
 
@@ -41,6 +43,10 @@ uint32_t system_service_receive(struct shard *shard, const struct publisher *fro
 /* Sends the client a description of its user. Returns 1, or 0 if the request does not come from a client of this shard. */
 uint32_t system_service_describe_user(struct shard *shard, const struct publisher *from,
                                       const struct event *event);
+
+/* Answers a request for last values. Returns 1, or 0 if it does not come from a client of this shard. Only that client gets the answers. */
+uint32_t system_service_send_values(struct shard *shard, const struct publisher *from,
+                                    const struct event *event);
 
 /* Writes the subject in the system account of a request about <account>, for SYSTEM_SERVICE_ACCOUNT. */
 #define SYSTEM_SERVICE_SUBJECT_MAX 300

@@ -245,6 +245,18 @@ static inline char *put_message(char *at, const struct form *form, const struct 
     return put_short_bytes(at, m->tail, m->tail_len);
 }
 
+size_t batch_message_room(const struct form *form, const struct message *m)
+{
+    return form->prefix.len + m->tail_len;
+}
+
+size_t batch_write_message(const struct form *form, const struct message *m, char *out)
+{
+    bool strips = m->header_len > 0 && !form->headers;
+
+    return (size_t)((strips ? put_stripped(out, form, m) : put_changed(out, form, m)) - out);
+}
+
 /* Maximum size of a rendered message without its tail. */
 static size_t head_bytes_max(const struct batch *batch, const struct form *form)
 {

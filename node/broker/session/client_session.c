@@ -375,6 +375,7 @@ static enum status on_ping(struct client *c, const struct event *e, struct block
 {
     (void)e;
     (void)holder;
+    client_refill(&c->peer, REFILL_SOME); /* a few stored messages arrive before the PONG */
     peer_send(&c->peer, bytes_of_str("PONG\r\n"));
     if (!c->peer.has_ponged) {
         c->peer.has_ponged = true;
@@ -536,6 +537,10 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     size_t taken_len = in.len - process_input(c, in, holder).len;
 
     delivery_charge_collisions(p->shard, c->account);
+    if (c->waiting != NULL && !p->is_closing) {
+        delivery_flush(p->shard);
+        client_refill(p, REFILL_SOME);
+    }
     if (c->has_new_login)
         client_events_login(c);
     return taken_len;
@@ -618,6 +623,7 @@ static const struct peer_kind client_kind = {
     .pending_max = client_session_pending_max,
     .has_interest = client_session_has_interest,
     .regroup = client_regroup,
+    .refill = client_refill,
     .shed = client_shed,
     .free = client_session_free,
     .check = client_check,

@@ -88,7 +88,7 @@ uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
     return count;
 }
 
-static enum loss reason_of_closing(const struct peer *p)
+enum loss lost_reason_of_closing(const struct peer *p)
 {
     switch (p->is_closing ? p->status : STATUS_SHUTDOWN) {
     case STATUS_OUT_OF_MEMORY:
@@ -116,7 +116,7 @@ static bool is_broken(const struct peer *p)
 void lost_take_unsent(struct peer *p, struct unsent *out)
 {
     *out = (struct unsent){.outbox = p->outbox,
-                           .reason = reason_of_closing(p),
+                           .reason = lost_reason_of_closing(p),
                            .type = p->type,
                            .is_broken = is_broken(p),
                            .account = p->kind->account_of == NULL ? NULL : p->kind->account_of(p),

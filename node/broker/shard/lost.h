@@ -47,6 +47,9 @@ static inline void lost_count_one(const struct peer *from, enum loss reason,
 uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
                            const struct outbox *outbox, uint64_t max);
 
+/* Why the messages for a peer are lost that is closing, or about to be freed. */
+enum loss lost_reason_of_closing(const struct peer *p);
+
 /* The output of a closed peer, and what is needed to count it. */
 struct unsent {
     struct outbox outbox;

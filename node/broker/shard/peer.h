@@ -168,6 +168,8 @@ struct peer {
     uint32_t pongs_due;         /* all PINGs that are still unanswered */
     uint32_t flushed_in;        /* PONGs until keepalive_is_flushed() */
     uint16_t port;
+    bool
+        has_slow_rule; /* it has received messages under a rule, so it may be slow: see waiting.h */
     char ip[PEER_IP_MAX];
     uint64_t network;        /* identifies the address or its network: see address_limits.h */
     const char *tls_version; /* constant names from the TLS library; NULL: no TLS */

@@ -94,7 +94,8 @@ struct shard {
     /* the same in the system account, or a client has joined or left an account: see system_account/system_account.h */
     bool has_system_changes;
     struct message_trace *trace; /* of the current message, or NULL: see delivery/tracing.h */
-    enum loss last_loss; /* why this shard last lost a message: a message trace reports it */
+    enum loss last_loss;      /* why this shard last lost a message: a message trace reports it */
+    uint64_t replayed_number; /* the highest number of waiting_hold() so far */
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */
     struct traffic *traffic;        /* see traffic.h; NULL until the first message */

@@ -14,6 +14,7 @@ struct record_head {
     struct account *account;
     struct message_trace *trace;
     struct client_ref client_ref;
+    uint64_t number;
     uint32_t kind;
     uint32_t count; /* messages */
     uint32_t subject_len;
@@ -69,6 +70,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
         .is_rerouted = head.is_rerouted,
         .is_bulk = head.is_bulk,
         .refused_by = head.refused_by,
+        .number = head.number,
         .account = head.account,
         .trace = head.trace,
         .routes = bytes_of(record.data + sizeof head, routes_len),
@@ -223,6 +225,7 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
 {
     struct record_head head = {.account = batch->account,
                                .client_ref = batch->client_ref,
+                               .number = batch->number,
                                .is_rerouted = batch->is_rerouted,
                                .is_bulk = shard->is_bulk,
                                .trace = shard->trace,

@@ -68,6 +68,7 @@ struct shard_batch {
     uint32_t route_count;
     struct bytes origins;        /* see service_import.h */
     struct bytes stored_subject; /* see jetstream.h */
+    uint64_t number;             /* see last_values_put(); 0: they were not stored */
     bool is_rerouted;            /* to be passed to another node */
     unsigned refused_by;
     struct peer *from; /* paused while the ring is full; NULL: none */
@@ -114,6 +115,7 @@ struct shard_messages_record {
     bool is_rerouted;
     bool is_bulk; /* see struct shard */
     unsigned refused_by;
+    uint64_t number;
     struct account *account;
     struct message_trace *trace; /* of its only message, with a reference for the reader; or NULL */
     struct bytes subject;        /* SHARD_MESSAGES_NO_RESPONDERS: the reply subject */

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -326,6 +327,10 @@ static void write_outbox(struct connection *conn)
     uint64_t begun_ns = conn->worker->shard.now_ns;
     bool is_full = false;
 
+    if (p->has_slow_rule && !conn->limits_unsent) {
+        conn->limits_unsent = true; /* messages in the kernel can be neither replaced nor dropped */
+        tcp_socket_limit_unsent(conn->stream.fd, WAITING_READY_BYTES);
+    }
     while (p->outbox.pending > 0 && !is_full) {
         ssize_t n = connection_write_front(conn, &p->outbox, &is_full);
 

@@ -29,13 +29,14 @@ struct connection {
     struct handshake *handshake; /* NULL: the stream carries NATS operations */
     struct block *cut;           /* the beginning of an incomplete operation, or NULL */
     uint32_t cut_len;
-    uint32_t cut_need;        /* size of the whole operation if <cut> has room for it, else 0 */
-    uint32_t read_bytes_max;  /* limit for the next read, if one caused too much work; or 0 */
-    uint8_t events;           /* EV_READ and EV_WRITE: of the socket, for connection_serve() */
-    bool was_suspended;       /* by the last input: process the rest of it first */
-    bool is_in_paused_list;   /* in worker->paused */
-    bool is_input_over;       /* the other side has closed, or sent too much after the end */
-    uint64_t paused_until_ns; /* earliest release, when memory is short */
+    uint32_t cut_need;          /* size of the whole operation if <cut> has room for it, else 0 */
+    uint32_t read_bytes_max;    /* limit for the next read, if one caused too much work; or 0 */
+    uint8_t events;             /* EV_READ and EV_WRITE: of the socket, for connection_serve() */
+    bool was_suspended;         /* by the last input: process the rest of it first */
+    bool is_in_paused_list : 1; /* in worker->paused */
+    bool limits_unsent : 1;     /* see tcp_socket_limit_unsent() */
+    bool is_input_over;         /* the other side has closed, or sent too much after the end */
+    uint64_t paused_until_ns;   /* earliest release, when memory is short */
     struct connection *next_paused;
     struct connection *next;
     struct connection **link; /* see list.h */

@@ -333,7 +333,8 @@ static uint64_t rank_of(const struct pressure_end *end, struct connection *conn,
 
     if (p == NULL || peer_is_closing(p))
         return 0;
-    held_bytes = p->outbox.pending + conn->cut_len;
+    held_bytes = p->outbox.pending + conn->cut_len +
+                 (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p)));
     if (held_bytes < HELD_BYTES_MIN && !(is_any_slow && p->blocked_ns != 0))
         return 0;
     rank = held_bytes + 1;

@@ -253,6 +253,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .unrouted = o->unrouted,
                                    .last_value = o->last_value,
                                    .jetstream = o->jetstream,
+                                   .slow_subscribers = o->slow_subscribers,
                                    .is_in_cluster = options_have_cluster(o),
                                    .of_nodes = options_route_permissions(o),
                                    .no_auth_user = o->no_auth_user,

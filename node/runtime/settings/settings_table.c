@@ -181,6 +181,11 @@ static const struct option options_table[] = {
      .help = "Subjects of the account $G whose newest message the node keeps in memory for new "
              "subscribers: a list of subjects, or of blocks with subject and max_age. See [the "
              "accounts guide](../guides/accounts.md#limit-last-values)"},
+    {"slow_subscribers", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(slow_subscribers),
+     .default_label = "they are disconnected", .is_reloadable = true,
+     .help = "Rules for subscribers that cannot keep up: keep the latest message of each subject, "
+             "or drop the oldest. Users and accounts can have their own. See [the real-time "
+             "guide](../guides/real-time.md#subscribers-that-cannot-keep-up)"},
     {"jetstream", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(jetstream),
      .default_label = "accounts decide", .is_reloadable = true,
      .help = "Clients use the streams of nats-servers in the same cluster. This node stores "

@@ -78,6 +78,8 @@ void configure(const char *text)
                                .accounts = conf_find(conf_root(current.conf), "accounts"),
                                .unrouted = conf_find(conf_root(current.conf), "unrouted"),
                                .last_value = conf_find(conf_root(current.conf), "last_value"),
+                               .slow_subscribers =
+                                   conf_find(conf_root(current.conf), "slow_subscribers"),
                                .is_in_cluster = fixture.broker.cluster != NULL,
                                .no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text,
                                .of_nodes = conf_find(conf_root(current.conf), "of_nodes")},

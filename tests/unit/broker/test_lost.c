@@ -117,6 +117,26 @@ static struct expected slow_consumer(void)
     return (struct expected){"$G", 10};
 }
 
+static struct expected replaced(void)
+{
+    configure("slow_subscribers: [ { keep: latest, every: 1s } ]");
+    subscriber(0);
+    publish(5, 10);
+    return (struct expected){"$G", 3};
+}
+
+static struct expected dropped_oldest(void)
+{
+    struct client *slow;
+
+    configure("slow_subscribers: [ { drop: oldest, max_pending: 25kb } ]");
+    slow = subscriber(1);
+    publish(1, 10);
+    take(slow, 0);
+    publish(6, 10000);
+    return (struct expected){"$G", 4};
+}
+
 static struct expected connection_closed(void)
 {
     struct client *c = subscriber(1);
@@ -285,6 +305,8 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_MAPPING] = mapping,
     [LOSS_TOO_LARGE] = too_large,
     [LOSS_SLOW_CONSUMER] = slow_consumer,
+    [LOSS_REPLACED] = replaced,
+    [LOSS_DROPPED_OLDEST] = dropped_oldest,
     [LOSS_CONNECTION_CLOSED] = connection_closed,
     [LOSS_NO_QUEUE_MEMBER] = no_queue_member,
     [LOSS_TOO_MANY_QUEUE_GROUPS] = too_many_queue_groups,

@@ -9,6 +9,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/system_account/system_account.h"
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
@@ -31,6 +32,7 @@ static struct client *clients[CLIENTS_MAX];
 static struct node nodes[NODES_MAX];
 
 static bool has_cluster;
+static const char *configuration; /* NULL: none */
 
 /* Long texts, made while there is memory. */
 static char large_publish[40000];
@@ -311,6 +313,24 @@ static void wait_for_socket(void)
     pass(200);
 }
 
+static void wait_and_replay(void)
+{
+    connect_client(0, 0);
+    connect_client(1, 1);
+    client_sends(0, "PUB p.a 1\r\n1\r\nPUB p.b 1\r\n2\r\nPUB p.c 1\r\n3\r\n");
+    client_sends(1, "SUB *.* 1\r\nSUB in 2\r\nPUB $SYS.REQ.LAST_VALUE in 3\r\np.*\r\n");
+    if (clients[1] != NULL)
+        take(clients[1], 7);
+    client_sends(0, "PUB p.a 1\r\n4\r\nPUB p.b 1\r\n5\r\nPUB p.a 9\r\n123456789\r\n");
+    client_sends(0, "PUB l.a 1\r\n6\r\nPUB l.a 1\r\n7\r\n");
+    client_reads_all(1);
+    client_sends(0, "PUB p.a 1\r\n8\r\nPUB p.c 1\r\n9\r\n");
+    move_client(1, 0);
+    pass(1.5);
+    client_sends(0, "PUB p.a 1\r\n0\r\n");
+    client_sends(1, "UNSUB 1\r\nUNSUB 2\r\n");
+}
+
 /* --- scenarios with other nodes --------------------------------------------------------------- */
 
 static void register_and_publish(void)
@@ -553,6 +573,8 @@ static bool run_scenario(scenario_fn *scenario, unsigned shards, uint32_t nth, b
     memset(nodes, 0, sizeof nodes);
     fixture_open(shards);
     cr_assert(!has_cluster || open_cluster());
+    if (configuration != NULL)
+        configure(configuration);
     out_of_memory_begin(nth, for_good);
     scenario();
     has_failed = out_of_memory_end();
@@ -601,6 +623,14 @@ Test(out_of_memory, while_moving_clients_between_shards)
 Test(out_of_memory, while_output_waits_for_a_socket)
 {
     fail_each_allocation(wait_for_socket, 1);
+}
+
+Test(out_of_memory, while_messages_wait_at_subscriptions)
+{
+    configuration =
+        "last_value: [ \"p.*\" ], slow_subscribers: [ { subject: \"l.*\", drop: oldest },"
+        "{ subject: \"p.*\", keep: latest, every: 1s } ]";
+    fail_each_allocation(wait_and_replay, 2);
 }
 
 /* If fixture_try_open() fails, there is nothing to close. */

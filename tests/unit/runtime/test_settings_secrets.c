@@ -24,6 +24,7 @@ static const char *const shown[] = {
     "unrouted",
     "last_value",
     "cluster.permissions",
+    "slow_subscribers",
     "cluster.authorization.permissions",
     NULL,
 };

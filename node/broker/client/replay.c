@@ -1,0 +1,475 @@
+#include "node/broker/client/replay.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/list.h"
+#include "lib/nats/headers.h"
+#include "lib/nats/subject.h"
+#include "node/auth/permissions.h"
+#include "node/broker/account/last_values.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/client/client.h"
+#include "node/broker/client/stream_import.h"
+#include "node/broker/client/waiting.h"
+#include "node/broker/shard/shard.h"
+
+#include <stdlib.h>
+
+#define AGE_HEADER "Nats-Last-Value-Age"
+#define SUBJECT_HEADER "Nats-Subject"
+
+/* The end of the answers to a request. The numbers are those of JetStream's direct get. */
+#define STATUS_LINE(text) HEADERS_VERSION " " text "\r\n\r\n"
+#define END_OF_VALUES STATUS_LINE("204 EOB")
+#define BAD_PATTERN STATUS_LINE("400 Expected A Subject As Payload")
+#define DENIED STATUS_LINE("403 Permissions Violation")
+#define NO_VALUE STATUS_LINE("404 Message Not Found")
+#define TOO_MANY STATUS_LINE("429 Too Many Requests")
+
+#define VISITS_MAX 2000 /* values that one refill looks at */
+#define VISITS_AN_OPEN 20
+#define WORK_NS_A_VISIT UINT64_C(100)
+
+/* The values of one account for one subscription or request. */
+struct replay {
+    struct replay *older;
+    struct replay *newer;
+    struct subscription *sub;
+    struct account *account;
+    struct last_value_cursor *cursor; /* NULL until its first turn */
+    uint64_t import_id;               /* see stream_import_id(); 0: the client's own account */
+    uint64_t number_max;              /* see last_values_open() */
+    bool has_sent;
+    uint32_t pattern_len;
+    uint32_t reply_len; /* 0: not a request */
+    char text[];        /* pattern, reply */
+};
+
+/* The unfinished replays of a client. It is freed when there is none. */
+struct replays {
+    struct deadline deadline; /* first; set if no write will continue them */
+    struct timers *timers;
+    struct client *client;
+    struct replay *oldest; /* in the order of their turns */
+    struct replay *newest;
+    struct table by_sub;
+    uint32_t requests;
+    size_t bytes;
+};
+
+static struct bytes pattern_of(const struct replay *r)
+{
+    return bytes_of(r->text, r->pattern_len);
+}
+
+static struct bytes reply_of(const struct replay *r)
+{
+    return bytes_of(r->text + r->pattern_len, r->reply_len);
+}
+
+/* --- adding and removing ---------------------------------------------------------------------- */
+
+static uint32_t hash_of(const struct subscription *sub)
+{
+    return peer_cid_hash((uintptr_t)sub);
+}
+
+static bool is_replay_to(const void *item, const void *key)
+{
+    return ((const struct replay *)item)->sub == key;
+}
+
+static size_t bytes_of_replay(const struct replay *r)
+{
+    return sizeof *r + r->pattern_len + r->reply_len +
+           (r->cursor == NULL ? 0 : last_values_cursor_bytes(r->cursor));
+}
+
+static void on_due(struct deadline *deadline, uint64_t now_ns)
+{
+    (void)now_ns;
+    peer_refill(&((struct replays *)deadline)->client->peer, REFILL_SOME);
+}
+
+/* NULL when out of memory. */
+static struct replays *get_replays(struct client *c)
+{
+    struct replays *all;
+
+    if (!waiting_begin(c))
+        return NULL;
+    if (c->waiting->replays != NULL)
+        return c->waiting->replays;
+    all = malloc(sizeof *all);
+    if (all != NULL)
+        *all = (struct replays){.deadline.act = on_due, .timers = c->waiting->timers, .client = c};
+    c->waiting->replays = all;
+    return all;
+}
+
+static void free_if_done(struct client *c)
+{
+    struct replays *all = c->waiting->replays;
+
+    if (all == NULL || all->oldest != NULL)
+        return;
+    timers_cancel(all->timers, &all->deadline.timer);
+    table_fini(&all->by_sub);
+    free(all);
+    c->waiting->replays = NULL;
+}
+
+/* Adds a copy of <model>. False when out of memory. */
+static bool add_replay(struct client *c, const struct replay *model, struct bytes pattern,
+                       struct bytes reply)
+{
+    struct replays *all = get_replays(c);
+    struct replay *r = all == NULL ? NULL : malloc(sizeof *r + pattern.len + reply.len);
+
+    if (r == NULL || !table_add(&all->by_sub, hash_of(model->sub), r)) {
+        free(r);
+        return false;
+    }
+    *r = *model;
+    r->pattern_len = (uint32_t)pattern.len;
+    r->reply_len = (uint32_t)reply.len;
+    memcpy(mempcpy(r->text, pattern.data, pattern.len), reply.data, reply.len);
+    QUEUE_ADD(all, r);
+    all->requests += reply.len > 0;
+    all->bytes += bytes_of_replay(r);
+    return true;
+}
+
+static void remove_replay(struct replays *all, struct replay *r)
+{
+    QUEUE_REMOVE(all, r);
+    table_remove(&all->by_sub, hash_of(r->sub), r);
+    all->requests -= r->reply_len > 0;
+    all->bytes -= bytes_of_replay(r);
+    if (r->cursor != NULL)
+        last_values_close(r->cursor);
+    free(r);
+}
+
+struct beginning {
+    struct client *client;
+    struct subscription *sub;
+    uint64_t number;
+    bool has_number;
+    bool has_failed;
+};
+
+static void begin_in_account(struct beginning *b, struct account *account, struct bytes pattern,
+                             uint64_t import_id)
+{
+    struct client *c = b->client;
+    bool has_other_shards = c->peer.shard->shard_messages.count > 1;
+    struct replay model = {.sub = b->sub, .account = account, .import_id = import_id};
+
+    if (b->has_failed || !last_values_overlap(account, pattern))
+        return;
+    /* The subscription is in the interest by now. So it receives all messages with a higher number live: see store_batch(). */
+    if (!b->has_number)
+        b->number = last_values_number(account);
+    b->has_number = true;
+    model.number_max = b->number;
+    b->has_failed = !add_replay(c, &model, pattern, bytes_of("", 0)) ||
+                    !waiting_hold(c, b->sub, has_other_shards ? b->number : 0);
+}
+
+static bool begin_for_import(const struct stream_import *imported, void *arg)
+{
+    struct bytes pattern = subscription_pattern(imported->sub);
+
+    if (last_values_overlap(imported->account, pattern))
+        begin_in_account(arg, imported->account, pattern, stream_import_id(imported));
+    return false;
+}
+
+enum status replay_begin(struct client *c, struct subscription *sub)
+{
+    struct beginning b = {.client = c, .sub = sub};
+
+    if (!subscription_is_plain(sub))
+        return STATUS_OK;
+    begin_in_account(&b, c->account, subscription_pattern(sub), 0);
+    stream_import_find(c, sub, begin_for_import, &b);
+    return b.has_failed ? STATUS_OUT_OF_MEMORY : STATUS_OK;
+}
+
+void replay_forget(struct client *c, const struct subscription *sub)
+{
+    struct replays *all = c->waiting->replays;
+    struct replay *r;
+
+    while (all != NULL &&
+           (r = sub == NULL ? all->oldest
+                            : table_find(&all->by_sub, hash_of(sub), is_replay_to, sub)) != NULL)
+        remove_replay(all, r);
+    free_if_done(c);
+}
+
+/* --- one message ------------------------------------------------------------------------------ */
+
+/* A message for a subscription. It has no reply subject. */
+struct stored {
+    struct bytes subject;
+    struct bytes headers;
+    const struct headers_change *change; /* NULL: send <headers> as they are */
+    struct bytes body;
+};
+
+static char *put_word(char *at, struct bytes word)
+{
+    at = mempcpy(at, word.data, word.len);
+    *at++ = ' ';
+    return at;
+}
+
+/* The line needs the length of the headers, so they are first written behind its room. False when out of memory. */
+static bool send_stored(struct client *c, struct subscription *sub, const struct stored *m)
+{
+    size_t line_room = sizeof "HMSG    \r\n" + m->subject.len + subscription_sid(sub).len +
+                       (size_t)2 * BYTES_U64_MAX;
+    size_t header_room =
+        m->change == NULL ? m->headers.len : headers_rewrite_room(m->headers, m->change);
+    char *text = writer_reserve(&c->peer.shard->writer, line_room + header_room + m->body.len + 2);
+    struct bytes headers = m->headers;
+    char *at;
+
+    if (text == NULL)
+        return false;
+    if (!c->peer.headers) {
+        headers.len = 0;
+    } else if (m->change != NULL) {
+        at = headers_rewrite(m->headers, m->change, text + line_room);
+        headers = bytes_of(text + line_room, (size_t)(at - (text + line_room)));
+    }
+    at = put_word(text, bytes_of_str(headers.len > 0 ? "HMSG" : "MSG"));
+    at = put_word(put_word(at, m->subject), subscription_sid(sub));
+    if (headers.len > 0) {
+        at += bytes_put_u64(at, headers.len);
+        *at++ = ' ';
+    }
+    at += bytes_put_u64(at, headers.len + m->body.len);
+    at = mempcpy(at, "\r\n", 2);
+    memmove(at, headers.data, headers.len);
+    at = mempcpy(mempcpy(at + headers.len, m->body.data, m->body.len), "\r\n", 2);
+    return client_send_message(sub, m->subject, bytes_of(text, (size_t)(at - text)),
+                               headers.len + m->body.len);
+}
+
+static bool send_status(struct client *c, struct subscription *sub, struct bytes reply,
+                        const char *status)
+{
+    return subscription_is_exhausted(sub) ||
+           send_stored(c, sub,
+                       &(struct stored){.subject = reply,
+                                        .headers = bytes_of_str(status),
+                                        .body = bytes_of("", 0)});
+}
+
+/* One turn of a replay. */
+struct reading {
+    struct client *client;
+    struct replay *replay;
+    const struct stream_import *imported; /* NULL: the client's own account */
+    uint32_t sent;
+    bool has_failed;
+};
+
+static bool has_room(const struct client *c)
+{
+    size_t half = (size_t)c->peer.shard->options->max_pending / 2;
+
+    return c->peer.outbox.pending < (half < REPLAY_READY_BYTES ? half : REPLAY_READY_BYTES);
+}
+
+/* Runs while the store is locked. */
+static bool send_value(void *arg, const struct last_value *value)
+{
+    static const char *const of_subscriptions[] = {AGE_HEADER, NULL};
+    static const char *const of_requests[] = {AGE_HEADER, SUBJECT_HEADER, NULL};
+    struct reading *reading = arg;
+    struct replay *r = reading->replay;
+    char name[TRANSFORM_RESULT_MAX];
+    char age[BYTES_U64_MAX];
+    struct bytes subject = stream_import_subject(reading->imported, value->subject, name);
+    const struct headers_field fields[] = {
+        {AGE_HEADER, bytes_of(age, bytes_put_u64(age, value->age_ns / CLOCK_NS_A_MS))},
+        {r->reply_len > 0 ? SUBJECT_HEADER : NULL, subject},
+        {NULL, {0}}};
+    const struct headers_change change = {
+        .added = fields, .dropped = r->reply_len > 0 ? of_requests : of_subscriptions};
+    const struct permissions *permissions = reading->client->permissions;
+
+    if (subject.len == 0 ||
+        (permissions != NULL && !permissions_may_receive(permissions, subject, bytes_of("", 0))))
+        return true;
+    reading->has_failed =
+        !send_stored(reading->client, r->sub,
+                     &(struct stored){.subject = r->reply_len > 0 ? reply_of(r) : subject,
+                                      .headers = bytes_of(value->payload.data, value->header_len),
+                                      .change = &change,
+                                      .body = bytes_after(value->payload, value->header_len)});
+    reading->sent++;
+    r->has_sent = true;
+    return !reading->has_failed && !subscription_is_exhausted(r->sub) && has_room(reading->client);
+}
+
+/* --- turns ------------------------------------------------------------------------------------ */
+
+static bool has_import_id(const struct stream_import *imported, void *arg)
+{
+    const struct replay *r = arg;
+
+    return imported->account == r->account && stream_import_id(imported) == r->import_id;
+}
+
+static bool may_subscribe(const struct client *c, struct bytes pattern)
+{
+    return c->permissions == NULL ||
+           permissions_may_subscribe(c->permissions, pattern, bytes_of("", 0)) != SUBSCRIBE_DENIED;
+}
+
+/* Returns true if it has nothing more to send. A reload may have taken away its import or its permission. */
+static bool read_values(struct reading *reading, uint32_t *visits)
+{
+    struct client *c = reading->client;
+    struct replays *all = c->waiting->replays;
+    struct replay *r = reading->replay;
+    bool is_done = true;
+
+    if (subscription_is_exhausted(r->sub))
+        return true;
+    if (r->import_id != 0)
+        reading->imported = stream_import_find(c, r->sub, has_import_id, r);
+    if (r->import_id != 0 ? reading->imported == NULL
+                          : r->reply_len > 0 && !may_subscribe(c, pattern_of(r)))
+        return true;
+    all->bytes -= bytes_of_replay(r);
+    if (r->cursor == NULL)
+        r->cursor = last_values_open(r->account, pattern_of(r), r->number_max);
+    reading->has_failed = r->cursor == NULL;
+    if (r->cursor != NULL)
+        is_done = last_values_read(r->cursor, c->peer.shard->now_ns, visits, send_value, reading);
+    all->bytes += bytes_of_replay(r);
+    return is_done;
+}
+
+/* False when out of memory. */
+static bool finish(struct client *c, struct replay *r)
+{
+    bool is_sent = true;
+
+    if (r->reply_len == 0)
+        waiting_release(c, r->sub);
+    else if (subject_has_wildcard(pattern_of(r)))
+        is_sent = send_status(c, r->sub, reply_of(r), END_OF_VALUES);
+    else if (!r->has_sent)
+        is_sent = send_status(c, r->sub, reply_of(r), NO_VALUE);
+    remove_replay(c->waiting->replays, r);
+    free_if_done(c);
+    return is_sent;
+}
+
+/* Gives the first replay its turn. Returns how many messages it has sent. */
+static uint32_t take_turn(struct client *c, uint32_t *visits)
+{
+    struct replays *all = c->waiting->replays;
+    struct replay *r = all->oldest;
+    struct subscription *sub = r->sub;
+    struct reading reading = {.client = c, .replay = r};
+    bool ended_soon = subscription_ends_soon(sub);
+
+    if (read_values(&reading, visits)) {
+        reading.has_failed |= !finish(c, r);
+    } else {
+        QUEUE_REMOVE(all, r);
+        QUEUE_ADD(all, r);
+    }
+    *visits -= *visits < VISITS_AN_OPEN ? *visits : VISITS_AN_OPEN;
+    client_note_delivered(c, sub, ended_soon);
+    if (reading.has_failed)
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    return reading.sent;
+}
+
+static void continue_later(struct client *c, uint64_t wait_ns)
+{
+    struct replays *all = c->waiting->replays;
+
+    if (!timers_set(all->timers, &all->deadline.timer, c->peer.shard->now_ns + wait_ns))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+void replay_refill(struct client *c)
+{
+    struct work_budget *budget = &c->account->work_budget;
+    uint64_t now_ns = c->peer.shard->now_ns;
+    uint64_t wait_ns = work_budget_throttled_ns(budget, now_ns);
+    uint32_t visits = VISITS_MAX;
+    uint32_t sent = 0;
+    uint64_t unpaid_ns;
+
+    while (c->waiting->replays != NULL && wait_ns == 0 && visits > 0 && has_room(c) &&
+           !c->peer.is_closing)
+        sent += take_turn(c, &visits);
+    unpaid_ns = VISITS_MAX - visits > sent ? (VISITS_MAX - visits - sent) * WORK_NS_A_VISIT : 0;
+    if (unpaid_ns >= WORK_HEAVY_NS)
+        work_budget_charge(budget, now_ns, unpaid_ns);
+    if (c->waiting->replays != NULL && c->peer.outbox.pending == 0 && !c->peer.is_closing)
+        continue_later(c, wait_ns + 1);
+}
+
+/* --- requests --------------------------------------------------------------------------------- */
+
+static const char *find_refusal(const struct client *c, struct bytes pattern)
+{
+    const struct replays *all = c->waiting == NULL ? NULL : c->waiting->replays;
+
+    if (pattern.len > c->peer.limits.control_line_max || !bytes_is_word(pattern) ||
+        subject_check_subscription(pattern) != STATUS_OK)
+        return BAD_PATTERN;
+    if (!may_subscribe(c, pattern))
+        return DENIED;
+    if (!last_values_overlap(c->account, pattern))
+        return subject_has_wildcard(pattern) ? END_OF_VALUES : NO_VALUE;
+    return all != NULL && all->requests == REPLAY_REQUESTS_MAX ? TOO_MANY : NULL;
+}
+
+void replay_request(struct client *c, struct subscription *sub, struct bytes reply,
+                    struct bytes pattern)
+{
+    const char *refusal = find_refusal(c, pattern);
+    struct replay model = {.sub = sub, .account = c->account, .number_max = UINT64_MAX};
+    bool ended_soon = subscription_ends_soon(sub);
+
+    if (refusal == NULL ? !add_replay(c, &model, pattern, reply)
+                        : !send_status(c, sub, reply, refusal))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    if (c->peer.outbox.pending > (size_t)c->peer.shard->options->max_pending)
+        peer_close(&c->peer, STATUS_SLOW_PENDING);
+    client_note_delivered(c, sub, ended_soon);
+    if (c->waiting != NULL) {
+        free_if_done(c);
+        peer_refill(&c->peer, REFILL_SOME); /* so requests in a row do not pile up */
+    }
+}
+
+/* --- the client ------------------------------------------------------------------------------- */
+
+void replay_follow_client(struct client *c)
+{
+    struct replays *all = c->waiting->replays;
+
+    if (all == NULL || all->timers == &c->peer.shard->timers)
+        return;
+    timers_cancel(all->timers, &all->deadline.timer);
+    all->timers = &c->peer.shard->timers;
+    continue_later(c, 1);
+}
+
+size_t replay_bytes(const struct client *c)
+{
+    return c->waiting->replays == NULL ? 0 : c->waiting->replays->bytes;
+}

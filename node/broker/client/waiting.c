@@ -1,0 +1,751 @@
+#include "node/broker/client/waiting.h"
+
+#include "lib/base/list.h"
+#include "node/auth/auth.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/client/client.h"
+#include "node/broker/output/batch.h"
+#include "node/broker/shard/lost.h"
+#include "node/broker/shard/shard.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+/* What malloc() and the table of subjects need for each message, about. */
+#define OVERHEAD_BYTES 32
+
+/* A message that was sent keeps at most this much room for the next one of its subject. */
+#define SPARE_BYTES_MAX 1024
+
+/* A message as the client will receive it. With `every` it stays when it was sent, to take the next one of its subject. */
+struct entry {
+    struct entry *older;
+    struct entry *newer;
+    uint64_t due_ns; /* it is delayed until then; 0: it is ready */
+    uint32_t len;    /* of the message; 0: there is none to send */
+    uint32_t cap;    /* room for the message */
+    uint32_t payload_bytes;
+    uint32_t subject_len;
+    char text[]; /* subject, message */
+};
+
+struct entries {
+    struct entry *oldest;
+    struct entry *newest;
+};
+
+/* The messages of one subscription and rule. It is freed when it is empty. */
+struct waiting_queue {
+    struct deadline
+        deadline; /* first; set while there are delayed entries, or no write will refill */
+    struct sub_state *state;
+    struct waiting_queue *next; /* of the same subscription */
+    struct waiting_queue **link;
+    struct waiting_queue *older; /* in struct waiting, if <has_turn> */
+    struct waiting_queue *newer;
+    bool has_turn;
+    bool keeps_latest;
+    uint64_t rule_id; /* 0: no rule */
+    uint64_t every_ns;
+    size_t bytes_max;
+    size_t bytes;
+    struct entries ready;
+    struct entries delayed;
+    struct table by_subject; /* all entries, if it keeps the latest */
+};
+
+struct sub_state {
+    struct subscription *sub;
+    struct waiting_queue *queues;
+    uint64_t number; /* see waiting_came_before() */
+    uint32_t holds;
+};
+
+static struct client *client_of_queue(const struct waiting_queue *q)
+{
+    return client_of(q->state->sub->peer);
+}
+
+static void count_loss(struct client *c, enum loss reason, uint64_t count, struct bytes subject)
+{
+    c->waiting->dropped += count;
+    lost_count(c->peer.shard, &(struct lost){.reason = reason,
+                                             .count = count,
+                                             .account = c->account,
+                                             .subject = subject,
+                                             .peer = &c->peer});
+}
+
+/* --- subscriptions and their queues ----------------------------------------------------------- */
+
+static uint32_t hash_of(const struct subscription *sub)
+{
+    return peer_cid_hash((uintptr_t)sub);
+}
+
+static bool is_state_of(const void *item, const void *key)
+{
+    return ((const struct sub_state *)item)->sub == key;
+}
+
+static struct sub_state *find_state(const struct client *c, const struct subscription *sub)
+{
+    return c->waiting == NULL ? NULL
+                              : table_find(&c->waiting->subs, hash_of(sub), is_state_of, sub);
+}
+
+bool waiting_begin(struct client *c)
+{
+    if (c->waiting != NULL)
+        return true;
+    c->waiting = calloc(1, sizeof *c->waiting);
+    if (c->waiting == NULL)
+        return false;
+    c->may_wait = true;
+    c->waiting->timers = &c->peer.shard->timers;
+    c->waiting->rules_digest = slow_rules_digest(client_slow_rules(c));
+    return true;
+}
+
+/* NULL when out of memory. */
+static struct sub_state *get_state(struct client *c, struct subscription *sub)
+{
+    struct sub_state *state = find_state(c, sub);
+
+    if (state != NULL || !waiting_begin(c))
+        return state;
+    state = calloc(1, sizeof *state);
+    if (state == NULL || !table_add(&c->waiting->subs, hash_of(sub), state)) {
+        free(state);
+        return NULL;
+    }
+    state->sub = sub;
+    return state;
+}
+
+static void free_state_if_idle(struct client *c, struct sub_state *state)
+{
+    if (state->queues != NULL || state->holds > 0 || state->number != 0)
+        return;
+    table_remove(&c->waiting->subs, hash_of(state->sub), state);
+    free(state);
+}
+
+static struct waiting_queue *find_queue(const struct sub_state *state, const struct slow_rule *rule)
+{
+    struct waiting_queue *q = state == NULL ? NULL : state->queues;
+
+    while (q != NULL && q->rule_id != (rule == NULL ? 0 : rule->id))
+        q = q->next;
+    return q;
+}
+
+static void on_due(struct deadline *deadline, uint64_t now_ns);
+
+/* NULL when out of memory. */
+static struct waiting_queue *get_queue(struct client *c, const struct waiting_messages *what)
+{
+    struct sub_state *state = get_state(c, what->sub);
+    struct waiting_queue *q = find_queue(state, what->rule);
+
+    if (state == NULL || q != NULL)
+        return q;
+    q = calloc(1, sizeof *q);
+    if (q == NULL)
+        return NULL;
+    *q = (struct waiting_queue){.deadline.act = on_due, .state = state, .bytes_max = SIZE_MAX};
+    if (what->rule != NULL) {
+        q->rule_id = what->rule->id;
+        q->keeps_latest = what->rule->action == SLOW_KEEP_LATEST;
+        q->every_ns = what->rule->every_ns;
+        q->bytes_max = what->rule->pending_max;
+    }
+    LIST_ADD(&state->queues, q);
+    c->waiting->bytes += sizeof *q;
+    return q;
+}
+
+/* Lets the queue take turns if it has something to send. */
+static void update_turn(struct waiting *w, struct waiting_queue *q)
+{
+    bool needs_turn = q->ready.oldest != NULL && q->state->holds == 0;
+
+    if (needs_turn && !q->has_turn)
+        QUEUE_ADD(w, q);
+    else if (!needs_turn && q->has_turn)
+        QUEUE_REMOVE(w, q);
+    q->has_turn = needs_turn;
+}
+
+/* The queue must be empty. Its state stays. */
+static void free_queue(struct waiting *w, struct waiting_queue *q)
+{
+    update_turn(w, q);
+    timers_cancel(w->timers, &q->deadline.timer);
+    table_fini(&q->by_subject);
+    LIST_REMOVE(q);
+    w->bytes -= sizeof *q;
+    free(q);
+}
+
+/* Call this when a queue has changed. May free it, and its state. */
+static void settle_queue(struct client *c, struct waiting_queue *q)
+{
+    struct waiting *w = c->waiting;
+    struct sub_state *state = q->state;
+    bool is_set = true;
+
+    if (q->ready.oldest == NULL && q->delayed.oldest == NULL) {
+        if (q->rule_id == 0)
+            client_touch_subscription(c, state->sub); /* see waiting_is_held() */
+        free_queue(w, q);
+        free_state_if_idle(c, state);
+        return;
+    }
+    update_turn(w, q);
+    if (q->has_turn && c->peer.outbox.pending == 0)
+        is_set = timers_set(w->timers, &q->deadline.timer, c->peer.shard->now_ns + 1);
+    else if (q->delayed.oldest != NULL && !timer_is_set(&q->deadline.timer))
+        is_set = timers_set(w->timers, &q->deadline.timer, q->delayed.oldest->due_ns);
+    if (!is_set)
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+/* --- entries ---------------------------------------------------------------------------------- */
+
+static struct bytes subject_of(const struct entry *e)
+{
+    return bytes_of(e->text, e->subject_len);
+}
+
+static size_t entry_bytes(const struct entry *e)
+{
+    return sizeof *e + e->subject_len + e->cap + OVERHEAD_BYTES;
+}
+
+static bool has_subject(const void *item, const void *key)
+{
+    return bytes_equal(subject_of(item), *(const struct bytes *)key);
+}
+
+static struct entry *find_entry(const struct waiting_queue *q, struct bytes subject)
+{
+    return q == NULL || !q->keeps_latest
+               ? NULL
+               : table_find(&q->by_subject, bytes_hash(subject), has_subject, &subject);
+}
+
+static struct entries *list_of(struct waiting_queue *q, const struct entry *e)
+{
+    return e->due_ns == 0 ? &q->ready : &q->delayed;
+}
+
+static void count_bytes(struct waiting_queue *q, size_t before, size_t after)
+{
+    struct waiting *w = client_of_queue(q)->waiting;
+
+    q->bytes += after - before;
+    w->bytes += after - before;
+    w->held_bytes += q->rule_id == 0 ? after - before : 0;
+}
+
+static struct entry *allocate_entry(struct bytes subject, size_t cap, uint64_t due_ns)
+{
+    struct entry *e = malloc(sizeof *e + subject.len + cap);
+
+    if (e == NULL)
+        return NULL;
+    *e = (struct entry){
+        .due_ns = due_ns, .cap = (uint32_t)cap, .subject_len = (uint32_t)subject.len};
+    memcpy(e->text, subject.data, subject.len);
+    return e;
+}
+
+/* Adds an entry without a message as the newest. NULL when out of memory. */
+static struct entry *add_entry(struct waiting_queue *q, struct bytes subject, size_t cap,
+                               uint64_t due_ns)
+{
+    struct entry *e = allocate_entry(subject, cap, due_ns);
+
+    if (e == NULL || (q->keeps_latest && !table_add(&q->by_subject, bytes_hash(subject), e))) {
+        free(e);
+        return NULL;
+    }
+    QUEUE_ADD(list_of(q, e), e);
+    count_bytes(q, 0, entry_bytes(e));
+    return e;
+}
+
+/* Puts an entry without a message in the place of <old>. NULL when out of memory: then nothing changes. */
+static struct entry *replace_entry(struct waiting_queue *q, struct entry *old, size_t cap)
+{
+    struct entries *list = list_of(q, old);
+    struct entry *e = allocate_entry(subject_of(old), cap, old->due_ns);
+
+    if (e == NULL)
+        return NULL;
+    e->older = old->older;
+    e->newer = old->newer;
+    *(e->older == NULL ? &list->oldest : &e->older->newer) = e;
+    *(e->newer == NULL ? &list->newest : &e->newer->older) = e;
+    table_replace(&q->by_subject, bytes_hash(subject_of(e)), old, e);
+    count_bytes(q, entry_bytes(old), entry_bytes(e));
+    free(old);
+    return e;
+}
+
+static void remove_entry(struct waiting_queue *q, struct entry *e)
+{
+    struct entries *list = list_of(q, e);
+
+    QUEUE_REMOVE(list, e);
+    if (q->keeps_latest)
+        table_remove(&q->by_subject, bytes_hash(subject_of(e)), e);
+    count_bytes(q, entry_bytes(e), 0);
+    free(e);
+}
+
+/* Moves it to the end of the ready or the delayed ones. */
+static void set_due(struct waiting_queue *q, struct entry *e, uint64_t due_ns)
+{
+    struct entries *list = list_of(q, e);
+
+    QUEUE_REMOVE(list, e);
+    e->due_ns = due_ns;
+    list = list_of(q, e);
+    QUEUE_ADD(list, e);
+}
+
+static struct entry *oldest_entry(const struct waiting_queue *q)
+{
+    return q->ready.oldest != NULL ? q->ready.oldest : q->delayed.oldest;
+}
+
+/* --- adding messages -------------------------------------------------------------------------- */
+
+static size_t client_pending_max(const struct client *c)
+{
+    return (size_t)c->peer.shard->options->max_pending;
+}
+
+/* Returns <bytes>, or half of max_pending if that is less. */
+static size_t within_max_pending(const struct client *c, size_t bytes)
+{
+    return bytes < client_pending_max(c) / 2 ? bytes : client_pending_max(c) / 2;
+}
+
+/* Long queues leave an eighth of the client's limit to short ones. A single message may be larger than the rule's limit. */
+static bool is_too_long(const struct client *c, const struct waiting_queue *q)
+{
+    size_t max = client_pending_max(c);
+    size_t all = c->waiting->bytes - c->waiting->held_bytes;
+    bool has_several = q->bytes > entry_bytes(oldest_entry(q));
+
+    return all > max || (has_several &&
+                         (q->bytes > q->bytes_max || (all > max - max / 8 && q->bytes > max / 64)));
+}
+
+static void drop_beyond_limits(struct client *c, struct waiting_queue *q)
+{
+    struct entry *e;
+
+    while ((e = oldest_entry(q)) != NULL && is_too_long(c, q)) {
+        count_loss(c, LOSS_DROPPED_OLDEST, e->len > 0, subject_of(e));
+        remove_entry(q, e);
+    }
+}
+
+/* False when out of memory. */
+static bool add_message(struct waiting_queue *q, const struct waiting_messages *what,
+                        const struct message *m)
+{
+    size_t room = batch_message_room(what->form, m);
+    struct entry *e = find_entry(q, what->subject);
+    bool replaces = e != NULL && e->len > 0;
+
+    if (e == NULL)
+        e = add_entry(q, what->subject, room, 0);
+    else if (e->cap < room || e->cap > 2 * room + SPARE_BYTES_MAX)
+        e = replace_entry(q, e, room + room / 8);
+    if (e == NULL)
+        return false;
+    e->len = (uint32_t)batch_write_message(what->form, m, e->text + e->subject_len);
+    e->payload_bytes = m->size - (what->form->headers ? 0 : m->header_len);
+    count_loss(client_of_queue(q), LOSS_REPLACED, replaces, what->subject);
+    return true;
+}
+
+void waiting_add(struct client *c, const struct waiting_messages *what)
+{
+    struct waiting_queue *q = get_queue(c, what);
+    uint32_t at = q != NULL && q->keeps_latest ? what->count - 1 : 0;
+
+    if (q != NULL)
+        count_loss(c, LOSS_REPLACED, at, what->subject);
+    for (; q != NULL && at < what->count && add_message(q, what, &what->messages[at]); at++) {
+        if (q->rule_id != 0)
+            drop_beyond_limits(c, q);
+    }
+    if (q != NULL)
+        settle_queue(c, q);
+    if (at < what->count) {
+        lost_count(c->peer.shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
+                                                 .count = what->count - at,
+                                                 .account = c->account,
+                                                 .subject = what->subject,
+                                                 .peer = &c->peer});
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    } else if (c->waiting->held_bytes > client_pending_max(c)) {
+        peer_close(&c->peer, STATUS_SLOW_PENDING);
+    }
+}
+
+/* The subject has a message now, so the next one has to wait. False when out of memory. */
+static bool begin_interval(struct client *c, const struct waiting_messages *what)
+{
+    struct waiting_queue *q = get_queue(c, what);
+    bool is_added;
+
+    if (q == NULL)
+        return false;
+    is_added = add_entry(q, what->subject, 0, c->peer.shard->now_ns + q->every_ns) != NULL;
+    if (is_added)
+        count_loss(c, LOSS_REPLACED, what->count - 1, what->subject);
+    drop_beyond_limits(c, q);
+    settle_queue(c, q);
+    return is_added;
+}
+
+static bool socket_keeps_up(const struct client *c, size_t bytes)
+{
+    return c->peer.blocked_ns == 0 &&
+           c->peer.outbox.pending + bytes <= within_max_pending(c, WAITING_PASS_BYTES);
+}
+
+bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
+{
+    const struct sub_state *state = find_state(c, what->sub);
+    const struct waiting_queue *q = find_queue(state, what->rule);
+    const struct slow_rule *rule = what->rule;
+    bool is_behind = state != NULL && (state->holds > 0 || (q != NULL && q->ready.oldest != NULL));
+
+    if (rule == NULL)
+        return !is_behind;
+    if (!waiting_begin(c))
+        return false;
+    c->waiting->rule_id = rule->id;
+    c->peer.has_slow_rule = true;
+    if (is_behind || !socket_keeps_up(c, what->bytes))
+        return false;
+    return rule->every_ns == 0 || (find_entry(q, what->subject) == NULL && begin_interval(c, what));
+}
+
+/* --- sending them ----------------------------------------------------------------------------- */
+
+/* False when out of memory. */
+static bool send_entry(struct client *c, struct subscription *sub, struct entry *e)
+{
+    char *text = writer_reserve(&c->peer.shard->writer, e->len);
+
+    if (text == NULL)
+        return false;
+    memcpy(text, e->text + e->subject_len, e->len);
+    if (!client_send_message(sub, subject_of(e), bytes_of(text, e->len), e->payload_bytes))
+        return false;
+    e->len = 0;
+    return true;
+}
+
+/* Sends the oldest message that is ready. False when out of memory. */
+static bool send_next(struct client *c, struct waiting_queue *q)
+{
+    struct subscription *sub = q->state->sub;
+    struct entry *e = q->ready.oldest;
+    bool ended_soon = subscription_ends_soon(sub);
+
+    if (!send_entry(c, sub, e))
+        return false;
+    if (q->every_ns == 0) {
+        remove_entry(q, e);
+    } else {
+        set_due(q, e, c->peer.shard->now_ns + q->every_ns);
+        if (e->cap > SPARE_BYTES_MAX)
+            replace_entry(q, e, 0);
+    }
+    QUEUE_REMOVE(c->waiting, q);
+    q->has_turn = false;
+    settle_queue(c, q);
+    client_note_delivered(c, sub, ended_soon);
+    return true;
+}
+
+/* Sends the messages of a queue at once, while the outbox stays within <pending_max>. Those after the subscription's maximum are
+ * nobody's loss. */
+static void send_at_once(struct client *c, struct waiting_queue *q, size_t pending_max)
+{
+    struct subscription *sub = q->state->sub;
+    struct entry *e;
+
+    while ((e = oldest_entry(q)) != NULL) {
+        if (e->len > 0 && !subscription_is_exhausted(sub) &&
+            (c->peer.outbox.pending + e->len > pending_max || !send_entry(c, sub, e)))
+            break;
+        remove_entry(q, e);
+    }
+    update_turn(c->waiting, q);
+}
+
+/* Empties and frees a queue, and counts its messages for <reason>; LOSS_NONE: does not count them. */
+static void discard_queue(struct client *c, struct waiting_queue *q, enum loss reason)
+{
+    uint64_t count = 0;
+
+    for (struct entry *e; (e = oldest_entry(q)) != NULL; remove_entry(q, e))
+        count += e->len > 0;
+    if (reason != LOSS_NONE)
+        count_loss(c, reason, count, subscription_pattern(q->state->sub));
+    free_queue(c->waiting, q);
+}
+
+/* If not all fit, the oldest are dropped. The outbox counts what the queue counts, less the overhead. */
+static void flush_queue(struct client *c, struct waiting_queue *q)
+{
+    size_t pending_max = client_pending_max(c) - client_pending_max(c) / 8;
+    struct entry *e;
+
+    while ((e = oldest_entry(q)) != NULL && c->peer.outbox.pending + q->bytes > pending_max) {
+        count_loss(c, LOSS_DROPPED_OLDEST, e->len > 0, subject_of(e));
+        remove_entry(q, e);
+    }
+    send_at_once(c, q, pending_max);
+    discard_queue(c, q, LOSS_OUT_OF_MEMORY);
+}
+
+static void send_last(struct client *c)
+{
+    size_t room = within_max_pending(c, WAITING_PASS_BYTES);
+    struct sub_state *state;
+
+    for (uint32_t at = 0; (state = table_next(&c->waiting->subs, &at)) != NULL;) {
+        for (struct waiting_queue *q = state->queues; q != NULL && state->holds == 0; q = q->next)
+            send_at_once(c, q, room);
+    }
+}
+
+/* At least so many bytes were ever appended to the outbox. */
+static uint64_t appended_bytes(const struct peer *p)
+{
+    return p->out_bytes + p->out_msgs * (sizeof "MSG a 1 0\r\n\r\n" - 1);
+}
+
+/* The next portion is due when the last one has been written. The outbox may never become empty, if other messages come as fast as the
+ * client reads. */
+static bool needs_refill(const struct client *c)
+{
+    return c->peer.outbox.pending <= appended_bytes(&c->peer) - c->waiting->refilled_bytes &&
+           c->peer.outbox.pending < client_pending_max(c) / 2;
+}
+
+void waiting_refill(struct client *c, enum refill how)
+{
+    struct waiting *w = c->waiting;
+    size_t before = c->peer.outbox.pending;
+
+    if (how != REFILL_SOME) {
+        send_last(c);
+        return;
+    }
+    if (w->oldest == NULL || !needs_refill(c))
+        return;
+    while (w->oldest != NULL && !c->peer.is_closing &&
+           c->peer.outbox.pending - before < within_max_pending(c, WAITING_READY_BYTES) / 2) {
+        if (!send_next(c, w->oldest))
+            peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    }
+    w->refilled_bytes = appended_bytes(&c->peer);
+}
+
+static void on_due(struct deadline *deadline, uint64_t now_ns)
+{
+    struct waiting_queue *q = (struct waiting_queue *)deadline;
+    struct client *c = client_of_queue(q);
+    struct entry *e;
+
+    if (c->peer.is_closing)
+        return;
+    while ((e = q->delayed.oldest) != NULL && e->due_ns <= now_ns) {
+        if (e->len > 0)
+            set_due(q, e, 0);
+        else
+            remove_entry(q, e);
+    }
+    settle_queue(c, q);
+    waiting_refill(c, REFILL_SOME);
+}
+
+/* --- holds ------------------------------------------------------------------------------------ */
+
+bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number)
+{
+    struct sub_state *state = get_state(c, sub);
+
+    if (state == NULL)
+        return false;
+    state->holds++;
+    state->number = number;
+    if (number > c->peer.shard->replayed_number)
+        c->peer.shard->replayed_number = number;
+    return true;
+}
+
+void waiting_release(struct client *c, struct subscription *sub)
+{
+    struct sub_state *state = find_state(c, sub);
+
+    if (--state->holds > 0)
+        return;
+    for (struct waiting_queue *q = state->queues; q != NULL; q = q->next)
+        update_turn(c->waiting, q);
+    if (find_queue(state, NULL) == NULL)
+        client_touch_subscription(c, sub); /* see waiting_is_held() */
+    free_state_if_idle(c, state);
+}
+
+bool waiting_came_before(const struct client *c, const struct subscription *sub, uint64_t number)
+{
+    const struct sub_state *state = find_state(c, sub);
+
+    return state != NULL && number <= state->number;
+}
+
+bool waiting_is_held(const struct client *c, const struct subscription *sub)
+{
+    const struct sub_state *state = find_state(c, sub);
+
+    return state != NULL && (state->holds > 0 || find_queue(state, NULL) != NULL);
+}
+
+/* --- changes of the client -------------------------------------------------------------------- */
+
+void waiting_flush(struct client *c, struct subscription *sub)
+{
+    struct sub_state *state = find_state(c, sub);
+
+    while (state != NULL && state->queues != NULL)
+        flush_queue(c, state->queues);
+}
+
+void waiting_forget(struct client *c, struct subscription *sub)
+{
+    struct sub_state *state = find_state(c, sub);
+
+    if (state == NULL)
+        return;
+    while (state->queues != NULL)
+        discard_queue(c, state->queues, LOSS_NONE);
+    table_remove(&c->waiting->subs, hash_of(sub), state);
+    free(state);
+}
+
+void waiting_clear(struct client *c)
+{
+    struct sub_state *state;
+
+    for (uint32_t at = 0; (state = table_next(&c->waiting->subs, &at)) != NULL;) {
+        while (state->queues != NULL)
+            discard_queue(c, state->queues, lost_reason_of_closing(&c->peer));
+        free(state);
+    }
+    table_fini(&c->waiting->subs);
+}
+
+/* A subject may have another rule from now on, or none. Its newer messages must not overtake those that wait. */
+void waiting_rules_changed(struct client *c)
+{
+    struct waiting *w = c->waiting;
+    uint64_t digest = slow_rules_digest(client_slow_rules(c));
+    struct sub_state *state;
+
+    if (digest == w->rules_digest)
+        return;
+    w->rules_digest = digest;
+    w->rule_id = 0;
+    c->peer.has_slow_rule = false;
+    for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;) {
+        for (struct waiting_queue *q = state->queues, *next; q != NULL; q = next) {
+            next = q->next;
+            flush_queue(c, q);
+        }
+    }
+}
+
+void waiting_follow_client(struct client *c)
+{
+    struct waiting *w = c->waiting;
+    struct timers *timers = &c->peer.shard->timers;
+    struct sub_state *state;
+    bool is_set = true;
+
+    if (w->timers == timers)
+        return;
+    for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;) {
+        for (struct waiting_queue *q = state->queues; q != NULL; q = q->next) {
+            timers_cancel(w->timers, &q->deadline.timer);
+            is_set &= timers_set(timers, &q->deadline.timer, 0); /* on_due() sets it again */
+        }
+    }
+    w->timers = timers;
+    if (!is_set)
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+const char *waiting_rule_text(const struct client *c)
+{
+    const struct slow_rule *rule =
+        c->waiting == NULL ? NULL : slow_rules_find_id(client_slow_rules(c), c->waiting->rule_id);
+
+    return rule == NULL ? "" : rule->text;
+}
+
+/* --- checks ----------------------------------------------------------------------------------- */
+
+static size_t check_queue(const struct client *c, const struct waiting_queue *q)
+{
+    size_t bytes = 0;
+    uint32_t count = 0;
+
+    for (const struct entry *e = q->ready.oldest; e != NULL; e = e->newer, count++) {
+        assert(e->due_ns == 0 && e->len > 0 && e->len <= e->cap);
+        bytes += entry_bytes(e);
+    }
+    for (const struct entry *e = q->delayed.oldest; e != NULL; e = e->newer, count++) {
+        assert(e->due_ns != 0 && (e->newer == NULL || e->newer->due_ns >= e->due_ns));
+        bytes += entry_bytes(e);
+    }
+    assert(bytes == q->bytes);
+    assert(table_count(&q->by_subject) == (q->keeps_latest ? count : 0));
+    assert(q->has_turn == (q->ready.oldest != NULL && q->state->holds == 0));
+    assert(c->peer.is_closing ||
+           (count > 0 && (q->delayed.oldest == NULL || timer_is_set(&q->deadline.timer))));
+    return sizeof *q + bytes;
+}
+
+void waiting_check(const struct client *c)
+{
+    const struct waiting *w = c->waiting;
+    const struct sub_state *state;
+    size_t bytes = 0;
+    bool has_timer = false; /* otherwise only a write moves messages to the outbox */
+
+    table_check(&w->subs);
+    for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;) {
+        assert(client_find_subscription(c, subscription_sid(state->sub)) == state->sub);
+        for (const struct waiting_queue *q = state->queues; q != NULL; q = q->next) {
+            bytes += check_queue(c, q);
+            has_timer |= timer_is_set(&q->deadline.timer);
+        }
+    }
+    assert(bytes == w->bytes);
+    assert(w->timers == &c->peer.shard->timers);
+    assert(w->oldest == NULL || c->peer.outbox.pending > 0 || has_timer || c->peer.is_closing);
+}

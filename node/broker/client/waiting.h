@@ -1,0 +1,113 @@
+/* waiting: messages that wait at a subscription, before they are written into its client's outbox.
+ *
+ * A message in the outbox will be sent, or the client is closed. As long as it waits here, it can still be replaced or dropped.
+ * Messages wait for one of two reasons:
+ *
+ *     a rule (slow_rules.h)    the socket is full, or the subject has had a message within `every`
+ *     a hold                   the subscription receives stored messages first (replay.h)
+ *
+ *     message --> outbox                                      (waiting_may_pass())
+ *             --> queue of its subscription and rule --> outbox    (waiting_add(), waiting_refill())
+ *
+ * The queues of a client take turns. Messages of one subject stay in order. Under a rule, they can be overtaken by those of other subjects.
+ *
+ * Ownership  The client owns its struct waiting, which it gets with the first such message. Queues own copies of their messages.
+ * Threads    The client's shard.
+ * Limits     max_pending of the rule for each queue, and max_pending of the node for all queues of a client together. Beyond either, a queue
+ *            with a rule drops its oldest messages. Without a rule, the client is closed as a slow consumer.
+ * Cost       One allocation and a copy for a message that waits, unless it replaces another one. Nothing for other clients. */
+#ifndef NATTER_NODE_BROKER_CLIENT_WAITING_H
+#define NATTER_NODE_BROKER_CLIENT_WAITING_H
+
+#include "lib/base/bytes.h"
+#include "lib/base/table.h"
+#include "lib/base/timers.h"
+#include "node/broker/shard/peer.h"
+
+struct client;
+struct form;
+struct message;
+struct replays;
+struct slow_rule;
+struct subscription;
+struct waiting_queue;
+
+/* Messages under a rule go straight to the outbox while the socket takes everything, and the outbox stays below this. So a fast
+ * subscriber loses nothing in a short burst. */
+#define WAITING_PASS_BYTES ((size_t)256 << 10)
+
+/* The kernel holds about this much that it cannot send. Once messages wait, they move to the outbox in portions of half this size. */
+#define WAITING_READY_BYTES ((size_t)16 << 10)
+
+struct waiting {
+    struct table subs; /* the state of those subscriptions that have any */
+    struct waiting_queue
+        *oldest; /* the queues with messages to send, in the order of their turns */
+    struct waiting_queue *newest;
+    struct timers *timers;   /* of the shard that has the timers of the queues */
+    struct replays *replays; /* belongs to replay.c */
+    size_t bytes;            /* memory for all queues and messages */
+    size_t held_bytes;       /* the part of that for messages without a rule */
+    uint64_t dropped;        /* messages so far */
+    uint64_t refilled_bytes; /* where the last portion ends: see needs_refill() */
+    uint64_t rules_digest;
+    uint64_t rule_id; /* the rule of its last message that had one; 0: none */
+};
+
+/* Gives the client a struct waiting, unless it has one. False when out of memory. */
+bool waiting_begin(struct client *c);
+
+/* Counts the messages that still wait as lost, and frees them. Call it when a closing client is about to lose its subscriptions. */
+void waiting_clear(struct client *c);
+
+/* Messages of one subject for one subscription. */
+struct waiting_messages {
+    struct subscription *sub;
+    const struct slow_rule *rule; /* NULL: none */
+    struct bytes subject;         /* as the subscriber knows it */
+    const struct form *form;
+    const struct message *messages;
+    uint32_t count;
+    size_t bytes; /* about as many as they need in the outbox */
+};
+
+/* Whether the caller must now append the messages to the outbox; with `every`, only the last one. Otherwise it calls waiting_add(). */
+bool waiting_may_pass(struct client *c, const struct waiting_messages *what);
+
+/* Copies the messages into their queue, and counts what the rule drops. May close the client. */
+void waiting_add(struct client *c, const struct waiting_messages *what);
+
+/* Moves messages to the outbox. REFILL_SOME removes subscriptions that reach their maximum, so no batch may be pending. REFILL_LAST
+ * ignores `every`, and moves up to WAITING_PASS_BYTES. May close the client. */
+void waiting_refill(struct client *c, enum refill how);
+
+/* Lets all messages for <sub> wait until waiting_release() has been called as often. <number> is for waiting_came_before(); 0 if no
+ * older message can arrive any more. False when out of memory. */
+bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number);
+void waiting_release(struct client *c, struct subscription *sub);
+
+/* Whether a message with this number (last_values_put()) was stored before <sub> began. It may have been on its way from another
+ * shard. */
+bool waiting_came_before(const struct client *c, const struct subscription *sub, uint64_t number);
+
+/* Whether messages for <sub> that have no rule must wait. Its plans are invalidated when that ends. */
+bool waiting_is_held(const struct client *c, const struct subscription *sub);
+
+/* Moves all messages for <sub> to the outbox, as far as max_pending allows, since the client unsubscribes. */
+void waiting_flush(struct client *c, struct subscription *sub);
+
+/* Discards the messages for <sub>, which is about to be freed. */
+void waiting_forget(struct client *c, struct subscription *sub);
+
+/* Call this when the client has got another user or configuration. If its rules have changed, flushes their queues. */
+void waiting_rules_changed(struct client *c);
+
+/* Call this when the client may have moved to another shard. */
+void waiting_follow_client(struct client *c);
+
+/* Describes the rule that applied last, for monitoring; "" if there is none. Valid until the next reload. */
+const char *waiting_rule_text(const struct client *c);
+
+void waiting_check(const struct client *c);
+
+#endif
