@@ -4,7 +4,7 @@ import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, plural, whole } from './format.js';
 import { readEvents } from './incidents.js';
-import { addressOf, icon, linkToNode, note, searchField, selectField } from './parts.js';
+import { icon, linkToClient, linkToNode, note, searchField, selectField } from './parts.js';
 import { poll } from './poll.js';
 
 export const title = 'Events';
@@ -24,12 +24,10 @@ const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['
 const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
 
-export const linkToClient = (nodeId, { cid, name }) => h('a', { href: `${addressOf('clients', nodeId)}/${cid}` }, h('bdi', {}, name || `client ${cid}`));
-
 function sentence({ node, client, what }) {
     const nodeLink = linkToNode(node.id, fullName(node));
     return h('span', { class: 'what' }, client === null ? [h('strong', {}, nodeLink), ` ${what}`]
-        : [h('strong', {}, linkToClient(node.id, client)), ' on ', nodeLink, ` ${what}`]);
+        : [h('strong', {}, linkToClient(node.id, client.cid, client.name)), ' on ', nodeLink, ` ${what}`]);
 }
 
 const details = ({ account, user, ip }) => h('span', { class: 'more' },

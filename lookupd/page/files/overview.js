@@ -3,11 +3,11 @@
 import { chartCard } from './chart.js';
 import { cluster, fullName, seriesOf, sumOf } from './cluster.js';
 import { h } from './dom.js';
-import { latestEvents, linkToClient } from './events.js';
+import { latestEvents } from './events.js';
 import { ago, percent, plural, short, size, version } from './format.js';
 import { leafnodeCard, watch } from './leafnodes.js';
 import { dismissButton } from './lost.js';
-import { icon, linkToNode, note } from './parts.js';
+import { icon, linkToClient, linkToNode, note } from './parts.js';
 import { clusterPicture } from './picture.js';
 import { talkersCard } from './talkers.js';
 
@@ -22,7 +22,7 @@ function problems() {
         h('ul', {}, cluster.problems.map(({ severity, kind, node, node_id: id, text, since, clients = [] }, i) => h('li', { key: `${kind} ${node} ${i}`, class: severity },
             icon(severity), h('span', { class: 'for-readers' }, `${severity}: `),
             node && h('strong', {}, linkToNode(id, nameOf(id, node))), h('span', { class: 'text' }, text,
-                clients.map((client, n) => [n === 0 ? ' Latest: ' : ', ', linkToClient(id, client)])),
+                clients.map((client, n) => [n === 0 ? ' Latest: ' : ', ', linkToClient(id, client.cid, client.name)])),
             since && h('time', { datetime: since }, ago(since)), kind === 'node_lost' && dismissButton(id)))));
 }
 
