@@ -74,25 +74,3 @@ void payload_free(struct payload *p)
     free(p->data);
     *p = (struct payload){0};
 }
-
-bool payload_expand(struct payload *out, struct bytes text, uint64_t number)
-{
-    struct bytes mark = bytes_of_str(PAYLOAD_NUMBER_MARK);
-    char digits[BYTES_U64_MAX];
-    struct bytes shown = bytes_of(digits, bytes_put_u64(digits, number));
-    uint32_t capacity = 0;
-
-    *out = (struct payload){0};
-    while (text.len > 0) {
-        const char *found = memmem(text.data, text.len, mark.data, mark.len);
-        size_t before = found != NULL ? (size_t)(found - text.data) : text.len;
-
-        if (!append(out, &capacity, bytes_of(text.data, before)) ||
-            (found != NULL && !append(out, &capacity, shown))) {
-            payload_free(out);
-            return false;
-        }
-        text = bytes_after(text, before + (found != NULL ? mark.len : 0));
-    }
-    return true;
-}

@@ -11,9 +11,6 @@
 /* The largest limit that can be configured on a server. */
 #define PAYLOAD_BYTES_MAX (64u << 20)
 
-/* The placeholder that payload_expand() replaces. */
-#define PAYLOAD_NUMBER_MARK "{{n}}"
-
 struct payload {
     char *data; /* NULL when empty */
     size_t len;
@@ -28,9 +25,5 @@ static inline struct bytes payload_bytes(const struct payload *p)
 {
     return bytes_of(p->data, p->len);
 }
-
-/* Copies <text> and replaces each {{n}} by <number>. Returns false if memory runs out or the
- * result is too large, after reporting the error. */
-bool payload_expand(struct payload *out, struct bytes text, uint64_t number);
 
 #endif

@@ -4,6 +4,8 @@
 #include "cli/output.h"
 #include "cli/payload.h"
 #include "cli/report.h"
+#include "cli/req.h"
+#include "cli/template.h"
 #include "cli/trace_tree.h"
 
 #include <assert.h>
@@ -18,11 +20,13 @@ struct pub_options {
     const char *reply;
     const char *inbox_prefix;
     struct args_list headers;
-    uint32_t count; /* 0: not given, which means 1 and leaves {{n}} unchanged */
+    struct template_options templates;
+    uint32_t count;
     int64_t interval_ms;
     int64_t timeout_ms;
     bool by_lines;
     bool confirms;
+    bool waits;
 };
 static_assert(offsetof(struct pub_options, common) == 0, "common comes first");
 
@@ -30,51 +34,46 @@ struct publisher {
     const struct pub_options *options;
     struct connection connection;
     struct tracer tracer; /* for --confirm */
+    struct template_message message;
     uint64_t message_count;
     uint64_t byte_count;
 };
 
-static enum command_status send_one(struct publisher *p, struct bytes payload)
+/* Expands the templates for the next message. */
+static bool fill_message(struct publisher *p, struct bytes payload)
 {
     const struct pub_options *o = p->options;
-    struct outgoing out = {
+    const struct outgoing given = {
         .subject = o->subject, .reply = o->reply, .headers = &o->headers, .payload = payload};
-    natsStatus s;
 
-    if (o->confirms)
-        return trace_tree_run(&p->tracer, &out, true, false);
-    s = outgoing_publish(p->connection.nats, &out, NULL);
-    if (s != NATS_OK)
-        return connection_failed(&p->connection, s, "publish");
-    p->byte_count += payload.len;
-    return COMMAND_DONE;
+    return template_fill(&p->message, &given, p->message_count + 1, NULL);
 }
 
-/* With --count, {{n}} becomes the message's number. Without it, payloads are never changed. */
-static enum command_status send_numbered(struct publisher *p, struct bytes payload)
+static enum command_status send_one(struct publisher *p, struct bytes payload)
 {
-    struct payload numbered;
-    enum command_status status;
+    const struct outgoing *out = &p->message.out;
+    natsStatus s;
 
     if (p->message_count > 0 && p->options->interval_ms > 0)
         nats_Sleep(p->options->interval_ms);
-    p->message_count++;
-    if (p->options->count == 0)
-        return send_one(p, payload);
-    if (!payload_expand(&numbered, payload, p->message_count))
+    if (!fill_message(p, payload))
         return COMMAND_FAILED;
-    status = send_one(p, payload_bytes(&numbered));
-    payload_free(&numbered);
-    return status;
+    p->message_count++;
+    if (p->options->confirms)
+        return trace_tree_run(&p->tracer, out, true, false);
+    s = outgoing_publish(p->connection.nats, out, NULL);
+    if (s != NATS_OK)
+        return connection_failed(&p->connection, s, "publish");
+    p->byte_count += out->payload.len;
+    return COMMAND_DONE;
 }
 
 static enum command_status send_copies(struct publisher *p, struct bytes payload)
 {
-    uint32_t copies = p->options->count > 0 ? p->options->count : 1;
     enum command_status status = COMMAND_DONE;
 
-    for (uint32_t i = 0; i < copies && status == COMMAND_DONE; i++)
-        status = send_numbered(p, payload);
+    for (uint32_t i = 0; i < p->options->count && status == COMMAND_DONE; i++)
+        status = send_one(p, payload);
     return status;
 }
 
@@ -151,36 +150,65 @@ static enum command_status publish(struct publisher *p, const struct payload *pa
     if (status == COMMAND_DONE && !o->confirms) {
         report_notice("published %" PRIu64 " message%s, %" PRIu64 " byte%s, to %s",
                       p->message_count, REPORT_PLURAL(p->message_count), p->byte_count,
-                      REPORT_PLURAL(p->byte_count), o->subject);
+                      REPORT_PLURAL(p->byte_count),
+                      p->message_count == 1 ? p->message.out.subject : o->subject);
     }
     connection_close(&p->connection);
+    return status;
+}
+
+static enum command_status run_as_request(const struct pub_options *o)
+{
+    if (o->by_lines || o->confirms || o->reply != NULL) {
+        report_error("--wait cannot be combined with --lines, --confirm or --reply");
+        return COMMAND_USAGE;
+    }
+    return command_req.run(&(struct req_options){.common = o->common,
+                                                 .subject = o->subject,
+                                                 .payload = o->payload,
+                                                 .headers = o->headers,
+                                                 .templates = o->templates,
+                                                 .count = o->count,
+                                                 .replies = 1,
+                                                 .interval_ms = o->interval_ms,
+                                                 .timeout_ms = o->timeout_ms});
+}
+
+static enum command_status read_and_publish(struct publisher *p)
+{
+    const struct pub_options *o = p->options;
+    struct payload payload;
+    enum command_status status;
+
+    if (!fill_message(p, bytes_of_str(""))) /* find mistakes before waiting for standard input */
+        return COMMAND_USAGE;
+    if (o->confirms &&
+        (!output_open(&o->common) || !tracer_check_options(o->inbox_prefix, &o->headers)))
+        return COMMAND_USAGE;
+    if (o->by_lines)
+        return publish(p, NULL);
+    if (!payload_read(&payload, o->payload))
+        return COMMAND_FAILED;
+    status = fill_message(p, payload_bytes(&payload)) ? publish(p, &payload) : COMMAND_USAGE;
+    payload_free(&payload);
     return status;
 }
 
 static enum command_status run_pub(const void *options)
 {
     const struct pub_options *o = options;
-    struct publisher p = {.options = o};
-    struct payload payload;
+    struct publisher p = {.options = o,
+                          .message = {.options = o->templates, .is_input = o->payload == NULL}};
     enum command_status status;
 
-    if (!outgoing_check_subject("subject", o->subject, OUTGOING_TO_PUBLISH) ||
-        (o->reply != NULL && !outgoing_check_subject("--reply", o->reply, OUTGOING_TO_PUBLISH)) ||
-        !outgoing_check_headers(&o->headers))
-        return COMMAND_USAGE;
-    if (o->confirms &&
-        (!output_open(&o->common) || !tracer_check_options(o->inbox_prefix, &o->headers)))
-        return COMMAND_USAGE;
+    if (o->waits)
+        return run_as_request(o);
     if (o->by_lines && o->payload != NULL) {
         report_error("--lines reads the payloads from standard input; remove '%.60s'", o->payload);
         return COMMAND_USAGE;
     }
-    if (o->by_lines)
-        return publish(&p, NULL);
-    if (!payload_read(&payload, o->payload))
-        return COMMAND_FAILED;
-    status = publish(&p, &payload);
-    payload_free(&payload);
+    status = read_and_publish(&p);
+    template_fini(&p.message);
     return status;
 }
 
@@ -189,9 +217,12 @@ static enum command_status run_pub(const void *options)
 static const struct args_option own_options[] = {
     {'H', "header", "KEY:VALUE", ARGS_LIST, 0, FIELD(headers), "add a header; may be repeated"},
     {0, "reply", "SUBJECT", ARGS_TEXT, 0, FIELD(reply), "request replies on this subject"},
-    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count),
-     "publish N times; {{n}} in the payload becomes the\nmessage's number, from 1"},
+    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "publish N times"},
     {'i', "interval", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "wait between messages"},
+    {0, "sleep", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "the same"},
+    TEMPLATE_ROWS(FIELD(templates)),
+    {'w', "wait", NULL, ARGS_FLAG, 0, FIELD(waits),
+     "wait for a reply and print it, as 'natter req'"},
     {'l', "lines", NULL, ARGS_FLAG, 0, FIELD(by_lines),
      "publish each line of standard input as a message"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
@@ -210,11 +241,15 @@ const struct command command_pub = {
     .summary = "publish a message",
     .details = "Exits with status 0 once the server has received every message.\n"
                "With --confirm, the first message that reaches nobody ends the command with\n"
-               "status 4.\n",
+               "status 4.\n"
+               "\n"
+               "Subjects, headers and PAYLOAD may contain templates. Standard input is sent as\n"
+               "it is, unless you add --templates.\n"
+               "\n" TEMPLATE_HELP,
     .examples = "  natter pub orders.paid '{\"id\":7}'\n"
                 "  natter pub orders.paid -H Trace:a1 < order.json\n"
                 "  natter pub orders.paid '{\"id\":7}' --confirm\n"
-                "  natter pub load.test 'message {{n}}' --count 1000\n"
+                "  natter pub load.test '{{Count}} at {{Time}}' --count 10 --sleep 1s\n"
                 "  tail -f access.log | natter pub logs.web --lines\n",
     .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
     .operands =
@@ -222,7 +257,7 @@ const struct command command_pub = {
             {"SUBJECT", true, FIELD(subject), "the subject to publish to"},
             {"PAYLOAD", false, FIELD(payload), "the message; without it, standard input"},
             {.name = NULL}},
-    .defaults = &(const struct pub_options){.timeout_ms = 5000},
+    .defaults = &(const struct pub_options){.count = 1, .timeout_ms = 5000},
     .options_bytes = sizeof(struct pub_options),
     .run = run_pub,
 };

@@ -8,7 +8,9 @@
 #include "cli/payload.h"
 #include "cli/report.h"
 #include "cli/shell_command.h"
+#include "cli/template.h"
 #include "lib/base/clock.h"
+#include "lib/base/random.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -23,7 +25,9 @@ struct reply_options {
     const char *service;     /* NULL: --command makes a name */
     const char *description; /* of the service */
     struct args_list headers;
+    struct template_options templates;
     uint32_t count;
+    int64_t sleep_ms; /* the longest random delay of a reply */
     int64_t timeout_ms;
     int64_t command_timeout_ms;
     bool is_echo;
@@ -36,6 +40,9 @@ struct responder {
     const struct reply_options *options;
     struct connection connection;
     struct payload payload;
+    struct template_message message; /* the next reply */
+    struct buffer command;           /* the next command, with a NUL */
+    struct random random;
     uint64_t answered_count;
     uint64_t unanswerable_count; /* messages that were not requests */
     uint64_t failed_count;       /* requests whose reply could not be sent */
@@ -54,14 +61,43 @@ static bool wait_for_server(const struct responder *r)
     return true;
 }
 
+/* Waits for a random time up to --sleep, or until a signal. */
+static void delay_reply(struct responder *r)
+{
+    int64_t left_ms = (int64_t)(random_next(&r->random) % ((uint64_t)r->options->sleep_ms + 1));
+
+    for (; left_ms > 0 && !interrupt_received(); left_ms -= INTERRUPT_POLL_MS)
+        nats_Sleep(left_ms < INTERRUPT_POLL_MS ? left_ms : INTERRUPT_POLL_MS);
+}
+
+/* Expands the templates for the reply to <request>. Returns false after reporting the error. */
+static bool fill_reply(struct responder *r, struct bytes request)
+{
+    const struct reply_options *o = r->options;
+    const struct outgoing given = {.headers = &o->headers, .payload = payload_bytes(&r->payload)};
+    const struct template_values values = {
+        .count = r->answered_count + 1, .wall_ns = clock_wall_ns(), .is_command = true};
+    struct args_error error;
+
+    if (!template_fill(&r->message, &given, values.count, &request))
+        return false;
+    if (o->command == NULL || o->templates.are_off)
+        return true;
+    buffer_fini(&r->command);
+    if (template_expand(&r->command, bytes_of(o->command, strlen(o->command) + 1), &values, &error))
+        return true;
+    report_error("--command: %s", error.text);
+    return false;
+}
+
 /* Publishes the output of the command or, if it fails, the reason in the headers that micro-services
  * use. */
 static natsStatus answer_with_command(const struct responder *r, natsMsg *request,
                                       struct outgoing reply)
 {
-    struct args_list headers = r->options->headers;
+    struct args_list headers = *reply.headers;
     const struct shell_command command = {
-        .command = r->options->command,
+        .command = r->command.len > 0 ? buffer_bytes(&r->command).data : r->options->command,
         .subject = natsMsg_GetSubject(request),
         .payload = bytes_of(natsMsg_GetData(request), (size_t)natsMsg_GetDataLength(request)),
         .timeout_ms = r->options->command_timeout_ms,
@@ -91,12 +127,11 @@ static natsStatus answer_with_command(const struct responder *r, natsMsg *reques
 
 static natsStatus answer(const struct responder *r, natsMsg *request)
 {
-    struct outgoing reply = {.subject = natsMsg_GetReply(request),
-                             .headers = &r->options->headers,
-                             .payload = payload_bytes(&r->payload)};
+    struct outgoing reply = r->message.out;
     uint64_t begun_ns = clock_now_ns();
     natsStatus s;
 
+    reply.subject = natsMsg_GetReply(request);
     if (r->options->command != NULL)
         return answer_with_command(r, request, reply);
     if (r->options->is_echo)
@@ -121,7 +156,9 @@ static bool answer_request(const struct inbox_message *message, uint64_t number,
         r->unanswerable_count++;
         return true;
     }
-    if (!wait_for_server(r)) {
+    delay_reply(r);
+    if (!wait_for_server(r) || !fill_reply(r, bytes_of(natsMsg_GetData(request),
+                                                       (size_t)natsMsg_GetDataLength(request)))) {
         r->failed_count++;
         return true;
     }
@@ -229,7 +266,8 @@ static bool check_payload(const struct reply_options *o)
 static enum command_status run_reply(const void *options)
 {
     const struct reply_options *o = options;
-    struct responder r = {.options = o};
+    struct responder r = {.options = o,
+                          .message = {.options = o->templates, .is_input = o->payload == NULL}};
     enum command_status status;
 
     if (!output_open(&o->common) ||
@@ -240,7 +278,11 @@ static enum command_status run_reply(const void *options)
         return COMMAND_USAGE;
     if (!o->is_echo && o->command == NULL && !payload_read(&r.payload, o->payload))
         return COMMAND_FAILED;
-    status = answer_requests(&r);
+    buffer_init(&r.command, PAYLOAD_BYTES_MAX);
+    random_init(&r.random, clock_wall_ns());
+    status = fill_reply(&r, bytes_of_str("")) ? answer_requests(&r) : COMMAND_USAGE;
+    buffer_fini(&r.command);
+    template_fini(&r.message);
     payload_free(&r.payload);
     return status;
 }
@@ -263,6 +305,9 @@ static const struct args_option own_options[] = {
      "add a header to each reply; may be repeated"},
     {'q', "queue", "NAME", ARGS_TEXT, 0, FIELD(queue),
      "join a queue group; each request goes to one member"},
+    {0, "sleep", "DURATION", ARGS_DURATION, 0, FIELD(sleep_ms),
+     "delay each reply by a random time up to this"},
+    TEMPLATE_ROWS(FIELD(templates)),
     {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "exit after N requests"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms), "exit after this time"},
 };
@@ -272,17 +317,23 @@ static const struct args_group own_group = ARGS_GROUP("Options", own_options);
 const struct command command_reply = {
     .name = "reply",
     .summary = "answer requests",
-    .details = "Prints and answers requests until Ctrl-C, --count or --timeout. It misses no\n"
-               "request after it has printed \"listening on SUBJECT\" on standard error. If the\n"
-               "connection is lost, it reconnects.\n"
-               "\n"
-               "--command runs a shell command, one request after another. It gets the payload\n"
-               "on standard input and in NATS_REQUEST_BODY, the subject in NATS_REQUEST_SUBJECT,\n"
-               "and the subject's tokens as $1, $2 and so on. It is a NATS micro-service, which\n"
-               "'natter services' and 'nats micro' list. Start several to share the requests.\n"
-               "\n"
-               "Messages that do not ask for a reply are printed and counted, and make --count\n"
-               "exit with status 1.\n",
+    .details =
+        "Prints and answers requests until Ctrl-C, --count or --timeout. It misses no\n"
+        "request after it has printed \"listening on SUBJECT\" on standard error. If the\n"
+        "connection is lost, it reconnects.\n"
+        "\n"
+        "--command runs a shell command, one request after another. It gets the payload\n"
+        "on standard input and in NATS_REQUEST_BODY, the subject in NATS_REQUEST_SUBJECT,\n"
+        "and the subject's tokens as $1, $2 and so on. It is a NATS micro-service, which\n"
+        "'natter services' and 'nats micro' list. Start several to share the requests.\n"
+        "\n"
+        "Messages that do not ask for a reply are printed and counted, and make --count\n"
+        "exit with status 1.\n"
+        "\n"
+        "Headers, PAYLOAD and --command may contain templates. Standard input is sent as\n"
+        "it is, unless you add --templates.\n"
+        "\n" TEMPLATE_HELP "  {{Request}}         the payload of the request; not in headers\n"
+        "  {{0}}, {{1}} ...    in --command: the subject's tokens, like $1, $2 ...\n",
     .examples = "  natter reply help.me 'coming'\n"
                 "  natter reply 'echo.>' --echo --queue echoes\n"
                 "  natter reply 'disk.*' --command 'df -h \"/$2\"'\n"

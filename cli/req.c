@@ -1,4 +1,6 @@
 /* natter req: sends requests and prints the replies. */
+#include "cli/req.h"
+
 #include "cli/connection.h"
 #include "cli/inbox.h"
 #include "cli/listen.h"
@@ -12,16 +14,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-struct req_options {
-    struct command_common common;
-    const char *subject;
-    const char *payload;
-    struct args_list headers;
-    uint32_t count;   /* requests; 0: not given, which means 1 and leaves {{n}} unchanged */
-    uint32_t replies; /* to wait for after each request; 0: all until the timeout */
-    int64_t interval_ms;
-    int64_t timeout_ms;
-};
 static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 
 /* Longest wait for a reply before checking the connection. */
@@ -32,6 +24,7 @@ static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 struct request {
     const struct req_options *options;
     struct connection *connection;
+    struct outgoing out;
     natsInbox *inbox;
     natsSubscription *sub;
     uint64_t sent_ns;
@@ -40,12 +33,10 @@ struct request {
     uint32_t in_time_count; /* replies received before that */
 };
 
-static natsStatus send_request(struct request *r, struct bytes payload)
+static natsStatus send_request(struct request *r)
 {
     natsConnection *nats = r->connection->nats;
     natsStatus s = natsInbox_Create(&r->inbox);
-    struct outgoing out = {
-        .subject = r->options->subject, .headers = &r->options->headers, .payload = payload};
 
     if (s == NATS_OK)
         s = natsConnection_SubscribeSync(&r->sub, nats, r->inbox);
@@ -53,9 +44,9 @@ static natsStatus send_request(struct request *r, struct bytes payload)
         s = natsSubscription_SetPendingLimits(r->sub, -1, INBOX_BYTES_MAX);
     if (s != NATS_OK)
         return s;
-    out.reply = r->inbox;
+    r->out.reply = r->inbox;
     r->sent_ns = clock_now_ns();
-    return outgoing_publish(nats, &out, NULL);
+    return outgoing_publish(nats, &r->out, NULL);
 }
 
 static bool print_reply(struct request *r, natsMsg *msg, uint64_t *printed)
@@ -79,11 +70,11 @@ static enum command_status finish_after_timeout(const struct request *r)
     if (r->reply_count > 0 && o->replies == 0)
         return COMMAND_DONE;
     if (r->reply_count == 0)
-        report_error("no reply from %s within %" PRId64 " ms", o->subject, o->timeout_ms);
+        report_error("no reply from %s within %" PRId64 " ms", r->out.subject, o->timeout_ms);
     else {
         report_error("received only %" PRIu32 " of %" PRIu32 " replies from %s within %" PRId64
                      " ms",
-                     r->reply_count, o->replies, o->subject, o->timeout_ms);
+                     r->reply_count, o->replies, r->out.subject, o->timeout_ms);
     }
     return COMMAND_TIMED_OUT;
 }
@@ -92,7 +83,7 @@ static enum command_status report_no_reply(struct request *r, natsStatus status)
 {
     if (status != NATS_NO_RESPONDERS)
         return connection_failed(r->connection, status, "wait for the reply");
-    report_error("no subscribers for '%s'", r->options->subject);
+    report_error("no subscribers for '%s'", r->out.subject);
     return COMMAND_NO_RESPONDERS;
 }
 
@@ -145,11 +136,11 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
 }
 
 static enum command_status request_once(const struct req_options *o, struct connection *connection,
-                                        struct bytes payload, uint64_t *printed)
+                                        const struct outgoing *out, uint64_t *printed)
 {
-    struct request r = {.options = o, .connection = connection};
+    struct request r = {.options = o, .connection = connection, .out = *out};
     int64_t lost_count = 0;
-    natsStatus s = send_request(&r, payload);
+    natsStatus s = send_request(&r);
     enum command_status status = s == NATS_OK
                                      ? collect_replies(&r, printed)
                                      : connection_failed(connection, s, "send the request");
@@ -165,48 +156,48 @@ static enum command_status request_once(const struct req_options *o, struct conn
     return status;
 }
 
-/* With --count, {{n}} becomes the request's number. */
-static enum command_status request_all(const struct req_options *o, struct connection *connection,
-                                       struct bytes payload)
+static enum command_status request_all(const struct req_options *o, const struct outgoing *given,
+                                       struct template_message *message)
 {
-    enum command_status status = COMMAND_DONE;
+    struct connection connection;
     uint64_t printed = 0;
+    enum command_status status =
+        connection_open(&connection, &o->common,
+                        &(struct connection_purpose){"natter req", CONNECTION_TO_REQUEST,
+                                                     o->timeout_ms, o->timeout_ms});
 
-    if (o->count == 0)
-        return request_once(o, connection, payload, &printed);
+    if (status != COMMAND_DONE)
+        return status;
     for (uint32_t i = 1; i <= o->count && status == COMMAND_DONE; i++) {
-        struct payload numbered;
-
-        if (!payload_expand(&numbered, payload, i))
-            return COMMAND_FAILED;
         if (i > 1 && o->interval_ms > 0)
             nats_Sleep(o->interval_ms);
-        status = request_once(o, connection, payload_bytes(&numbered), &printed);
-        payload_free(&numbered);
+        status = template_fill(message, given, i, NULL)
+                     ? request_once(o, &connection, &message->out, &printed)
+                     : COMMAND_FAILED;
     }
+    connection_close(&connection);
     return status;
 }
 
 static enum command_status run_req(const void *options)
 {
     const struct req_options *o = options;
-    struct connection connection;
-    struct payload payload;
+    struct template_message message = {.options = o->templates, .is_input = o->payload == NULL};
+    struct outgoing given = {.subject = o->subject, .headers = &o->headers};
+    struct payload payload = {0};
     enum command_status status;
 
-    if (!output_open(&o->common) ||
-        !outgoing_check_subject("subject", o->subject, OUTGOING_TO_PUBLISH) ||
-        !outgoing_check_headers(&o->headers))
-        return COMMAND_USAGE;
-    if (!payload_read(&payload, o->payload))
-        return COMMAND_FAILED;
-    status = connection_open(&connection, &o->common,
-                             &(struct connection_purpose){"natter req", CONNECTION_TO_REQUEST,
-                                                          o->timeout_ms, o->timeout_ms});
-    if (status == COMMAND_DONE) {
-        status = request_all(o, &connection, payload_bytes(&payload));
-        connection_close(&connection);
+    /* Find mistakes before waiting for standard input, and again before connecting. */
+    if (!output_open(&o->common) || !template_fill(&message, &given, 1, NULL)) {
+        status = COMMAND_USAGE;
+    } else if (!payload_read(&payload, o->payload)) {
+        status = COMMAND_FAILED;
+    } else {
+        given.payload = payload_bytes(&payload);
+        status = template_fill(&message, &given, 1, NULL) ? request_all(o, &given, &message)
+                                                          : COMMAND_USAGE;
     }
+    template_fini(&message);
     payload_free(&payload);
     return status;
 }
@@ -218,10 +209,10 @@ static const struct args_option own_options[] = {
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
      "limit to connect and for each request"},
     {0, "replies", "N", ARGS_NUMBER, 0, FIELD(replies), "wait for N replies; 0: until timeout"},
-    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count),
-     "send N requests, one after another; {{n}} in the\npayload becomes the request's number, from "
-     "1"},
+    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "send N requests, one after another"},
     {'i', "interval", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "wait between requests"},
+    {0, "sleep", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "the same"},
+    TEMPLATE_ROWS(FIELD(templates)),
 };
 
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);
@@ -231,7 +222,11 @@ const struct command command_req = {
     .alias = "request",
     .summary = "send a request and print the reply",
     .details = "Exits with status 0 if all replies arrived (with --replies 0: at least one).\n"
-               "With --count, the first request that fails ends the command.\n",
+               "With --count, the first request that fails ends the command.\n"
+               "\n"
+               "SUBJECT, headers and PAYLOAD may contain templates. Standard input is sent as\n"
+               "it is, unless you add --templates.\n"
+               "\n" TEMPLATE_HELP,
     .examples = "  natter req time.now\n"
                 "  natter req orders.total '{\"id\":7}' --timeout 500ms --raw\n"
                 "  natter req '$SRV.PING' '' --replies 0 --timeout 1s --json\n"
@@ -243,7 +238,7 @@ const struct command command_req = {
             {"SUBJECT", true, FIELD(subject), "the subject to send to"},
             {"PAYLOAD", false, FIELD(payload), "the request; without it, standard input"},
             {.name = NULL}},
-    .defaults = &(const struct req_options){.timeout_ms = 5000, .replies = 1},
+    .defaults = &(const struct req_options){.timeout_ms = 5000, .count = 1, .replies = 1},
     .options_bytes = sizeof(struct req_options),
     .run = run_req,
 };

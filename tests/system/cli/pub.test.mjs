@@ -69,9 +69,36 @@ test('--count publishes copies and replaces {{n}} by their number', async () => 
     assert.deepEqual(messages.map((m) => m.payload), ['<1|1>', '<2|2>', '<3|3>'])
 })
 
-test('without --count {{n}} stays as it is', async () => {
-    const [message] = await received('template', 1, () => publish(['template', '{{n}}']))
-    assert.equal(message.payload, '{{n}}')
+test('templates are expanded in the subject, the reply subject, headers and the payload', async () => {
+    const args = ['template.{{Count}}', '{{ Count }} {{Random 3 3}}', '--reply', 'r.{{Cnt}}', '-H', 'Id: {{.Count}}', '--count=2', '--sleep=1ms']
+    const [, second] = await received('template.*', 2, () => publish(args))
+    assert.deepEqual([second.subject, second.reply, second.headers], ['template.2', 'r.2', { Id: ['2'] }])
+    assert.match(second.payload, /^2 \w{3}$/)
+})
+
+test('standard input stays as it is without --templates, and arguments with --no-templates', async () => {
+    const input = '{{n}} {{Count}}'
+    const messages = await received('verbatim', 4, async () => {
+        assert.match((await publish(['verbatim', '-n', '1'], { input })).stderr, /as it is; --templates expands/)
+        await publish(['verbatim', '--lines'], { input: '{{name' })
+        await publish(['verbatim', '--templates'], { input })
+        await publish(['verbatim', '{{name}}', '--no-templates'])
+    })
+    assert.deepEqual(messages.map((m) => m.payload), [input, '{{name', '1 1', '{{name}}'])
+})
+
+test('req, pub --wait and reply expand templates', async () => {
+    const reply = await broker.listen(['reply', 'ask.*', '{{Count}}:{{Request}}', '-H', 'N: {{Count}}', '--sleep', '5ms', '-n', '3'])
+    assert.equal((await broker.run(['req', 'ask.{{Count}}', 'q{{Count}}', '-n', '2', '--sleep', '1ms', '--raw'])).stdout, '1:q1\n2:q2\n')
+    assert.match((await broker.run(['pub', 'ask.me', 'last', '--wait'])).stdout, /^\[#1\] reply in .*\nN: 3\n3:last\n/)
+    assert.match((await reply.ends()).stdout, /\[#2\] ask\.2,/)
+})
+
+test('reply --command never runs what templates take from a request', async () => {
+    const reply = await broker.listen(['reply', 'run.*', '--command', `printf '%s|' {{1}} "{{Request}}" '{{.Request}}'`, '-n', '1'])
+    const payload = `"'; echo $(id)  *`
+    assert.equal((await broker.run(['req', 'run.$(id)', payload, '--raw'])).stdout, `$(id)|${payload}|${payload}|\n`)
+    await reply.ends()
 })
 
 test('--interval waits between messages', async () => {
