@@ -31,7 +31,7 @@ static size_t size_of(natsMsg *msg)
 }
 
 /* Adds <msg> unless there is no room. The caller holds the lock. */
-static bool add(natsMsg *msg)
+static bool add(natsMsg *msg, bool is_reply)
 {
     struct waiting *added;
 
@@ -40,7 +40,8 @@ static bool add(natsMsg *msg)
     added = malloc(sizeof *added);
     if (added == NULL)
         return false;
-    *added = (struct waiting){.message = {.msg = msg, .arrived_ns = clock_wall_ns()}};
+    *added = (struct waiting){
+        .message = {.msg = msg, .arrived_ns = clock_wall_ns(), .is_reply = is_reply}};
     if (inbox.last == NULL)
         inbox.last = &inbox.first;
     *inbox.last = added;
@@ -50,7 +51,7 @@ static bool add(natsMsg *msg)
 }
 
 /* Runs on the thread of libnats. It reports the loss at once, because the main thread may be
- * blocked writing to standard output. */
+ * blocked writing to standard output. <arg> is NULL except for replies. */
 static void on_message(natsConnection *nats, natsSubscription *sub, natsMsg *msg, void *arg)
 {
     bool is_added;
@@ -58,9 +59,8 @@ static void on_message(natsConnection *nats, natsSubscription *sub, natsMsg *msg
 
     (void)nats;
     (void)sub;
-    (void)arg;
     pthread_mutex_lock(&inbox.lock);
-    is_added = add(msg);
+    is_added = add(msg, arg != NULL);
     if (is_added)
         pthread_cond_signal(&inbox.has_arrived);
     else if (!inbox.is_closed)
@@ -82,14 +82,14 @@ static void on_complete(void *arg)
     pthread_mutex_unlock(&inbox.lock);
 }
 
-natsStatus inbox_subscribe(struct connection *c, const char *subject, const char *queue,
-                           uint32_t count_max)
+static natsStatus subscribe(struct connection *c, const char *subject, const char *queue,
+                            uint32_t count_max, void *arg)
 {
     natsSubscription *sub = NULL;
     natsStatus s =
         queue != NULL
-            ? natsConnection_QueueSubscribe(&sub, c->nats, subject, queue, on_message, NULL)
-            : natsConnection_Subscribe(&sub, c->nats, subject, on_message, NULL);
+            ? natsConnection_QueueSubscribe(&sub, c->nats, subject, queue, on_message, arg)
+            : natsConnection_Subscribe(&sub, c->nats, subject, on_message, arg);
 
     if (s != NATS_OK)
         return s;
@@ -103,6 +103,17 @@ natsStatus inbox_subscribe(struct connection *c, const char *subject, const char
     if (s == NATS_OK && count_max > 0)
         s = natsSubscription_AutoUnsubscribe(sub, (int)count_max);
     return s;
+}
+
+natsStatus inbox_subscribe(struct connection *c, const char *subject, const char *queue,
+                           uint32_t count_max)
+{
+    return subscribe(c, subject, queue, count_max, NULL);
+}
+
+natsStatus inbox_subscribe_to_replies(struct connection *c, const char *subject)
+{
+    return subscribe(c, subject, NULL, 0, &inbox);
 }
 
 static struct timespec wall_time_after(int64_t ms)

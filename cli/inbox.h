@@ -21,9 +21,13 @@
 natsStatus inbox_subscribe(struct connection *c, const char *subject, const char *queue,
                            uint32_t count_max);
 
+/* Subscribes to replies for other clients. Their messages have <is_reply> set. */
+natsStatus inbox_subscribe_to_replies(struct connection *c, const char *subject);
+
 struct inbox_message {
     natsMsg *msg;
     uint64_t arrived_ns; /* wall-clock time */
+    bool is_reply;
 };
 
 /* Returns the next message, which the caller destroys. Its <msg> is NULL if none has arrived

@@ -34,7 +34,7 @@ static char *encode_base64(struct bytes in)
 }
 
 /* Makes a JSON string. Text that is not UTF-8 is read as Latin-1. */
-static json_t *make_text(const char *text)
+json_t *json_of_text(const char *text)
 {
     size_t len = strlen(text);
     json_t *string = json_stringn(text, len); /* NULL if it is not UTF-8 */
@@ -81,13 +81,13 @@ struct header_object {
 static void add_header(const char *key, const char *const *values, int value_count, void *arg)
 {
     struct header_object *headers = arg;
-    json_t *name = make_text(key);
+    json_t *name = json_of_text(key);
     json_t *list = json_array();
 
     if (headers->object == NULL)
         headers->object = json_object();
     for (int i = 0; i < value_count; i++)
-        if (json_array_append_new(list, make_text(values[i])) != 0)
+        if (json_array_append_new(list, json_of_text(values[i])) != 0)
             headers->is_out_of_memory = true;
     if (json_object_set_new(headers->object, json_string_value(name), list) != 0)
         headers->is_out_of_memory = true;
@@ -110,10 +110,10 @@ static bool fill_object(json_t *object, const struct output_message *m)
     const char *reply = natsMsg_GetReply(m->msg);
     struct bytes payload = bytes_of(natsMsg_GetData(m->msg), (size_t)natsMsg_GetDataLength(m->msg));
 
-    if (json_object_set_new(object, "subject", make_text(natsMsg_GetSubject(m->msg))) != 0)
+    if (json_object_set_new(object, "subject", json_of_text(natsMsg_GetSubject(m->msg))) != 0)
         return false;
     if (reply != NULL && *reply != '\0' &&
-        json_object_set_new(object, "reply", make_text(reply)) != 0)
+        json_object_set_new(object, "reply", json_of_text(reply)) != 0)
         return false;
     if (!add_headers(object, m->msg))
         return false;

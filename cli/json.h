@@ -12,7 +12,8 @@
 
 #include <jansson.h>
 
-/* NULL if memory runs out. */
+/* These return NULL if memory runs out. */
+json_t *json_of_text(const char *text);
 json_t *json_of_message(const struct output_message *m);
 
 #endif

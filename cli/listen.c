@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#define SHOW_MS 1000
+
 /* Why listening ends. After the last two, messages that the server had already sent are still
  * handled. */
 enum listen_end { NOT_YET, ENOUGH, FAILED, OUT_OF_TIME, INTERRUPTED };
@@ -16,6 +18,8 @@ struct listener {
     struct connection *connection;
     const struct listen_options *options;
     uint64_t deadline_ns;      /* 0: none */
+    uint64_t silent_ns;        /* when silence_ms is over; 0: never */
+    uint64_t show_ns;          /* when to call show() again */
     enum listen_end drain_for; /* NOT_YET: not draining */
     uint64_t message_count;
     uint64_t byte_count;
@@ -31,6 +35,8 @@ static natsStatus subscribe(struct listener *l)
 
     for (size_t i = 0; i < o->subjects->count && s == NATS_OK; i++)
         s = inbox_subscribe(l->connection, o->subjects->items[i], o->queue, count_max);
+    if (s == NATS_OK && o->replies != NULL)
+        s = inbox_subscribe_to_replies(l->connection, o->replies);
     return s;
 }
 
@@ -64,33 +70,55 @@ static bool is_late(const struct listener *l)
     return l->deadline_ns != 0 && clock_now_ns() >= l->deadline_ns;
 }
 
-/* Checks the time limit and signals. */
+/* The time <ms> from now; 0 if <ms> is 0. */
+static uint64_t time_after(int64_t ms)
+{
+    return ms > 0 ? clock_now_ns() + (uint64_t)ms * CLOCK_NS_A_MS : 0;
+}
+
+/* Checks the time limits and signals. */
 static enum listen_end check_limits(struct listener *l)
 {
     if (l->drain_for != NOT_YET)
         return NOT_YET; /* check_idle() ends it */
     if (interrupt_received())
         return start_draining(l, INTERRUPTED);
-    return is_late(l) ? start_draining(l, OUT_OF_TIME) : NOT_YET;
+    if (is_late(l) || (l->silent_ns != 0 && clock_now_ns() >= l->silent_ns))
+        return start_draining(l, OUT_OF_TIME);
+    return NOT_YET;
+}
+
+static bool has_enough(const struct listener *l)
+{
+    return l->options->count > 0 && l->message_count == l->options->count;
 }
 
 static enum listen_end handle_message(struct listener *l, const struct inbox_message *message,
                                       listen_fn *fn, void *arg)
 {
+    const struct listen_options *o = l->options;
     bool is_handled = true;
-    bool is_accepted = l->options->accepts == NULL || l->options->accepts(message->msg, arg);
+    bool is_counted = !message->is_reply && !has_enough(l) &&
+                      (o->accepts == NULL || o->accepts(message->msg, arg));
 
-    if (is_accepted) {
+    if (is_counted) {
         l->message_count++;
         l->byte_count += (uint64_t)natsMsg_GetDataLength(message->msg);
         is_handled = fn(message, l->message_count, arg);
+        l->silent_ns = time_after(o->silence_ms);
+    } else if (message->is_reply) {
+        is_handled = fn(message, 0, arg);
     }
     natsMsg_Destroy(message->msg);
-    if (!is_accepted)
-        return NOT_YET;
     if (!is_handled)
         return FAILED;
-    return l->message_count == l->options->count ? ENOUGH : NOT_YET;
+    if (!has_enough(l))
+        return NOT_YET;
+    if (o->replies == NULL || !o->awaits_replies(arg))
+        return ENOUGH;
+    if (is_counted && o->silence_ms == 0)
+        l->silent_ns = time_after(LISTEN_REPLIES_MS);
+    return NOT_YET;
 }
 
 /* Called when no message is waiting: flushes the output and checks whether to stop. */
@@ -141,7 +169,13 @@ static enum listen_end run_until_end(struct listener *l, listen_fn *fn, void *ar
         }
         if (end == NOT_YET)
             end = check_limits(l);
+        if (end == NOT_YET && l->options->show != NULL && clock_now_ns() >= l->show_ns) {
+            end = l->options->show(false, arg) ? NOT_YET : FAILED;
+            l->show_ns = time_after(SHOW_MS);
+        }
     }
+    if (l->options->show != NULL && !l->options->show(true, arg))
+        return FAILED;
     return end;
 }
 
@@ -198,8 +232,9 @@ enum command_status listen_run(struct connection *c, const struct listen_options
     if (status == COMMAND_DONE) {
         interrupt_catch(); /* until now Ctrl-C ends the program at once */
         report_subjects(options);
-        if (options->timeout_ms > 0)
-            l.deadline_ns = clock_now_ns() + (uint64_t)options->timeout_ms * CLOCK_NS_A_MS;
+        l.deadline_ns = time_after(options->timeout_ms);
+        l.silent_ns = time_after(options->silence_ms);
+        l.show_ns = time_after(SHOW_MS);
         status = finish(&l, run_until_end(&l, handle_fn, arg));
     }
     inbox_close();

@@ -297,3 +297,34 @@ test('only terminals show colours', async () => {
     assert.match(plain.stdout, /\[#1\] bright/)
     assert.doesNotMatch(plain.stdout, /\x1b/)
 })
+
+test('--wait exits after a time without messages', async () => {
+    const sub = await broker.listen(['sub', 'pause', '--wait', '2s', '--raw'])
+    await publish('pause', '{{Count}}', '-n', '10', '--sleep', '250ms') // longer than --wait
+    await sub.ends()
+    assert.deepEqual([sub.status, sub.stdout], [0, '1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n'])
+    assert.equal((await broker.run(['sub', 'pause', '--wait', '10ms', '--count', '1'])).status, 5)
+})
+
+test('--match-replies prints each reply once, with the number of its request', async () => {
+    const sub = await broker.listen(['sub', '>', '-I', '_INBOX.other', '--match-replies', '--count', '2', '--wait', '15s'])
+    await publish('ask.a', 'first', '--reply', '_INBOX.a')
+    await publish('ask.b', 'second', '--reply', '_INBOX.b')
+    await publish('ask.c', 'beyond --count')
+    await publish('_INBOX.other', 'for another request')
+    await publish('_INBOX.b', 'B')
+    await publish('_INBOX.a', 'A')
+    await sub.ends()
+    assert.equal(sub.status, 0)
+    assert.equal(sub.stdout.replaceAll(/[\d.]+ ms/g, 'T'),
+        '[#1] ask.a, reply to _INBOX.a\nfirst\n\n[#2] ask.b, reply to _INBOX.b\nsecond\n\n[#2] reply in T\nB\n\n[#1] reply in T\nA\n\n')
+})
+
+test('--report-subjects counts messages and bytes, the busiest subjects first', async () => {
+    const table = await broker.listen(['sub', 'counted.>', '--report-subjects', '--report-top', '2', '--count', '6'])
+    const json = await broker.listen(['sub', 'counted.>', '--report-subjects', '--json', '--count', '6'])
+    for (const [subject, count] of [['rare', '1'], ['busy', '3'], ['usual', '2']]) await publish(`counted.${subject}`, 'abc', '-n', count)
+    assert.match((await table.ends()).stdout, /^SUBJECT +MESSAGES +BYTES\ncounted\.busy +3 +9 B\ncounted\.usual +2 +6 B\n$/)
+    assert.match(table.stderr, /showing 2 of 3 subjects/)
+    assert.deepEqual(JSON.parse((await json.ends()).stdout)[2], { subject: 'counted.rare', messages: 1, bytes: 3 })
+})
