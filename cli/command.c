@@ -1,5 +1,7 @@
 #include "cli/command.h"
 
+#include "cli/report.h"
+
 #include <string.h>
 
 const struct command *const command_all[] = {
@@ -14,6 +16,44 @@ const struct command_group command_groups[] = {
     COMMAND_GROUPS(COMMAND_GROUP_ROW)
 #undef COMMAND_GROUP_ROW
         {.name = NULL},
+};
+
+static const struct other_name {
+    const char *words;
+    const struct command *command;
+} other_names[] = {
+#define COMMAND_OTHER_ROW(words, name) {words, &command_##name},
+    COMMAND_OTHER_NAMES(COMMAND_OTHER_ROW)
+#undef COMMAND_OTHER_ROW
+};
+
+/* Commands of `nats` that natter does not have. */
+static const struct missing_command {
+    const char *name;
+    const char *alias;
+    const char *advice; /* NULL: it is about JetStream */
+} missing_commands[] = {
+    {"stream", "str, st, s, streams", NULL},
+    {"consumer", "con, cons, obs, c", NULL},
+    {"kv", NULL, NULL},
+    {"object", "obj", NULL},
+    {"counter", NULL, NULL},
+    {"backup", NULL, NULL},
+    {"restore", NULL, NULL},
+    {"account backup", "snapshot", NULL},
+    {"account restore", NULL, NULL},
+    {"bench js", NULL, NULL},
+    {"bench kv", NULL, NULL},
+    {"server report jetstream", "js, jsz", NULL},
+    {"server check jetstream", "js", NULL},
+    {"server check stream", NULL, NULL},
+    {"server check consumer", NULL, NULL},
+    {"server check kv", NULL, NULL},
+    {"server check meta", NULL, NULL},
+    {"account report", "rep",
+     "'natter server report connections' or 'natter server report accounts'"},
+    {"service serve", NULL, "'natter reply SUBJECT --echo --service NAME'"},
+    {"latency", "lat", "'natter bench request' or 'natter rtt'"},
 };
 
 /* Whether <word> is in <list>, such as "list" or "save, create". */
@@ -70,7 +110,33 @@ const struct command *command_find(int argc, char **argv, int *word_count)
         if (*word_count > 0)
             return *row;
     }
+    for (size_t i = 0; i < sizeof other_names / sizeof other_names[0]; i++) {
+        *word_count = match_words(other_names[i].words, NULL, argc, argv);
+        if (*word_count > 0)
+            return other_names[i].command;
+    }
     return NULL;
+}
+
+bool command_report_substitute(int argc, char **argv)
+{
+    for (size_t i = 0; i < sizeof missing_commands / sizeof missing_commands[0]; i++) {
+        const struct missing_command *row = &missing_commands[i];
+
+        if (match_words(row->name, row->alias, argc, argv) == 0)
+            continue;
+        if (row->advice != NULL) {
+            report_error("there is no command '%s'; use %s", row->name, row->advice);
+            return true;
+        }
+        report_error(
+            "there are no commands for JetStream; use 'nats %s', which has the same contexts",
+            row->name);
+        report_error("natter-nodes store nothing, but pass on requests to nats-servers with "
+                     "JetStream in their cluster; see docs/guides/jetstream.md");
+        return true;
+    }
+    return false;
 }
 
 const struct command_group *command_find_group(int argc, char **argv, int *word_count)

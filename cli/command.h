@@ -21,6 +21,10 @@
     X(reply)                                                                                       \
     X(trace)                                                                                       \
     X(rtt)                                                                                         \
+    X(service_list)                                                                                \
+    X(service_info)                                                                                \
+    X(service_stats)                                                                               \
+    X(service_ping)                                                                                \
     X(bench_pub)                                                                                   \
     X(bench_sub)                                                                                   \
     X(bench_request)                                                                               \
@@ -47,6 +51,9 @@
     X(server_report_leafnodes)                                                                     \
     X(server_report_traffic)                                                                       \
     X(server_report_lost)                                                                          \
+    X(server_kick)                                                                                 \
+    X(server_reload)                                                                               \
+    X(account_info)                                                                                \
     X(top)                                                                                         \
     X(events)                                                                                      \
     X(context_add)                                                                                 \
@@ -73,13 +80,21 @@ enum command_peer {
 
 /* X(name, alias, peer, summary): the words with which the names of several commands begin. */
 #define COMMAND_GROUPS(X)                                                                          \
+    X("service", "micro", COMMAND_OF_SERVER, "list, ping and inspect micro-services")              \
     X("bench", NULL, COMMAND_OF_SERVER, "measure the speed of a server")                           \
-    X("server", "srv", COMMAND_OF_SYSTEM, "list, ping, check and report on servers")               \
+    X("server", "srv", COMMAND_OF_SYSTEM, "list, check, report on and reload servers")             \
     X("server report", "rep", COMMAND_OF_SYSTEM,                                                   \
       "connections, accounts, routes, traffic, lost ...")                                          \
     X("server check", NULL, COMMAND_OF_SYSTEM,                                                     \
       "health of a server, for Nagios, Icinga and others")                                         \
+    X("account", NULL, COMMAND_OF_SYSTEM, "your user, account and permissions")                    \
     X("context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them")
+
+/* X(words, name): where `nats` has these commands. */
+#define COMMAND_OTHER_NAMES(X)                                                                     \
+    X("server request kick", server_kick)                                                          \
+    X("server req kick", server_kick)                                                              \
+    X("server config reload", server_reload)
 
 /* X(name, number, meaning): the exit statuses, the same for all commands. */
 #define COMMAND_STATUSES(X)                                                                        \
@@ -163,7 +178,11 @@ extern const struct command_group command_groups[]; /* ends with a row without n
  * none. */
 const struct command *command_find(int argc, char **argv, int *word_count);
 
-/* The same for the longest name of a group. */
+/* Reports what to use instead, if argv begins with a command of `nats` that natter does not have.
+ * Otherwise returns false. */
+bool command_report_substitute(int argc, char **argv);
+
+/* Like command_find(), for the longest name of a group. */
 const struct command_group *command_find_group(int argc, char **argv, int *word_count);
 
 /* The name of <command> without the words of <group>. NULL if the command is not in the group.

@@ -62,6 +62,8 @@ static void report_unknown_command(int argc, char **argv)
         report_incomplete_command(group);
         return;
     }
+    if (command_report_substitute(argc, argv))
+        return;
     word = argv[group_words];
     for (const struct command *const *row = command_all; *row != NULL; row++) {
         const char *known = command_word_in_group(*row, group);

@@ -410,8 +410,14 @@ enum command_status server_source_open(struct server_source *s,
     if (status != COMMAND_DONE)
         return status;
     s->is_connected = true;
-    if (!meet_nats_servers(s))
-        fall_back(s);
+    if (meet_nats_servers(s))
+        return status;
+    if (options->needs_system_user) {
+        report_error("only users of the system account may do this; log in as one");
+        server_source_close(s);
+        return COMMAND_FAILED;
+    }
+    fall_back(s);
     return status;
 }
 

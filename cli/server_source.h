@@ -21,10 +21,11 @@
 /* The first member of the options of commands that ask servers. */
 struct server_options {
     struct command_common common;
-    const char *http;    /* URLs of monitoring ports */
-    const char *host;    /* only the server with this name or ID */
-    const char *cluster; /* only this cluster */
-    int64_t timeout_ms;  /* for all answers to one question */
+    const char *http;       /* URLs of monitoring ports */
+    const char *host;       /* only the server with this name or ID */
+    const char *cluster;    /* only this cluster */
+    int64_t timeout_ms;     /* for all answers to one question */
+    bool needs_system_user; /* without one, server_source_open() fails */
 };
 
 extern const struct args_group server_source_group; /* --http, --timeout, --json, --wide */

@@ -31,6 +31,7 @@ test('commands, options, contexts and files complete', async () => {
     await run(['context', 'add', 'office', '-s', 'b'], { env })
     assert.deepEqual(await complete('re'), ['req', 'reply'])
     assert.deepEqual(await complete('server', 'report', ''), ['connections', 'accounts', 'routes', 'leafnodes', 'traffic', 'lost'])
+    assert.deepEqual(await complete('micro', ''), ['list', 'info', 'stats', 'ping'])
     assert.deepEqual(await complete('-s', 'pub', 'subj'), ['subjects'], 'pub is a value')
     assert.deepEqual(await complete('sub', '--tls'), ['--tlsca', '--tlscert', '--tlskey'])
     assert.deepEqual(await complete('sub', '--context', ''), ['office', 'shop'])
@@ -45,7 +46,7 @@ test('bash', () => {
     const script = `source <(natter completion bash)
         COMP_WORDS=(natter server re) COMP_CWORD=2; _natter; echo "\${COMPREPLY[*]}"
         COMP_WORDS=(natter sub --context '') COMP_CWORD=3; _natter; echo "\${COMPREPLY[*]}"`
-    assert.equal(shell('bash', ['--norc'], script), 'report\noffice shop\n')
+    assert.equal(shell('bash', ['--norc'], script), 'report reload\noffice shop\n')
 })
 
 test('zsh', { skip: without('zsh') }, () => {
@@ -58,7 +59,7 @@ test('zsh', { skip: without('zsh') }, () => {
 
 test('fish', { skip: without('fish') }, () => {
     const script = 'natter completion fish | source; complete -C "natter server re"; complete -C "natter sub --creds ann"'
-    assert.match(shell('fish', ['--no-config'], script), /^report\tconnections, .*\nann\.creds/)
+    assert.match(shell('fish', ['--no-config'], script), /^reload\t.*\nreport\tconnections, .*\nann\.creds/)
 })
 
 test('an unknown shell is an error', async () => {

@@ -105,3 +105,18 @@ test('instances share the requests, and natter services lists them', async () =>
     assert.equal(instances.map(({ stderr }) => Number(stderr.match(/received (\d+) /)[1])).reduce((a, b) => a + b), 50)
     await stop()
 })
+
+test('service and micro list, describe and ping services without a lookup daemon', async () => {
+    const own = await Broker.start()
+    const none = await own.run(['micro', 'ls', '--json'])
+    assert.deepEqual([none.status, none.stdout], [0, '[]\n'])
+    await own.listen(['reply', 'bill.*', '--command', 'exit 3', '--service', 'billing', '--description', 'writes bills'])
+    await own.run(['req', 'bill.7', ''])
+    const [{ id }] = JSON.parse((await own.run(['service', 'list', '--json'])).stdout)
+    assert.match((await own.run(['micro', 'ls'])).stdout, new RegExp(`^billing +\\S+ +${id} +writes bills$`, 'm'))
+    assert.match((await own.run(['micro', 'info', 'billing', id])).stdout, /^description +writes bills$[^]*^billing +bill\.\* +q$/m)
+    assert.match((await own.run(['micro', 'stats', 'billing', id])).stdout, /^billing +\w+ +billing +1 +1 +\S+ ms .*3$/m)
+    assert.match((await own.run(['micro', 'ping', 'billing', id])).stdout, /^billing +\w+ +\S+ ms$/m)
+    assert.equal((await own.run(['micro', 'info', 'shipping'])).status, 6)
+    await own.stop()
+})
