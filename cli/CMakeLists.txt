@@ -10,7 +10,7 @@ add_library(natter_cli STATIC ${sources})
 target_compile_definitions(natter_cli PUBLIC NATTER_VERSION="${PROJECT_VERSION}")
 target_link_libraries(natter_cli
     PUBLIC natter_flags natter_nats natter_load natter_base natter::jansson PkgConfig::NATS PkgConfig::CURL
-    PRIVATE PkgConfig::SMARTCOLS natter::sodium)
+    PRIVATE natter_login PkgConfig::SMARTCOLS natter::sodium)
 
 add_executable(natter main.c)
 target_link_libraries(natter PRIVATE natter_cli)

@@ -8,6 +8,7 @@
 #define NATTER_CLI_ASK_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #define ASK_SECRET_SIZE 1024
 
@@ -17,5 +18,9 @@ bool ask_yes(const char *question);
 /* Reads a password without showing it. Returns false and leaves *out unchanged without a
  * terminal. Overwrite *out after use. */
 bool ask_secret(const char *question, char out[ASK_SECRET_SIZE]);
+
+/* Reads a line of standard input, also without a terminal, and drops its line break and what does not
+ * fit. Does not buffer, so that no copy stays in memory. */
+void ask_read_line(char *out, size_t size);
 
 #endif

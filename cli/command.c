@@ -53,6 +53,7 @@ static const struct missing_command {
     {"account report", "rep",
      "'natter server report connections' or 'natter server report accounts'"},
     {"service serve", NULL, "'natter reply SUBJECT --echo --service NAME'"},
+    {"auth", NULL, "'natter nkey' or 'natter passwd'; natter-nodes do not accept JWTs"},
     {"latency", "lat", "'natter bench request' or 'natter rtt'"},
 };
 

@@ -63,6 +63,9 @@
     X(context_unselect)                                                                            \
     X(context_edit)                                                                                \
     X(context_remove)                                                                              \
+    X(passwd)                                                                                      \
+    X(nkey_gen)                                                                                    \
+    X(nkey_show)                                                                                   \
     X(completion)
 
 /* X(peer, title): what a command connects to, and its heading in --help. */
@@ -88,13 +91,17 @@ enum command_peer {
     X("server check", NULL, COMMAND_OF_SYSTEM,                                                     \
       "health of a server, for Nagios, Icinga and others")                                         \
     X("account", NULL, COMMAND_OF_SYSTEM, "your user, account and permissions")                    \
-    X("context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them")
+    X("context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them")          \
+    X("nkey", "nk", COMMAND_OF_USER, "make the NKey of a user, or show its public key")
 
 /* X(words, name): where `nats` has these commands. */
 #define COMMAND_OTHER_NAMES(X)                                                                     \
     X("server request kick", server_kick)                                                          \
     X("server req kick", server_kick)                                                              \
-    X("server config reload", server_reload)
+    X("server config reload", server_reload)                                                       \
+    X("server passwd", passwd)                                                                     \
+    X("auth nkey gen", nkey_gen)                                                                   \
+    X("auth nkey show", nkey_show)
 
 /* X(name, number, meaning): the exit statuses, the same for all commands. */
 #define COMMAND_STATUSES(X)                                                                        \

@@ -144,6 +144,9 @@ bool completion_print(int count, char **words, const struct args_spec *program)
         return print_values(&line, open);
     if (*line.current == '-')
         print_options(&line, options);
+    else if (command != NULL && command->operands->name != NULL &&
+             strcmp(command->operands->name, "FILE") == 0)
+        return false;
     else if (command != NULL)
         print_operands(&line, command);
     else

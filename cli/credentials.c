@@ -3,7 +3,6 @@
 #include "cli/report.h"
 #include "lib/base/buffer.h"
 #include "lib/base/secret.h"
-#include "lib/nats/user_key.h"
 
 #include <errno.h>
 #include <sodium.h>
@@ -91,7 +90,7 @@ static struct {
     atomic_bool was_unsendable;
 } identity;
 
-static bool read_identity(const char *option, const char *name, bool has_jwt)
+bool credentials_read_key(struct user_key *key, const char *option, const char *name, bool has_jwt)
 {
     const char *missing = NULL;
     struct buffer text;
@@ -100,7 +99,7 @@ static bool read_identity(const char *option, const char *name, bool has_jwt)
     buffer_init(&text, USER_KEY_FILE_BYTES_MAX);
     is_read = read_file(option, name, &text);
     if (is_read)
-        missing = user_key_read(&identity.key, buffer_bytes(&text), has_jwt);
+        missing = user_key_read(key, buffer_bytes(&text), has_jwt);
     if (missing != NULL)
         report_error("%s: %s contains no %s", option, name, missing);
     if (text.data != NULL)
@@ -122,8 +121,8 @@ bool credentials_choose(struct credentials *c, const struct command_common *comm
         return false;
     }
     if (c->nkey != NULL)
-        return read_identity("--nkey", c->nkey, false);
-    return c->creds == NULL || read_identity("--creds", c->creds, true);
+        return credentials_read_key(&identity.key, "--nkey", c->nkey, false);
+    return c->creds == NULL || credentials_read_key(&identity.key, "--creds", c->creds, true);
 }
 
 /* --- callbacks and options for libnats -------------------------------------------------------- */

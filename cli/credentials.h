@@ -13,6 +13,7 @@
 
 #include "cli/command.h"
 #include "lib/base/buffer.h"
+#include "lib/nats/user_key.h"
 
 #include <nats/nats.h>
 
@@ -42,6 +43,10 @@ bool credentials_are_given(const struct command_common *common);
  * file cannot be used, after reporting the error. */
 bool credentials_choose(struct credentials *c, const struct command_common *common,
                         bool url_has_user);
+
+/* Reads the file <name> with a seed, and with a JWT if <has_jwt>. Returns false after reporting the
+ * error, which begins with <option>. */
+bool credentials_read_key(struct user_key *key, const char *option, const char *name, bool has_jwt);
 
 natsStatus credentials_set(const struct credentials *c, natsOptions *options);
 

@@ -50,3 +50,22 @@ bool password_fits_hash(const char *hash, const char *given)
     free(data);
     return fits;
 }
+
+bool password_make_hash(const char *password, unsigned cost, char out[PASSWORD_HASH_SIZE])
+{
+    char salt[CRYPT_GENSALT_OUTPUT_SIZE];
+    struct crypt_data *data;
+    const char *computed;
+
+    if (crypt_gensalt_rn("$2a$", cost, NULL, 0, salt, sizeof salt) == NULL)
+        return false;
+    data = calloc(1, sizeof *data);
+    if (data == NULL)
+        return false;
+    computed = crypt_rn(password, salt, data, sizeof *data);
+    if (computed != NULL)
+        snprintf(out, PASSWORD_HASH_SIZE, "%s", computed);
+    explicit_bzero(data, sizeof *data);
+    free(data);
+    return computed != NULL;
+}

@@ -37,25 +37,41 @@ static int letter_value(char letter)
     return -1;
 }
 
-void nkey_encode(enum nkey_kind kind, const uint8_t key[NKEY_BYTES], char out[NKEY_TEXT_LEN + 1])
+/* Stores the checksum after the first <len> bytes of <raw>, and writes all as text. */
+static void encode_base32(uint8_t *raw, size_t len, char *out)
 {
-    uint8_t raw[RAW_LEN];
-    unsigned crc;
+    unsigned crc = crc16(raw, len);
     unsigned bits = 0;
     unsigned bit_count = 0;
     size_t n = 0;
 
-    raw[0] = (uint8_t)kind;
-    memcpy(raw + 1, key, NKEY_BYTES);
-    crc = crc16(raw, CRC_AT);
-    raw[CRC_AT] = (uint8_t)(crc & 0xff);
-    raw[CRC_AT + 1] = (uint8_t)(crc >> 8);
-    for (size_t i = 0; i < RAW_LEN; i++) {
+    raw[len] = (uint8_t)(crc & 0xff);
+    raw[len + 1] = (uint8_t)(crc >> 8);
+    for (size_t i = 0; i < len + 2; i++) {
         bits = (bits << 8 | raw[i]) & 0xfff; /* at most 4 remaining bits and 8 new ones */
         for (bit_count += 8; bit_count >= 5; bit_count -= 5)
             out[n++] = alphabet[bits >> (bit_count - 5) & 31];
     }
+    if (bit_count > 0)
+        out[n++] = alphabet[bits << (5 - bit_count) & 31];
     out[n] = '\0';
+}
+
+void nkey_encode(enum nkey_kind kind, const uint8_t key[NKEY_BYTES], char out[NKEY_TEXT_LEN + 1])
+{
+    uint8_t raw[RAW_LEN] = {(uint8_t)kind};
+
+    memcpy(raw + 1, key, NKEY_BYTES);
+    encode_base32(raw, CRC_AT, out);
+}
+
+void nkey_encode_user_seed(const uint8_t seed[NKEY_BYTES], char out[NKEY_SEED_TEXT_LEN + 1])
+{
+    uint8_t raw[SEED_RAW_LEN] = {SEED_PREFIX_1, SEED_PREFIX_2};
+
+    memcpy(raw + 2, seed, NKEY_BYTES);
+    encode_base32(raw, CRC_AT + 1, out);
+    explicit_bzero(raw, sizeof raw);
 }
 
 /* Decodes <text>, which must have <len> letters. */

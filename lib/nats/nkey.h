@@ -33,4 +33,7 @@ bool nkey_decode(enum nkey_kind kind, struct bytes text, uint8_t key[NKEY_BYTES]
  * and leaves <seed> unchanged on failure. */
 bool nkey_decode_user_seed(struct bytes text, uint8_t seed[NKEY_BYTES]);
 
+/* Writes NKEY_SEED_TEXT_LEN characters and a NUL. */
+void nkey_encode_user_seed(const uint8_t seed[NKEY_BYTES], char out[NKEY_SEED_TEXT_LEN + 1]);
+
 #endif

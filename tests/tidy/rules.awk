@@ -129,7 +129,7 @@ BEGIN {
     layer("lookupd", server)
 
     load = layer("lib/load", base)
-    layer("cli", nats " lib/load")
+    layer("cli", nats " lib/load lib/login")
 }
 
 # The runtime reads the configuration. The broker may only use the resulting data.

@@ -109,3 +109,14 @@ Test(nkey, only_user_seeds_are_read)
     cr_expect(nkey_decode_user_seed(bytes_of_str(seed), key));
     cr_expect_eq(key[0], 0x29);
 }
+
+Test(nkey, a_seed_is_written_as_other_programs_do)
+{
+    static const char seed[] = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY";
+    uint8_t key[NKEY_BYTES];
+    char text[NKEY_SEED_TEXT_LEN + 1];
+
+    cr_assert(nkey_decode_user_seed(bytes_of_str(seed), key));
+    nkey_encode_user_seed(key, text);
+    cr_expect_str_eq(text, seed);
+}
