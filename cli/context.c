@@ -8,6 +8,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@
 #include <unistd.h>
 
 #define SUFFIX ".json"
+#define LINKS_MAX 40 /* in a chain, as in Linux */
 
 /* --- files ------------------------------------------------------------------------------------ */
 
@@ -77,23 +79,65 @@ static bool make_folders(char *path)
     return true;
 }
 
+/* Follows symbolic links, also to a file that does not exist yet. Returns false and sets errno if
+ * they do not end, or end at something that must not be replaced, such as /dev/null. */
+static bool find_target(const char *path, char out[PATH_MAX])
+{
+    struct stat status;
+
+    snprintf(out, PATH_MAX, "%s", path);
+    for (int i = 0; i < LINKS_MAX; i++) {
+        char target[PATH_MAX];
+        const char *slash = strrchr(out, '/');
+        size_t kept;
+        ssize_t len;
+
+        if (lstat(out, &status) != 0 || S_ISREG(status.st_mode))
+            return true;
+        len = readlink(out, target, sizeof target); /* EINVAL: neither a file nor a link */
+        if (len <= 0)
+            return false;
+        kept = *target == '/' || slash == NULL ? 0 : (size_t)(slash + 1 - out);
+        if (kept + (size_t)len >= PATH_MAX) {
+            errno = ENAMETOOLONG;
+            return false;
+        }
+        memcpy(out + kept, target, (size_t)len);
+        out[kept + (size_t)len] = '\0';
+    }
+    errno = ELOOP;
+    return false;
+}
+
+static bool is_link(const char *path)
+{
+    struct stat status;
+
+    return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
+}
+
 /* Writes <text> to a new file with mode 600, then renames it. So the old file stays if the disk
- * is full. */
+ * is full. If <path> is a link, it stays, and its target is replaced. */
 static bool replace_file(char *path, struct bytes text)
 {
+    char target[PATH_MAX];
     char *temporary = NULL;
     bool is_written;
     int fd;
 
-    if (!make_folders(path) || asprintf(&temporary, "%s.XXXXXX", path) < 0)
+    if (!make_folders(path))
         return false;
+    if (!find_target(path, target) || asprintf(&temporary, "%s.XXXXXX", target) < 0) {
+        report_error("cannot write %s: %s", path, strerror(errno));
+        return false;
+    }
     fd = mkostemp(temporary, O_CLOEXEC); /* with mode 600 */
     is_written = fd >= 0 && write(fd, text.data, text.len) == (ssize_t)text.len;
     if (fd >= 0 && close(fd) != 0)
         is_written = false;
-    is_written = is_written && rename(temporary, path) == 0;
+    is_written = is_written && rename(temporary, target) == 0;
     if (!is_written) {
-        report_error("cannot write %s: %s", path, strerror(errno));
+        report_error("cannot write %s: %s", target, strerror(errno));
         unlink(temporary);
     }
     free(temporary);
@@ -242,8 +286,8 @@ bool context_select(const char *name)
     path = path_in_folder("/context.txt");
     if (path == NULL)
         return false;
-    if (name != NULL)
-        is_selected = replace_file(path, bytes_of_str(name));
+    if (name != NULL || is_link(path))
+        is_selected = replace_file(path, bytes_of_str(name != NULL ? name : ""));
     else
         is_selected = unlink(path) == 0 || errno == ENOENT;
     free(path);

@@ -48,7 +48,7 @@ json_t *context_read(const char *path);
 /* Whether a context with this name exists. */
 bool context_exists(const char *name);
 
-/* Replaces or creates the file. */
+/* Replaces or creates the file, or the target of a symbolic link. Removing a link leaves its target. */
 bool context_save(const char *name, const json_t *context);
 bool context_remove(const char *name);
 

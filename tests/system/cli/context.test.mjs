@@ -206,3 +206,21 @@ test('a link without a target is reported, and can be removed', async () => {
     assert.equal((await user.natter('context', 'remove', 'link', '--force')).status, 0)
     assert.equal((await user.natter('context', 'list')).stderr, '')
 })
+
+test('files that are links are written through', async () => {
+    const user = newUser()
+    const selection = path.join(user.env.XDG_CONFIG_HOME, 'nats', 'context.txt')
+    const shared = (name) => path.join(user.home, name)
+    fs.mkdirSync(path.dirname(user.file('shop')), { recursive: true })
+    fs.writeFileSync(shared('shop.json'), '{"url": "old"}')
+    fs.symlinkSync('../../../shop.json', user.file('shop'))
+    fs.symlinkSync(shared('selected'), selection) // its target does not exist yet
+    await user.natter('context', 'add', 'shop', '-s', 'new', '--select')
+    await run(['context', 'edit', 'shop'], { env: { ...user.env, VISUAL: 'sed -i s/new/newer/' } })
+    assert.deepEqual(JSON.parse(fs.readFileSync(shared('shop.json'))), { url: 'newer' })
+    assert.equal(fs.statSync(shared('shop.json')).mode & 0o777, 0o600)
+    assert.equal(fs.readFileSync(shared('selected'), 'utf8'), 'shop')
+    await user.natter('context', 'unselect')
+    assert.equal(fs.readFileSync(shared('selected'), 'utf8'), '')
+    for (const link of [user.file('shop'), selection]) assert.ok(fs.lstatSync(link).isSymbolicLink(), link)
+})
