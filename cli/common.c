@@ -84,7 +84,8 @@ static const struct args_option daemon_rows[] = {
 const struct args_group daemon_group = ARGS_GROUP("Common options", daemon_rows);
 
 static const struct args_option list_rows[] = {
-    {'a', "account", "NAME", ARGS_TEXT, 0, LIST_FIELD(account), "use this account instead of $G"},
+    {'a', "account", "NAME", ARGS_TEXT, 0, LIST_FIELD(account),
+     "this account, instead of the context's or $G"},
     {'c', "cluster", "NAME", ARGS_TEXT, 0, LIST_FIELD(cluster), "only this cluster"},
     {'n', "limit", "N", ARGS_NUMBER, 1, LIST_FIELD(limit), "print at most N"},
     {0, "offset", "N", ARGS_NUMBER, 0, LIST_FIELD(offset), "skip the first N"},

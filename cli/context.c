@@ -424,8 +424,7 @@ static bool is_server_known(const struct command_common *common, enum command_pe
     return common->server != NULL || credentials_read_variable("NATS_URL") != NULL;
 }
 
-/* The context to use. The caller frees it. NULL: none. */
-static char *choose_name(const struct command_common *common, enum command_peer peer)
+char *context_choose(const struct command_common *common, enum command_peer peer)
 {
     const char *variable = credentials_read_variable(CONTEXT_VARIABLE);
 
@@ -439,7 +438,7 @@ static char *choose_name(const struct command_common *common, enum command_peer 
 bool context_apply(struct command_common *common, enum command_peer peer)
 {
     static json_t *context; /* the options point into it */
-    char *name = choose_name(common, peer);
+    char *name = context_choose(common, peer);
     bool is_usable;
 
     if (name == NULL)

@@ -5,8 +5,8 @@
  *     ~/.config/nats/context/shop.json    {"url": "nats://nats.example", "user": "ali", ...}
  *     ~/.config/nats/context.txt          the name of the selected context
  *
- * natter adds the member "lookupd", and keeps members that it does not know. XDG_CONFIG_HOME
- * replaces ~/.config. Files are written with mode 600, because they contain passwords.
+ * natter adds the members "lookupd" and "account", and keeps members that it does not know.
+ * XDG_CONFIG_HOME replaces ~/.config. Files are written with mode 600: they contain passwords.
  *
  * Ownership  Texts that context_apply() stores live until the process ends.
  * Threads    The main thread. */
@@ -28,6 +28,9 @@
  *
  * Returns false if the context cannot be used, after reporting the error. */
 bool context_apply(struct command_common *common, enum command_peer peer);
+
+/* The name of the context that context_apply() uses. The caller frees it. NULL: none. */
+char *context_choose(const struct command_common *common, enum command_peer peer);
 
 /* An array of all names, sorted. Empty if there are none; NULL if memory runs out. */
 json_t *context_names(void);

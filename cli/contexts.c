@@ -19,6 +19,7 @@ struct context_options {
     struct command_common common;
     const char *name;
     const char *description;
+    const char *account;
     bool is_selected;
     bool is_forced;
 };
@@ -84,6 +85,7 @@ static bool fill_context(json_t *context, const struct context_options *o)
     store(context, "description", o->description);
     store(context, "url", common->server);
     store(context, "lookupd", common->lookupd);
+    store(context, "account", o->account);
     store(context, "user", common->user);
     store(context, "password", common->password);
     store(context, "token", common->token);
@@ -117,8 +119,11 @@ static const struct args_option add_rows[] = {
     {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "shown in the list of contexts"},
     {0, "select", NULL, ARGS_FLAG, 0, FIELD(is_selected), "use this context from now on"},
     {'l', "lookupd", "URL", ARGS_URL, 0, COMMON(lookupd), "a lookup daemon of the cluster"},
+    {'a', "account", "NAME", ARGS_TEXT, 0, FIELD(account),
+     "the account to ask lookup daemons about; without it,\nthe server is asked for that of the "
+     "user"},
 };
-static const struct args_group add_group = {"Options", add_rows, 3};
+static const struct args_group add_group = ARGS_GROUP("Options", add_rows);
 
 const struct command command_context_add = {
     .name = "context add",
@@ -210,6 +215,7 @@ static enum command_status run_info(const void *options)
         {"description", "description", TABLE_TEXT, 0},
         {"server", "url", TABLE_TEXT, 0},
         {"lookup daemon", "lookupd", TABLE_TEXT, 0},
+        {"account", "account", TABLE_TEXT, 0},
         {"user", "user", TABLE_TEXT, 0},
         {"saved secrets", "secrets", TABLE_LIST, 0},
         {"credentials file", "creds", TABLE_TEXT, 0},
@@ -356,9 +362,9 @@ const struct command command_context_remove = {
 /* Adds missing members, so that the user sees which ones there are. */
 static void add_empty_members(json_t *context)
 {
-    static const char *const members[] = {"description", "url",   "lookupd", "user",
-                                          "password",    "token", "creds",   "nkey",
-                                          "ca",          "cert",  "key"};
+    static const char *const members[] = {"description", "url",      "lookupd", "account",
+                                          "user",        "password", "token",   "creds",
+                                          "nkey",        "ca",       "cert",    "key"};
 
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
         if (json_object_get(context, members[i]) == NULL)

@@ -36,7 +36,7 @@ struct daemon_options {
 /* The first member of the options of commands that print a list. */
 struct daemon_list_options {
     struct daemon_options daemon;
-    const char *account; /* NULL: the global account; only for commands about subjects */
+    const char *account; /* NULL: see context_account.h; only for commands about subjects */
     const char *cluster; /* NULL: all */
     uint32_t limit;      /* 0: no limit */
     uint32_t offset;

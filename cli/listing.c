@@ -1,5 +1,6 @@
 #include "cli/listing.h"
 
+#include "cli/context_account.h"
 #include "cli/output.h"
 #include "cli/report.h"
 
@@ -8,14 +9,16 @@
 void listing_write_none(char out[LISTING_NONE_MAX], const char *what,
                         const struct daemon_list_options *options)
 {
+    const char *account = context_account(&options->daemon.common, options->account);
+
     if (options->account != NULL) {
         snprintf(out, LISTING_NONE_MAX, "%.160s in account %.120s", what, options->account);
     } else {
         snprintf(
             out, LISTING_NONE_MAX,
-            "%.160s in account $G; --account searches another one, and 'natter accounts' lists "
+            "%.160s in account %.120s; --account searches another one, and 'natter accounts' lists "
             "them",
-            what);
+            what, account != NULL ? account : "$G");
     }
 }
 
@@ -103,7 +106,10 @@ enum command_status listing_run(struct listing *listing, const struct daemon_lis
     enum command_status status = COMMAND_FAILED;
     json_t *document;
 
-    daemon_url_put_argument(&listing->path, "account", options->account);
+    if (listing->is_of_account) {
+        daemon_url_put_argument(&listing->path, "account",
+                                context_account(&options->daemon.common, options->account));
+    }
     daemon_url_put_argument(&listing->path, "cluster", options->cluster);
     buffer_put(&listing->path, bytes_of("", 1));
     if (listing->path.has_failed)

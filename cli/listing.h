@@ -13,6 +13,7 @@ struct listing {
     const char *list;    /* the answer's member with the list, such as "nodes" */
     const char *unknown; /* the error text for status 404 */
     const char *none;    /* the text for an empty list, such as "no nodes are registered" */
+    bool is_of_account;  /* the command has --account */
     const struct table_column *columns;
     size_t column_count;
     const struct rows_key *sort_key; /* NULL: the daemon's order */

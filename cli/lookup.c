@@ -94,6 +94,7 @@ static enum command_status run_lookup(const void *options)
         .list = "nodes",
         .unknown = unknown,
         .none = unknown,
+        .is_of_account = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
         .make_rows = make_rows,

@@ -39,6 +39,7 @@ static enum command_status list_services(const struct services_options *o)
         .path = listing_path("/services?refresh=1&"),
         .list = "services",
         .none = none,
+        .is_of_account = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
     };
@@ -56,6 +57,7 @@ static enum command_status list_instances(const struct services_options *o)
         .list = "instances",
         .unknown = unknown,
         .none = unknown,
+        .is_of_account = true,
         .columns = instance_columns,
         .column_count = sizeof instance_columns / sizeof instance_columns[0],
     };

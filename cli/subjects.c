@@ -68,6 +68,7 @@ static enum command_status run_subjects(const void *options)
     struct listing listing = {
         .list = "subjects",
         .none = none,
+        .is_of_account = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
         .make_rows = make_rows,

@@ -1,4 +1,5 @@
 /* natter watch: prints changes in the cluster as they happen. */
+#include "cli/context_account.h"
 #include "cli/daemon.h"
 #include "cli/escape.h"
 #include "cli/event_stream.h"
@@ -152,7 +153,8 @@ static bool check_since(const char *since)
     return true;
 }
 
-static enum command_status watch(struct daemon *d, const struct watch_options *o)
+static enum command_status watch(struct daemon *d, const struct watch_options *o,
+                                 const char *account)
 {
     struct event_stream_options stream = {.since = o->since, .count = o->count};
     enum command_status status = COMMAND_FAILED;
@@ -160,7 +162,7 @@ static enum command_status watch(struct daemon *d, const struct watch_options *o
 
     buffer_init(&path, SIZE_MAX);
     buffer_put_str(&path, "/events?");
-    daemon_url_put_argument(&path, "account", o->account);
+    daemon_url_put_argument(&path, "account", account);
     daemon_url_put_argument(&path, "cluster", o->cluster);
     buffer_put(&path, bytes_of("", 1));
     stream.path = buffer_bytes(&path).data;
@@ -175,15 +177,17 @@ static enum command_status watch(struct daemon *d, const struct watch_options *o
 static enum command_status run_watch(const void *options)
 {
     const struct watch_options *o = options;
+    const char *account;
     struct daemon d;
     enum command_status status;
 
     if (!output_open(&o->daemon.common) || !check_since(o->since))
         return COMMAND_USAGE;
+    account = context_account(&o->daemon.common, o->account);
     status = daemon_open(&d, &o->daemon);
     if (status != COMMAND_DONE)
         return status;
-    status = watch(&d, o);
+    status = watch(&d, o, account);
     daemon_close(&d);
     return status;
 }
@@ -192,7 +196,7 @@ static enum command_status run_watch(const void *options)
 
 static const struct args_option own_options[] = {
     {'a', "account", "NAME", ARGS_TEXT, 0, FIELD(account),
-     "subjects and services of this account instead of $G;\n'*' for all"},
+     "subjects and services of this account, instead of\nthe context's or $G; '*' for all"},
     {'c', "cluster", "NAME", ARGS_TEXT, 0, FIELD(cluster), "only this cluster"},
     {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "exit after N events"},
     {0, "since", "ID", ARGS_TEXT, 0, FIELD(since),

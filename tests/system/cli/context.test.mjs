@@ -4,7 +4,7 @@ import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { after, test } from 'node:test'
-import { fakeLookupd, node, page } from './lookupd.mjs'
+import { fakeLookupd, node, page, refusal } from './lookupd.mjs'
 import { Broker, endAll, linesWithin, run, runOnTerminal } from './natter.mjs'
 
 const folders = []
@@ -223,4 +223,32 @@ test('files that are links are written through', async () => {
     await user.natter('context', 'unselect')
     assert.equal(fs.readFileSync(shared('selected'), 'utf8'), '')
     for (const link of [user.file('shop'), selection]) assert.ok(fs.lstatSync(link).isSymbolicLink(), link)
+})
+
+test('services, subjects, lookup and watch use the account of the context', async () => {
+    const user = newUser()
+    const file = path.join(user.home, 'node.conf')
+    fs.writeFileSync(file, 'accounts { SHOP { users: [{ user: ali, password: pw }] } }')
+    const broker = await Broker.start(null, ['-c', file])
+    const d = await fakeLookupd(({ path }) => (path === '/events' ? refusal(400, 'no events') : {}))
+    const accountOf = async (...args) => {
+        d.requests.length = 0
+        await user.natter(...args)
+        assert.equal(d.requests[0].headers.authorization, undefined)
+        return d.requests[0].query.account
+    }
+    await user.natter('context', 'add', 'shop', '-s', broker.url, '--user', 'ali', '--password', 'pw', '-l', d.url, '--select')
+    for (const args of [['services'], ['services', 'a', '-l', d.url], ['subjects'], ['lookup', 'a'], ['watch']])
+        assert.equal(await accountOf(...args), 'SHOP', args.join(' '))
+    assert.match((await user.natter('services')).stderr, /no services are running in account SHOP; --account/)
+    assert.equal(await accountOf('services', '--account', 'WEB'), 'WEB')
+    assert.equal(await accountOf('nodes'), undefined)
+
+    await broker.stop()
+    const alone = await user.natter('subjects')
+    assert.equal(alone.status, 0)
+    assert.match(alone.stderr, /using the account \$G, .*'natter context add shop --account NAME'/)
+    await user.natter('context', 'add', 'shop', '--account', 'SAVED')
+    assert.equal(await accountOf('subjects'), 'SAVED')
+    d.close()
 })
