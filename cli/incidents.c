@@ -63,7 +63,7 @@ static const struct args_group own_group = ARGS_GROUP("Options", own_options);
 const struct command command_incidents = {
     .name = "incidents",
     .peer = COMMAND_OF_LOOKUPD,
-    .summary = "list lost nodes, drains and clients that were cut off",
+    .summary = "list lost nodes, drains and cut-off clients",
     .details = "Lookup daemons remember seven days. The latest incident comes first. Kinds:\n"
                "\n"
                "  node     joined, left, lost, returned, replaced, dismissed,\n"
