@@ -5,6 +5,7 @@
  *     A B C   client of SHOP, WEB or FAR sends the rest; '@' stands for the last reply subject of an import
  *     a b c   this client moves to the other shard
  *     R       a reload changes the imports; the rest's length chooses which
+ *     S       the sockets take nothing until the next S
  *     T       time passes: one second for each byte of the rest
  *
  * All structures are checked after each step, and all memory must be freed at the end. */
@@ -24,7 +25,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 #define SHOP                                                                                       \
     "SHOP { users: [ {user: ali, password: x} ], mappings: { \"q.a\": \"q.b\" }, exports: [ "      \
     "{stream: \"s.>\"}, {service: \"q.*\", allow_trace: true}, {service: l, response: stream, "    \
-    "threshold: 3s} ] }\n"
+    "threshold: 3s} ], last_value: [ \"s.v.*\", {subject: s.w, max_age: 2s} ] }\n"
 #define FAR                                                                                        \
     "FAR { users: [ {user: tom, password: x} ], imports: [ {stream: {account: WEB, subject: "      \
     "\"s.>\"}, prefix: w}, {service: {account: WEB, subject: \"q.>\"}} ] }\n"
@@ -32,20 +33,24 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
     "WEB { users: [ {user: eve, password: x, permissions: {subscribe: {deny: \"s.no\"}, "          \
     "allow_responses: true}} ], exports: [ {stream: \">\"}, {service: \">\"} ], imports: "         \
     "[ " imports " ], unrouted: { \"q.>\": s.dead, \"s.*\": q.a } }\n"
+#define RULES(every)                                                                               \
+    "\nslow_subscribers: [ {subject: \"s.v.*\", keep: latest, every: " every "}, "                 \
+    "{subject: s.w, drop: oldest, max_pending: 1kb}, {subject: \"w.>\", keep: latest} ]"
 
 static const char *const configurations[] = {
     "accounts { " SHOP WEB(
         "{stream: {account: SHOP, subject: \"s.>\"}}\n"
         "{stream: {account: SHOP, subject: \"s.*\"}, prefix: s, allow_trace: true}\n"
         "{service: {account: SHOP, subject: \"q.*\"}, to: \"q.x.*\"}\n"
-        "{service: {account: SHOP, subject: l}, share: true}") FAR "}",
+        "{service: {account: SHOP, subject: l}, share: true}") FAR "}" RULES("1s"),
     "accounts { " SHOP WEB("{stream: {account: SHOP, subject: \"s.*.*\"}, to: \"s.$2.$1\"}\n"
-                           "{service: {account: SHOP, subject: \"q.*\"}}") FAR "}",
+                           "{service: {account: SHOP, subject: \"q.*\"}}") FAR "}" RULES("2s"),
     "accounts { " SHOP WEB("") FAR "}",
 };
 
 static struct client *people[PEOPLE];
 static char last_reply[REPLY_MAX];
+static bool is_stalled;
 
 static struct client *connect_client(size_t who)
 {
@@ -75,8 +80,12 @@ static void send_as(size_t who, struct bytes text)
             said[len++] = text.data[i];
     }
     say_bytes(people[who], bytes_of(said, len));
-    for (size_t i = 0; i < PEOPLE; i++)
-        remember_reply(people[i]);
+    for (size_t i = 0; i < PEOPLE; i++) {
+        if (is_stalled)
+            take(people[i], 0);
+        else
+            remember_reply(people[i]);
+    }
     if (peer_is_closing(&people[who]->peer)) {
         leave(people[who]);
         people[who] = connect_client(who);
@@ -96,6 +105,8 @@ static void run_step(struct bytes text)
         peer_move(p, fixture.shards[1 - p->shard->index]);
     } else if (what == 'R') {
         configure(configurations[rest.len % 3]);
+    } else if (what == 'S') {
+        is_stalled = !is_stalled;
     } else if (what == 'T') {
         pass(rest.len < 10 ? (double)rest.len : 10);
     }
@@ -110,6 +121,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fixture.pieces = (data[0] & 1) == 0 ? WHOLE : BYTE_BY_BYTE;
     configure(configurations[0]);
     last_reply[0] = '\0';
+    is_stalled = false;
     for (size_t i = 0; i < PEOPLE; i++)
         people[i] = connect_client(i);
     play(bytes_of((const char *)data + 1, size - 1), run_step);

@@ -277,16 +277,20 @@ Test(waiting, maximum_counts_the_messages_that_are_sent)
 
 Test(waiting, reload_keeps_equal_rules_and_flushes_changed_ones)
 {
+    const char *text;
+
     begin(EVERY);
     publish("p.a", "1");
     publish("p.a", "2");
     configure(EVERY);
     publish("p.a", "3");
-    cr_expect_str_eq(heard(reader), MSG("p.a", "1"));
+    cr_expect_eq(count_of(heard(reader), "MSG "), 1);
     configure("");
     publish("p.a", "4");
     pass(1.5);
-    cr_expect_str_eq(heard(reader), MSG("p.a", "3") MSG("p.a", "4"));
+    text = heard(reader); /* with an INFO */
+    cr_expect_eq(count_of(text, "MSG "), 2);
+    cr_expect(strstr(text, MSG("p.a", "3")) == text && count_of(text, MSG("p.a", "4")) == 1);
     cr_expect_not(reader->peer.has_slow_rule);
 }
 
