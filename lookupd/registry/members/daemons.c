@@ -161,7 +161,8 @@ static bool is_contradicted(const struct registry *registry, const struct incide
             incident->kind == INCIDENT_REPLACED || incident->kind == INCIDENT_DISMISSED);
 }
 
-static void take_incidents(const struct member *member, const json_t *list)
+/* Returns whether some are new, and about nodes. */
+static bool take_incidents(const struct member *member, const json_t *list)
 {
     struct registry *registry = member->session->registry;
     bool has_news_of_nodes = false;
@@ -175,8 +176,7 @@ static void take_incidents(const struct member *member, const json_t *list)
             incidents_add(&registry->incidents, &incident, registry->wall_ns))
             has_news_of_nodes |= incident.kind != INCIDENT_CUT_OFF;
     }
-    if (has_news_of_nodes)
-        lost_nodes_restore(registry);
+    return has_news_of_nodes;
 }
 
 static void take_message(struct member *member, struct other_daemon *daemon, const json_t *message)
@@ -195,8 +195,13 @@ static void take_message(struct member *member, struct other_daemon *daemon, con
     } else if (json_object_get(message, "incidents") != NULL) {
         if (upto <= daemon->seen)
             return; /* the same answer came through another node */
-        take_incidents(member, json_object_get(message, "incidents"));
+        daemon->has_news_of_nodes |= take_incidents(member, json_object_get(message, "incidents"));
         daemon->seen = upto;
+    }
+    /* Only after the last batch: it looks at all incidents of a day, and a later one may end what an earlier one began. */
+    if (daemon->has_news_of_nodes && daemon->seen >= json_read_number(message, "last")) {
+        daemon->has_news_of_nodes = false;
+        lost_nodes_restore(member->session->registry);
     }
     /* The question also tells a new daemon of this one. */
     if (is_new || json_read_number(message, "last") > daemon->seen)

@@ -39,7 +39,8 @@ struct other_daemon {
     uint64_t first_heard_ns;
     uint64_t heard_ns;
     uint64_t heard_wall_ns;
-    uint64_t seen; /* its incidents up to this number have arrived */
+    uint64_t seen;          /* its incidents up to this number have arrived */
+    bool has_news_of_nodes; /* among them, and the tombstones do not show that yet */
 };
 
 /* All zero: none. */
