@@ -9,7 +9,7 @@ const { startCrowd } = require('./crowd');
 const { startScene } = require('./scene');
 
 const STEP_MS_MAX = 1500; // processor time for one step of a person; usually a tenth of it
-const VIEWS = ['', 'nodes', 'nodes/eu-1-a', 'clients', 'subjects', 'subjects/orders.%3E', 'services', 'services/stock'];
+const VIEWS = ['', 'nodes', 'nodes/eu-1-a', 'clients', 'subjects', 'subjects/orders.%3E', 'services', 'services/stock', 'events'];
 
 const cluster = new Cluster();
 let scene;
@@ -180,7 +180,7 @@ test('page asks for a login if the daemon wants one', async () => {
     await page.sees('The lookup daemon wants a login.');
     await page.logInAs(OPERATOR);
     await page.press('Log in');
-    await page.sees('No node is registered.', '.caution');
+    await page.sees('No node is registered.', '.problems');
 });
 
 test('right node is drained if two clusters have one of the same name', async () => {
