@@ -161,6 +161,13 @@ describe("manifests", () => {
       assert.ok(Number(/advertise_after: "(\d+)s"/.exec(conf)?.[1]) > delay + period);
     }
   });
+  it("keep the incidents of lookup daemons in a folder that they can write", () => {
+    const conf = find(rendered.default, "ConfigMap", "shop-natter-lookupd").data["lookupd.conf"];
+    const [{ spec }] = pods(rendered.default).filter(({ name }) => name.endsWith("-lookupd"));
+    const mount = spec.containers[0].volumeMounts.find(({ mountPath }) => conf.includes(`incidents_file: "${mountPath}/`));
+    assert.ok(!mount.readOnly && spec.volumes.find(({ name }) => name === mount.name).emptyDir);
+  });
+
   it("have pods that satisfy the restricted Pod Security Standard", () => {
     for (const [set, objects] of Object.entries(rendered)) {
       for (const { name, spec } of pods(objects)) {
