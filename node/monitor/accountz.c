@@ -12,6 +12,27 @@
 
 #define ACCOUNT_NAMES_SIZE 8192 /* for the parameter "acc" of /accstatz */
 
+void put_last_values(struct page *page, const struct last_value_stats *stats)
+{
+    if (stats->bytes == 0 && stats->evicted == 0 && stats->refused == 0)
+        return;
+    page_open(page, "last_values", '{');
+    page_number(page, "values", stats->values);
+    page_number(page, "deletions", stats->deletions);
+    page_number(page, "bytes", stats->bytes);
+    page_number(page, "evicted", stats->evicted);
+    page_number(page, "refused", stats->refused);
+    page_close(page, '}');
+}
+
+static void put_last_values_of(struct page *page, const struct account *account)
+{
+    struct last_value_stats stats = {0};
+
+    last_values_add_stats(account, &stats);
+    put_last_values(page, &stats);
+}
+
 /* --- /accountz --------------------------------------------------------------------------------- */
 
 /* <name>: NULL if the details are the whole page. */
@@ -35,6 +56,7 @@ static void put_account_detail(struct request *request, const char *name, struct
     page_number(page, "client_connections", atomic_load(&account->connections));
     page_number(page, "subscriptions", interest.held);
     put_terms(page, request->facts.options, account);
+    put_last_values_of(page, account);
     page_open(page, "sublist_stats", '{');
     put_interest_counts(page, &interest);
     page_close(page, '}');
@@ -178,6 +200,7 @@ static void put_account(struct request *request, struct account *account,
     /* only in natter: what slows down or endangers other accounts */
     page_number(page, "heavy_work_ms", atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_A_MS);
     page_number(page, "subscription_bytes", atomic_load(&account->subscription_bytes));
+    put_last_values_of(page, account);
     put_losses(page, &account->losses);
     page_close(page, '}');
 }

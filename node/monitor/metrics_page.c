@@ -45,6 +45,38 @@ static const struct metric metrics[] = {
 };
 
 #undef METRIC
+#define METRIC(name, type, field, help)                                                            \
+    {"natter_" name, type, help, offsetof(struct last_value_stats, field)}
+
+static const struct metric last_value_metrics[] = {
+    METRIC("last_values", "gauge", values, "Subjects that have a last value."),
+    METRIC("last_value_deletions", "gauge", deletions,
+           "Deletions of last values that are remembered."),
+    METRIC("last_value_bytes", "gauge", bytes, "Memory for last values and deletions."),
+    METRIC("last_values_evicted_total", "counter", evicted,
+           "Last values and deletions that were evicted at a limit."),
+    METRIC("last_values_refused_total", "counter", refused,
+           "Messages that could not be stored as last values."),
+};
+
+#undef METRIC
+
+/* Only accounts with the option last_value. */
+static void put_last_value_metric(const struct accounts *accounts, const struct metric *metric,
+                                  struct buffer *out)
+{
+    metrics_put_head(out, metric->name, metric->type, metric->help);
+    for (const struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
+        struct last_value_stats stats = {0};
+
+        if (!last_values_are_kept(a))
+            continue;
+        last_values_add_stats(a, &stats);
+        buffer_put_str(out, metric->name);
+        metrics_put_label(out, "{account=", a->name);
+        buffer_printf(out, "} %llu\n", (unsigned long long)metrics_read(metric, &stats));
+    }
+}
 
 /* Only accounts that have caused heavy work: there may be thousands of accounts. */
 static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
@@ -200,6 +232,8 @@ void metrics_write(struct request *request)
     put_lost(&facts->broker->losses, out);
     put_lost_by_account(&facts->broker->accounts, out);
     put_heavy_work(&facts->broker->accounts, out);
+    for (size_t i = 0; i < sizeof last_value_metrics / sizeof last_value_metrics[0]; i++)
+        put_last_value_metric(&facts->broker->accounts, &last_value_metrics[i], out);
     tls_report_write(&facts->certificates, "natter_", out);
     metrics_put_log_events(out, "natter_log_events_total");
     metrics_put_lost_lines(out, "natter_log_lost_lines_total");

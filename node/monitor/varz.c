@@ -302,12 +302,17 @@ static void put_unsupported(struct page *page)
 /* Lookup daemons report these as problems: see lookupd/registry/members/condition.h. */
 static void put_condition(struct page *page, const struct monitor_facts *facts)
 {
+    struct last_value_stats last_values = {0};
+
+    for (const struct account *a = facts->broker->accounts.first; a != NULL; a = accounts_next(a))
+        last_values_add_stats(a, &last_values);
     page_open(page, "natter", '{');
     page_flag(page, "reload_refused", facts->is_reload_refused);
     page_number(page, "memory_used", facts->memory_used_bytes);
     page_number(page, "memory_limit", facts->memory_limit_bytes);
     page_number(page, "members", facts->members);
     page_number(page, "members_unreachable", facts->members_unreachable);
+    put_last_values(page, &last_values);
     put_losses(page, &facts->broker->losses);
     page_close(page, '}');
 }

@@ -2,6 +2,7 @@
 #include "lib/base/log.h"
 #include "lib/nats/version.h"
 #include "node/broker/shard/lost.h"
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 #include "tests/unit/monitor/get_page.h"
@@ -334,6 +335,30 @@ Test(endpoints, lost_messages_are_shown_for_the_node_and_each_account)
     cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$G"), "\"rate_limit\": 4"), 1);
     cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$G"), "too_large"), 0);
     cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$SYS"), "rate_limit"), 0);
+}
+
+Test(endpoints, last_values_are_shown_for_the_node_and_their_account)
+{
+    static const char *const subjects[] = {"a", "b", "c"};
+    static const char *const paths[] = {"/varz", "/accountz?acc=$G", "/accstatz?unused=1"};
+    uint64_t number;
+
+    configure("last_value: [ \"*\" ], authorization { limits { max_last_values: 2 } }");
+    for (int i = 0; i < 3; i++) {
+        struct last_value value = {.subject = bytes_of_str(subjects[i]),
+                                   .payload = bytes_of_str("1")};
+
+        last_values_put(&fixture.broker.global, &value, fixture.now_ns, &number);
+    }
+    expect_line("natter_last_values{account=\"$G\"} 2");
+    expect_line("natter_last_values_evicted_total{account=\"$G\"} 1");
+    cr_expect_eq(count_of(get_text("/metrics"), "natter_last_value_bytes{"), 1);
+    for (int i = 0; i < 3; i++) {
+        cr_expect_eq(count_of(get_text(paths[i]), "\"values\": 2,"), 1, "%s", paths[i]);
+        cr_expect_eq(count_of(get_text(paths[i]), "\"evicted\": 1,"), 1, "%s", paths[i]);
+    }
+    cr_expect_eq(count_of(get_text("/accountz?acc=$SYS"), "last_values"), 0);
+    cr_expect_eq(count_of(get_text("/subsz?subs=1"), "\"sid\""), 0);
 }
 
 Test(endpoints, metrics_show_the_counters)
