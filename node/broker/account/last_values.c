@@ -14,18 +14,20 @@ static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for 
 #define NO_RULE (-1)
 
 /* For each entry: its slot in the table, and what malloc() adds. */
-#define OVERHEAD_BYTES 32
+#define OVERHEAD_BYTES 40
 
 #define MEMORY_SHARE 2        /* all stores together may have this part of the node's memory */
 #define SMALL_MEMORY_SHARE 16 /* a store with less may grow while memory is short */
 
+#define TRIM_BYTES_MIN (UINT64_C(8) << 20) /* less is not worth returning to the system */
+
 /* A large value may need more room than this makes. last_values_tick() evicts the rest. */
 #define EVICTIONS_A_CHANGE_MAX 64
 
-/* The work of last_values_tick(), in estimated nanoseconds. */
+/* The work of last_values_tick(), in estimated nanoseconds. In a large store, most of it is waiting for memory. */
 #define TICK_WORK_NS 500000
-#define WORK_NS_A_SEARCH 300
-#define WORK_NS_A_REMOVAL 2000
+#define WORK_NS_A_SEARCH 700
+#define WORK_NS_A_REMOVAL 5000
 #define WORK_NS_A_RULE 20
 
 /* Marks the node's own subscriptions. Other servers give a weight only to queue groups. */
@@ -551,11 +553,24 @@ static void tick_store(struct last_value_store *store, int64_t *work_ns)
         *work_ns -= WORK_NS_A_REMOVAL;
 }
 
+/* Freed entries stay resident, and count as used memory. While that is short, entries that were replaced may be the reason. */
+static void ask_for_trim(struct last_values *all)
+{
+    if (all->bytes > all->peak_bytes)
+        all->peak_bytes = all->bytes;
+    if (all->peak_bytes < TRIM_BYTES_MIN ||
+        (all->bytes > all->peak_bytes / 2 && !atomic_load(&all->is_memory_short)))
+        return;
+    all->peak_bytes = all->bytes;
+    atomic_store(&all->wants_trim, true);
+}
+
 void last_values_tick(struct last_values *all, uint64_t now_ns)
 {
     int64_t work_ns = TICK_WORK_NS;
 
     last_values_lock(all, now_ns);
+    ask_for_trim(all);
     for (struct last_value_store *store = all->first; store != NULL; store = store->next) {
         if (store->stats.bytes > all->largest->stats.bytes)
             all->largest = store;

@@ -5,7 +5,7 @@
  *
  * Threads    Any, unless noted. The stores of all accounts share one lock, which each function takes for itself. Callbacks run under
  *            it, and must not call this module.
- * Memory     About 110 bytes for each value, besides subject and payload. Replacing a value by one of similar size allocates nothing.
+ * Memory     About 125 bytes for each value, besides subject and payload. Replacing a value by one of similar size allocates nothing.
  * Limits     Number and bytes for each account (last_value_option.h), and half of the node's memory for all accounts together, where the
  *            largest store gives way. Deletions count, too. At a limit the store evicts its deletions, then its oldest values. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LAST_VALUES_H
@@ -48,11 +48,13 @@ struct last_values {
     _Atomic uint64_t due_ns;       /* of last_values_tick(); UINT64_MAX: never */
     _Atomic uint64_t memory_bytes; /* see last_values_set_memory() */
     _Atomic bool is_memory_short;
+    _Atomic bool wants_trim; /* much memory was freed; the runtime clears this */
 
     /* under the lock */
     uint64_t number; /* of the last change */
     int64_t now_ns;  /* the latest time that any shard has passed */
     uint64_t bytes;
+    uint64_t peak_bytes; /* since <wants_trim> was set */
     struct last_value_store *first;
     struct last_value_store *largest; /* as far as known */
     struct last_value_store *ticked;  /* last_values_tick() goes on here; NULL: with the first */
@@ -94,7 +96,7 @@ bool last_values_get(struct account *account, struct bytes subject, uint64_t now
  * that does not change. So the cursor takes LAST_VALUE_BATCH matches at a time in the order of their subjects, and sorts only these by age.
  *
  * The pattern is copied. Returns NULL when out of memory. A cursor may change its thread between calls, and survives reloads. The store
- * does not know its cursors, so they cost others nothing. Its size is constant: about 150 bytes and the pattern, and 5 KiB more if it
+ * does not know its cursors, so they cost others nothing. Its size is constant: about 100 bytes and the pattern, and 4 KiB more if it
  * has to sort. */
 #define LAST_VALUE_BATCH 128
 struct last_value_cursor *last_values_open(struct account *account, struct bytes pattern,

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/session/turn.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
@@ -227,6 +228,14 @@ static void worker_receive(struct worker *worker)
         worker_release_paused(worker);
 }
 
+static void trim_after_last_values(struct worker *worker)
+{
+    _Atomic bool *is_wanted = &worker->shard.broker->accounts.last_values.wants_trim;
+
+    if (atomic_load_explicit(is_wanted, memory_order_relaxed) && atomic_exchange(is_wanted, false))
+        worker_trim_soon(worker);
+}
+
 static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
     struct worker *worker = watcher->data;
@@ -240,6 +249,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     if (worker->pressure.budget.level == MEMORY_CRITICAL)
         connection_drop_unsent(worker);
     trim_if_short(worker);
+    trim_after_last_values(worker);
     turn_end(shard);
     shard_rings_publish(worker->shard_rings);
     reschedule_ticker(worker);

@@ -61,10 +61,10 @@ Test(last_value_read, invalid_entries_are_rejected)
         cr_expect_null(build_auth(text), "%s", text);
         cr_expect_not_null(strstr(complaints, rows[i][1]), "%s: %s", text, complaints);
     }
-    len = sprintf(text, "last_value: [");
+    len = snprintf(text, sizeof text, "last_value: [");
     for (int i = 0; i <= LAST_VALUE_RULES_MAX; i++)
-        len += sprintf(text + len, " a,");
-    sprintf(text + len, "]");
+        len += snprintf(text + len, sizeof text - (size_t)len, " a,");
+    snprintf(text + len, sizeof text - (size_t)len, "]");
     cr_expect_null(build_auth(text));
     cr_expect_not_null(strstr(complaints, "more than 256 entries"), "%s", complaints);
 }

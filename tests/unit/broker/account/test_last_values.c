@@ -236,6 +236,7 @@ Test(last_values, large_values_make_room_in_steps_and_too_large_ones_are_refused
 Test(last_values, largest_store_gives_way_at_half_of_the_nodes_memory)
 {
     struct account *greedy;
+    uint64_t kept;
 
     begin("accounts { A { " PRICES "}, B { " PRICES "} }");
     last_values_set_memory(&fixture.broker.accounts.last_values, 200000, false);
@@ -250,9 +251,14 @@ Test(last_values, largest_store_gives_way_at_half_of_the_nodes_memory)
     last_values_set_memory(&fixture.broker.accounts.last_values, 200000, true);
     cr_expect_not(put("p.new", "1"));
     cr_expect(put(numbered(1999, 2), "2"));
+    kept = stats().values - 1; /* one makes room for the next value */
     account = broker_account(&fixture.broker, bytes_of_str("B"));
     cr_expect(put("p.new", "1"));
     cr_expect_eq(stats().values, 51);
+    for (int i = 0; i < 100; i++)
+        put(numbered(100 + i, 1), "");
+    account = greedy;
+    cr_expect_eq(stats().values, kept, "deletions of another account push out no values");
 }
 
 Test(last_values, values_expire_by_their_first_rule_and_are_freed_without_traffic)
@@ -277,8 +283,11 @@ Test(last_values, values_expire_by_their_first_rule_and_are_freed_without_traffi
 Test(last_values, many_values_expire_in_many_short_steps)
 {
     begin(LIMITS("max_last_value_age: 1s"));
-    put_many(MANY, 1);
-    cr_expect_gt(tick_for(3), MANY / 500);
+    put_many(4 * MANY, 1);
+    tick_for(0);
+    cr_expect_not(fixture.broker.accounts.last_values.wants_trim);
+    cr_expect_gt(tick_for(3), 4 * MANY / 100);
+    cr_expect(fixture.broker.accounts.last_values.wants_trim);
     cr_expect_eq(stats().bytes, 0);
 }
 
