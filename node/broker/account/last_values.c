@@ -21,7 +21,7 @@ static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for 
 
 #define TRIM_BYTES_MIN (UINT64_C(8) << 20) /* less is not worth returning to the system */
 
-/* A large value may need more room than this makes. last_values_tick() evicts the rest. */
+/* A large value may need more room than this makes. Later changes and last_values_tick() evict the rest. */
 #define EVICTIONS_A_CHANGE_MAX 64
 
 /* The work of last_values_tick(), in estimated nanoseconds. In a large store, most of it is waiting for memory. */
@@ -226,6 +226,16 @@ static bool evict_one(struct last_value_store *store)
     return true;
 }
 
+/* False if there was no need. */
+static bool evict_some(struct last_value_store *store)
+{
+    int count = 0;
+
+    while (count < EVICTIONS_A_CHANGE_MAX && evict_one(store))
+        count++;
+    return count > 0;
+}
+
 /* Returns why the store cannot take an entry of <bytes> in place of <old>, which may be NULL. NULL: it can. */
 static const char *why_no_room(const struct last_value_store *store, const struct stored_value *old,
                                uint64_t bytes)
@@ -322,7 +332,6 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     size_t payload_len = last_value_is_deletion(c->value) ? 0 : c->value->payload.len;
     struct stored_value *v = c->old;
     const char *why = NULL;
-    int evictions = 0;
 
     if (v != NULL && fits_into(v, payload_len)) {
         remove_by_age(store, v);
@@ -330,6 +339,7 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
         v->payload_len = (uint32_t)payload_len;
     } else if ((v = allocate_entry(store, c, payload_len, &why)) == NULL) {
         refuse_change(store, c, why);
+        evict_some(store);
         return false;
     }
     v->key = c->key;
@@ -340,9 +350,7 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     if (payload_len > 0)
         memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
     add_by_age(store, v);
-    while (evictions < EVICTIONS_A_CHANGE_MAX && evict_one(store))
-        evictions++;
-    return evictions == 0 || stored_find(store, c->value->subject) != NULL;
+    return !evict_some(store) || stored_find(store, c->value->subject) != NULL;
 }
 
 /* False if the option does not name the subject. */

@@ -215,6 +215,7 @@ Test(last_values, limit_evicts_deletions_first_and_then_the_oldest_values)
 Test(last_values, large_values_make_room_in_steps_and_too_large_ones_are_refused)
 {
     static char large[110000];
+    uint64_t refused;
 
     begin(LIMITS("max_last_value_bytes: 100k"));
     put_many(1000, 1);
@@ -222,6 +223,9 @@ Test(last_values, large_values_make_room_in_steps_and_too_large_ones_are_refused
     memset(large, 'x', 50000);
     cr_expect(put("p.a", large));
     cr_expect_not(put("p.b", large), "the store is still too large");
+    for (int i = 0; !put("p.b", large); i++)
+        cr_assert_lt(i, 10, "refused messages make room, too");
+    refused = stats().refused;
     tick_for(1);
     cr_expect_leq(stats().bytes, 100000);
     memset(large, 'x', 100000);
@@ -230,7 +234,7 @@ Test(last_values, large_values_make_room_in_steps_and_too_large_ones_are_refused
     memcpy(large, "p.", 2);
     large[LAST_VALUE_SUBJECT_MAX + 1] = '\0';
     cr_expect_not(put(large, "1"));
-    cr_expect_eq(stats().refused, 3);
+    cr_expect_eq(stats().refused, refused + 2);
 }
 
 Test(last_values, largest_store_gives_way_at_half_of_the_nodes_memory)
