@@ -87,13 +87,15 @@ static json_t *statsz_to_json(const struct event_statsz *of)
     json_t *statsz;
 
     clock_write(of->started_wall_ns, start);
-    statsz = json_pack("{s:s,s:o,s:o,s:f,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "start", start, "mem",
-                       number_to_json(of->mem_bytes), "cores", number_to_json(of->cores), "cpu",
-                       of->cpu_percent, "connections", number_to_json(of->connections),
+    statsz = json_pack("{s:s,s:o,s:o,s:f,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "start", start,
+                       "mem", number_to_json(of->mem_bytes), "cores", number_to_json(of->cores),
+                       "cpu", of->cpu_percent, "connections", number_to_json(of->connections),
                        "total_connections", number_to_json(of->total_connections),
                        "active_accounts", number_to_json(of->active_accounts), "subscriptions",
                        number_to_json(of->subscriptions), "sent", traffic_to_json(&of->sent),
-                       "received", traffic_to_json(&of->received), "slow_consumers",
+                       "sent_to_clients", traffic_to_json(&of->sent_to_clients), "received",
+                       traffic_to_json(&of->received), "received_from_clients",
+                       traffic_to_json(&of->received_from_clients), "slow_consumers",
                        number_to_json(of->slow_consumers));
     if (statsz == NULL)
         return NULL;

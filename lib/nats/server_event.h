@@ -53,6 +53,8 @@ struct event_statsz {
     uint64_t subscriptions;
     struct event_traffic sent;
     struct event_traffic received;
+    struct event_traffic sent_to_clients; /* parts of these */
+    struct event_traffic received_from_clients;
     uint64_t slow_consumers;
     const struct event_route *routes;
     size_t route_count;

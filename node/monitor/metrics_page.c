@@ -4,6 +4,7 @@
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/system_account/system_account.h"
 #include "node/monitor/pages.h"
 
 #include <stddef.h>
@@ -33,6 +34,14 @@ static const struct metric metrics[] = {
     METRIC("cluster_members", "gauge", members, "Nodes of the cluster, this one included."),
     METRIC("cluster_members_unreachable", "gauge", members_unreachable,
            "Nodes of the cluster that this node has no route to."),
+    METRIC("route_in_msgs_total", "counter", of_routes.in_msgs,
+           "Messages received from other nodes and lookup daemons."),
+    METRIC("route_in_bytes_total", "counter", of_routes.in_bytes,
+           "Bytes of messages received from other nodes and lookup daemons."),
+    METRIC("route_out_msgs_total", "counter", of_routes.out_msgs,
+           "Messages sent to other nodes and lookup daemons."),
+    METRIC("route_out_bytes_total", "counter", of_routes.out_bytes,
+           "Bytes of messages sent to other nodes and lookup daemons."),
     METRIC("leafnodes", "gauge", leafnodes, "Connected leaf nodes and hubs."),
     METRIC("leafnode_in_msgs_total", "counter", of_leafs.in_msgs,
            "Messages received from leaf nodes and hubs."),
@@ -77,6 +86,18 @@ static void put_last_value_metric(const struct accounts *accounts, const struct 
         buffer_printf(out, "} %llu\n", (unsigned long long)metrics_read(metric, &stats));
     }
 }
+
+#define METRIC(field, help)                                                                        \
+    {"natter_client_" #field "_total", "counter", help, offsetof(struct shard_stats, field)}
+
+static const struct metric client_metrics[] = {
+    METRIC(in_msgs, "Messages received from clients."),
+    METRIC(in_bytes, "Bytes of messages received from clients."),
+    METRIC(out_msgs, "Messages sent to clients."),
+    METRIC(out_bytes, "Bytes of messages sent to clients."),
+};
+
+#undef METRIC
 
 /* Only accounts that have caused heavy work: there may be thousands of accounts. */
 static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
@@ -200,6 +221,7 @@ void metrics_write(struct request *request)
 {
     const struct monitor_facts *facts = &request->facts;
     const struct cluster *cluster = facts->broker->cluster;
+    struct shard_stats of_clients = system_client_traffic(facts->broker, &facts->usage.sum);
     struct buffer *out = &request->reply.body;
 
     request->reply.content_type = METRICS_CONTENT_TYPE;
@@ -215,6 +237,8 @@ void metrics_write(struct request *request)
     metrics_put_head(out, "natter_cpu_percent", "gauge", "Processor use; 100 is one processor.");
     buffer_printf(out, "natter_cpu_percent %g\n", facts->usage.cpu_percent);
     metrics_put_struct(out, metrics, sizeof metrics / sizeof metrics[0], facts);
+    metrics_put_struct(out, client_metrics, sizeof client_metrics / sizeof client_metrics[0],
+                       &of_clients);
     put_alone(facts->admission, out);
     metrics_put_single(out, "natter_ready", "gauge", "1 if clients can connect.",
                        facts->unready == NULL);

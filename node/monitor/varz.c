@@ -5,6 +5,7 @@
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/system_account/system_account.h"
 #include "node/monitor/pages.h"
 
 #include <stddef.h>
@@ -263,17 +264,12 @@ static uint64_t subtract(uint64_t sum, uint64_t of_routes, uint64_t of_leafs)
 
 static void put_client_traffic(struct page *page, const struct monitor_facts *facts)
 {
-    const struct shard_stats *sum = &facts->usage.sum;
-    const struct shard_stats *routes = &facts->of_routes;
-    const struct shard_stats *leafs = &facts->of_leafs;
+    struct shard_stats of_clients = system_client_traffic(facts->broker, &facts->usage.sum);
 
-    page_number(page, "in_client_msgs", subtract(sum->in_msgs, routes->in_msgs, leafs->in_msgs));
-    page_number(page, "in_client_bytes",
-                subtract(sum->in_bytes, routes->in_bytes, leafs->in_bytes));
-    page_number(page, "out_client_msgs",
-                subtract(sum->out_msgs, routes->out_msgs, leafs->out_msgs));
-    page_number(page, "out_client_bytes",
-                subtract(sum->out_bytes, routes->out_bytes, leafs->out_bytes));
+    page_number(page, "in_client_msgs", of_clients.in_msgs);
+    page_number(page, "in_client_bytes", of_clients.in_bytes);
+    page_number(page, "out_client_msgs", of_clients.out_msgs);
+    page_number(page, "out_client_bytes", of_clients.out_bytes);
 }
 
 /* Splits a counter by the kind of connection. */

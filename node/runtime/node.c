@@ -122,6 +122,10 @@ static void on_info_changed(void *arg)
 
 void node_measure(struct node *node, struct usage *out)
 {
+    struct shard *home = &node->workers[SHARD_HOME].shard;
+
+    /* Callers subtract the current counters of routes. With an older sum, the rest could go back. */
+    usage_publish(&home->shown, &home->stats);
     meter_read(&node->meter, out);
     add_shard_stats(node, &out->sum);
 }

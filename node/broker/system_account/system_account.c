@@ -3,6 +3,7 @@
 #include "lib/base/log.h"
 #include "lib/nats/server_event.h"
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/client_events.h"
@@ -27,6 +28,26 @@ uint64_t system_count_subscriptions(const struct broker *broker)
     for (const struct route *r = routes; r != NULL; r = r->next)
         count -= route_interest_count(r);
     return count;
+}
+
+static uint64_t subtract(uint64_t sum, uint64_t part)
+{
+    return sum > part ? sum - part : 0;
+}
+
+struct shard_stats system_client_traffic(const struct broker *broker, const struct shard_stats *sum)
+{
+    struct shard_stats others = leafnodes_traffic(broker->leafnodes);
+
+    if (broker->cluster != NULL) {
+        struct shard_stats routes = cluster_traffic(broker->cluster);
+
+        usage_sum(&others, &routes);
+    }
+    return (struct shard_stats){.in_msgs = subtract(sum->in_msgs, others.in_msgs),
+                                .in_bytes = subtract(sum->in_bytes, others.in_bytes),
+                                .out_msgs = subtract(sum->out_msgs, others.out_msgs),
+                                .out_bytes = subtract(sum->out_bytes, others.out_bytes)};
 }
 
 /* Counts accounts with connections, and always "$G". */
@@ -66,6 +87,7 @@ char *system_account_write_statsz(struct system_account *system)
     uint32_t others = cluster == NULL ? 0 : cluster->registered_count;
     struct event_route *routes = calloc(others + 1, sizeof *routes);
     struct usage usage = {0};
+    struct shard_stats of_clients;
     struct event_statsz statsz;
     char name[CLUSTER_NAME_MAX + 1];
     struct event_source source;
@@ -75,6 +97,7 @@ char *system_account_write_statsz(struct system_account *system)
         return NULL;
     if (system->callbacks.measure != NULL)
         system->callbacks.measure(system->callbacks.arg, &usage);
+    of_clients = system_client_traffic(broker, &usage.sum);
     statsz = (struct event_statsz){
         .started_wall_ns = usage.started_wall_ns,
         .mem_bytes = usage.mem_bytes,
@@ -86,6 +109,8 @@ char *system_account_write_statsz(struct system_account *system)
         .subscriptions = system_count_subscriptions(broker),
         .sent = {usage.sum.out_msgs, usage.sum.out_bytes},
         .received = {usage.sum.in_msgs, usage.sum.in_bytes},
+        .sent_to_clients = {of_clients.out_msgs, of_clients.out_bytes},
+        .received_from_clients = {of_clients.in_msgs, of_clients.in_bytes},
         .slow_consumers = usage.sum.slow_consumers,
         .routes = routes,
         .route_count = list_routes(cluster, routes),

@@ -474,6 +474,9 @@ Test(endpoints_with_routes, varz_separates_client_and_route_traffic)
     expect_number(page, "in_client_bytes", 4);
     expect_number(page, "out_msgs", 3);
     expect_number(page, "out_client_msgs", 2);
+    get_text("/metrics");
+    expect_line("natter_client_in_msgs_total 2");
+    expect_line("natter_route_in_bytes_total 5");
 }
 
 Test(endpoints_with_routes, varz_separates_stale_routes)

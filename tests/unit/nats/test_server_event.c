@@ -66,6 +66,8 @@ Test(server_event, statsz_has_the_same_fields_as_nats_server)
                                   .subscriptions = 87,
                                   .sent = {5, 6},
                                   .received = {7, 8},
+                                  .sent_to_clients = {1, 2},
+                                  .received_from_clients = {3, 4},
                                   .slow_consumers = 9,
                                   .routes = routes,
                                   .route_count = 2,
@@ -76,7 +78,8 @@ Test(server_event, statsz_has_the_same_fields_as_nats_server)
         "{\"server\":" SOURCE ",\"statsz\":{\"start\":\"2026-11-30T22:50:00.000Z\","
         "\"mem\":12496896,\"cores\":2,\"cpu\":12.5,\"connections\":3,\"total_connections\":4,"
         "\"active_accounts\":1,\"subscriptions\":87,\"sent\":{\"msgs\":5,\"bytes\":6},"
-        "\"received\":{\"msgs\":7,\"bytes\":8},\"slow_consumers\":9,\"routes\":["
+        "\"sent_to_clients\":{\"msgs\":1,\"bytes\":2},\"received\":{\"msgs\":7,\"bytes\":8},"
+        "\"received_from_clients\":{\"msgs\":3,\"bytes\":4},\"slow_consumers\":9,\"routes\":["
         "{\"rid\":5,\"name\":\"sb\",\"sent\":{\"msgs\":3,\"bytes\":1610},"
         "\"received\":{\"msgs\":2,\"bytes\":1142},\"pending\":7},"
         "{\"rid\":6,\"name\":\"sc\",\"sent\":{\"msgs\":0,\"bytes\":0},"

@@ -281,9 +281,12 @@ Test(system_account, statsz_numbers_are_correct)
     text = answer_to(REQUEST ".STATSZ", "");
     cr_expect_eq(count_of(text, "\"connections\":1,\"total_connections\":2,"), 1, "%s", text);
     cr_expect_eq(count_of(text, "\"subscriptions\":2,"), 1, "URLs of this node only");
-    cr_expect_eq(count_of(text, "\"sent\":{\"msgs\":2,\"bytes\":7},"
-                                "\"received\":{\"msgs\":4,\"bytes\":8},\"slow_consumers\":0"),
-                 1);
+    cr_expect_eq(
+        count_of(text, "\"sent\":{\"msgs\":2,\"bytes\":7},"
+                       "\"sent_to_clients\":{\"msgs\":1,\"bytes\":4},"
+                       "\"received\":{\"msgs\":4,\"bytes\":8},"
+                       "\"received_from_clients\":{\"msgs\":2,\"bytes\":4},\"slow_consumers\":0"),
+        1);
     cr_expect_eq(count_of(text, "\"mem\":4194304,\"cores\":2,\"cpu\":12.5,"), 1);
     cr_expect_eq(count_of(text, "\"start\":\"2026-11-30T22:50:00.000Z\""), 1);
     cr_expect_eq(count_of(text, "\"time\":\"2026-11-30T22:55:26.123Z\""), 1);
@@ -314,7 +317,8 @@ Test(system_account_over_shards, statsz_counts_all_shards)
     cr_expect_eq(count_of(text, "\"connections\":2"), 1);
     cr_expect_eq(count_of(text, "\"subscriptions\":1,"), 1);
     cr_expect_eq(count_of(text, "\"sent\":{\"msgs\":1,\"bytes\":2},"
-                                "\"received\":{\"msgs\":2,\"bytes\":2},\"slow"),
+                                "\"sent_to_clients\":{\"msgs\":1,\"bytes\":2},"
+                                "\"received\":{\"msgs\":2,\"bytes\":2},"),
                  1);
 }
 
