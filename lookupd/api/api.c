@@ -20,6 +20,7 @@ static const struct route routes[] = {
     {HTTP_POST, ROLE_OPERATOR, "/nodes/*/tombstone", api_nodes_tombstone},
     {HTTP_POST, ROLE_OPERATOR, "/nodes/*/dismiss", api_nodes_dismiss},
     {HTTP_GET, ROLE_VIEWER, "/clients", api_clients},
+    {HTTP_GET, ROLE_VIEWER, "/routes", api_routes},
     {HTTP_GET, ROLE_VIEWER, "/leafnodes", api_leafnodes},
     {HTTP_GET, ROLE_VIEWER, "/traffic", api_traffic},
     {HTTP_GET, ROLE_VIEWER, "/history", api_history},

@@ -10,6 +10,16 @@
 
 /* --- JSON of a node and of a tombstone -------------------------------------------------------- */
 
+static void put_counters(struct buffer *out, const char *part,
+                         const uint64_t counters[LOAD_COUNTERS])
+{
+    for (unsigned i = 0; i < LOAD_COUNTERS; i++) {
+        buffer_printf(out, ",\"%s_%s%s\":", i == LOAD_IN_MSGS || i == LOAD_IN_BYTES ? "in" : "out",
+                      part, i < LOAD_IN_BYTES ? "msgs" : "bytes");
+        buffer_put_u64(out, counters[i]);
+    }
+}
+
 static void put_load(struct buffer *out, const struct load *load)
 {
     if (load->at_wall_ns == 0) {
@@ -21,10 +31,9 @@ static void put_load(struct buffer *out, const struct load *load)
     buffer_printf(out, ",\"cpu\":%g", load->cpu);
     json_put_number(out, ",\"mem\":", load->mem_bytes);
     json_put_number(out, ",\"slow_consumers\":", load->slow_consumers);
-    json_put_number(out, ",\"in_msgs\":", load->in_msgs);
-    json_put_number(out, ",\"out_msgs\":", load->out_msgs);
-    json_put_number(out, ",\"in_bytes\":", load->in_bytes);
-    json_put_number(out, ",\"out_bytes\":", load->out_bytes);
+    put_counters(out, "", load->all);
+    put_counters(out, "client_", load->of_clients);
+    put_counters(out, "route_", load->of_routes);
     if (*load->started != '\0')
         json_put_str(out, ",\"started\":", load->started);
     json_put_time(out, ",\"at\":", load->at_wall_ns);

@@ -1,9 +1,9 @@
 /* fuzz_answers: answers of nodes and micro-services to the lookup daemon's requests.
  *
- * The input is the answer, first to CONNZ, then to LEAFZ, TRAFFICZ and $SRV.STATS. The daemon must write valid JSON from it. */
+ * The input is the answer, first to CONNZ, then to LEAFZ, ROUTEZ, TRAFFICZ and $SRV.STATS. The daemon must write valid JSON from it. */
 #include "lib/nats/traffic_sum.h"
 #include "lookupd/api/client_rows.h"
-#include "lookupd/api/leaf_rows.h"
+#include "lookupd/api/link_rows.h"
 #include "lookupd/registry/members/instances.h"
 
 #include <assert.h>
@@ -43,15 +43,15 @@ static void check_clients(struct bytes answer)
 
 static void check_leafs(struct bytes answer)
 {
-    struct leaf_rows rows;
+    struct link_rows rows;
     struct bytes rest;
 
-    if (!leaf_rows_read(&rows, 3, answer, "a", "b"))
+    if (!link_rows_read(&rows, 3, answer, "a", "b"))
         return;
     rest = buffer_bytes(&rows.text);
     while (rest.len > 0)
         check_json(bytes_take_until(&rest, '\n'));
-    leaf_rows_fini(&rows);
+    link_rows_fini(&rows);
 }
 
 static void check_traffic(struct bytes text)

@@ -6,6 +6,8 @@
 #include <math.h>
 #include <stdlib.h>
 
+#define HOUR_STEPS ((uint64_t)HISTORY_SAMPLES * HISTORY_HOUR_STEP)
+
 /* --- nodes ------------------------------------------------------------------------------------ */
 
 static void free_node(struct history_node *node)
@@ -30,12 +32,6 @@ const struct history_node *history_find(const struct history *history, const cha
     return find_node(history, id);
 }
 
-static void forget_samples(struct history_node *node, uint32_t position)
-{
-    for (unsigned series = 0; series < HISTORY_SERIES; series++)
-        node->samples[series][position] = NAN;
-}
-
 /* NULL if memory runs out, or there are too many. */
 static struct history_node *add_node(struct history *history, const char *id, const char *name)
 {
@@ -53,8 +49,10 @@ static struct history_node *add_node(struct history *history, const char *id, co
         free_node(node);
         return NULL;
     }
-    for (uint32_t i = 0; i < HISTORY_SAMPLES; i++)
-        forget_samples(node, i);
+    for (unsigned series = 0; series < HISTORY_SERIES; series++) {
+        for (uint32_t i = 0; i < HISTORY_SAMPLES; i++)
+            node->samples[series][i] = node->hour[series][i] = NAN;
+    }
     LIST_ADD(&history->nodes, node);
     return node;
 }
@@ -64,16 +62,6 @@ static void remove_node(struct history *history, struct history_node *node)
     table_remove(&history->by_id, bytes_hash(bytes_of_str(node->id)), node);
     LIST_REMOVE(node);
     free_node(node);
-}
-
-/* Every sample has the number of connections, if it has anything. */
-static bool is_empty(const struct history_node *node)
-{
-    for (uint32_t i = 0; i < HISTORY_SAMPLES; i++) {
-        if (!isnan(node->samples[HISTORY_CONNECTIONS][i]))
-            return false;
-    }
-    return true;
 }
 
 void history_fini(struct history *history)
@@ -90,17 +78,43 @@ void history_start(struct history *history, uint64_t now_ns)
     history->due_ns = now_ns + HISTORY_INTERVAL_NS;
 }
 
+/* Of the known ones among the latest HISTORY_HOUR_STEP samples. */
+static float recent_mean(const struct history *history, const struct history_node *node,
+                         enum history_series series)
+{
+    double sum = 0;
+    unsigned count = 0;
+
+    for (uint32_t age = 0; age < HISTORY_HOUR_STEP; age++) {
+        float value = history_sample(history, node, series, age);
+
+        if (isnan(value))
+            continue;
+        sum += value;
+        count++;
+    }
+    return count == 0 ? NAN : (float)(sum / count);
+}
+
 static void begin_sample(struct history *history)
 {
+    uint64_t step = history->step + 1;
     struct history_node *next;
 
-    history->position = (history->position + 1) % HISTORY_SAMPLES;
     for (struct history_node *node = history->nodes; node != NULL; node = next) {
+        bool has_room = table_count(&history->by_id) <= HISTORY_GONE_NODES_MAX;
+
         next = node->next;
-        forget_samples(node, history->position);
-        if (is_empty(node))
+        for (enum history_series i = 0; i < HISTORY_SERIES; i++) {
+            if (step % HISTORY_HOUR_STEP == 0)
+                node->hour[i][step / HISTORY_HOUR_STEP % HISTORY_SAMPLES] =
+                    recent_mean(history, node, i);
+            node->samples[i][step % HISTORY_SAMPLES] = NAN;
+        }
+        if (step - node->step >= (has_room ? HOUR_STEPS : HISTORY_SAMPLES))
             remove_node(history, node);
     }
+    history->step = step;
 }
 
 bool history_advance(struct history *history, uint64_t now_ns, uint64_t wall_ns)
@@ -113,7 +127,7 @@ bool history_advance(struct history *history, uint64_t now_ns, uint64_t wall_ns)
     steps = (now_ns - history->due_ns) / HISTORY_INTERVAL_NS + 1;
     history->due_ns += steps * HISTORY_INTERVAL_NS;
     history->end_wall_ns = wall_ns;
-    for (uint64_t i = 0; i < steps && i < HISTORY_SAMPLES; i++)
+    for (uint64_t i = 0; i < steps && i < HOUR_STEPS; i++)
         begin_sample(history);
     return true;
 }
@@ -155,14 +169,30 @@ void history_put(struct history *history, const char *id, const char *name,
     if (report->at_ns != node->last.at_ns)
         take_report(node, report);
     for (unsigned i = 0; i < HISTORY_SERIES; i++)
-        node->samples[i][history->position] = node->current[i];
+        node->samples[i][history->step % HISTORY_SAMPLES] = node->current[i];
+    node->step = history->step;
 }
 
 float history_sample(const struct history *history, const struct history_node *node,
                      enum history_series series, uint32_t age)
 {
     assert(age < HISTORY_SAMPLES);
-    return node->samples[series][(history->position + HISTORY_SAMPLES - age) % HISTORY_SAMPLES];
+    return node->samples[series][(history->step + HISTORY_SAMPLES - age) % HISTORY_SAMPLES];
+}
+
+float history_hour_sample(const struct history *history, const struct history_node *node,
+                          enum history_series series, uint32_t age)
+{
+    assert(age < HISTORY_SAMPLES);
+    return node->hour[series][(history->step / HISTORY_HOUR_STEP + HISTORY_SAMPLES - age) %
+                              HISTORY_SAMPLES];
+}
+
+uint64_t history_hour_end_wall_ns(const struct history *history)
+{
+    uint64_t age_ns = (history->step % HISTORY_HOUR_STEP + 1) * HISTORY_INTERVAL_NS;
+
+    return history->end_wall_ns > age_ns ? history->end_wall_ns - age_ns : 0;
 }
 
 void history_check(const struct history *history)

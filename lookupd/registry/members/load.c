@@ -2,44 +2,86 @@
 
 #include "lookupd/registry/members/json_read.h"
 
-#include <stddef.h>
 #include <stdlib.h>
-
-struct field {
-    const char *object; /* inside "statsz"; NULL: a direct member of "statsz" */
-    const char *name;
-    size_t offset;
-};
-
-static const struct field fields[] = {
-    {NULL, "connections", offsetof(struct load, connections)},
-    {NULL, "total_connections", offsetof(struct load, total_connections)},
-    {NULL, "subscriptions", offsetof(struct load, subscriptions)},
-    {NULL, "mem", offsetof(struct load, mem_bytes)},
-    {NULL, "slow_consumers", offsetof(struct load, slow_consumers)},
-    {"received", "msgs", offsetof(struct load, in_msgs)},
-    {"received", "bytes", offsetof(struct load, in_bytes)},
-    {"sent", "msgs", offsetof(struct load, out_msgs)},
-    {"sent", "bytes", offsetof(struct load, out_bytes)},
-};
 
 static bool is_from_server(const json_t *message, const char *server_id)
 {
     return strcmp(json_read_text(json_object_get(message, "server"), "id"), server_id) == 0;
 }
 
-static struct load read_statsz(const json_t *statsz, uint64_t now_wall_ns)
+static void add_traffic(uint64_t counters[LOAD_COUNTERS], const json_t *object, const char *in,
+                        const char *out)
+{
+    counters[LOAD_IN_MSGS] += json_read_number(json_object_get(object, in), "msgs");
+    counters[LOAD_IN_BYTES] += json_read_number(json_object_get(object, in), "bytes");
+    counters[LOAD_OUT_MSGS] += json_read_number(json_object_get(object, out), "msgs");
+    counters[LOAD_OUT_BYTES] += json_read_number(json_object_get(object, out), "bytes");
+}
+
+static struct load_listed read_listed(const json_t *routes, const struct load_listed *last)
+{
+    struct load_listed listed = {0};
+
+    for (size_t i = 0; i < json_array_size(routes); i++) {
+        const json_t *route = json_array_get(routes, i);
+        uint64_t rid = json_read_number(route, "rid");
+
+        add_traffic(listed.counters, route, "received", "sent");
+        listed.rid_sum += rid;
+        if (rid <= last->rid_max)
+            listed.old_rid_sum += rid;
+        if (rid > listed.rid_max)
+            listed.rid_max = rid;
+    }
+    return listed;
+}
+
+static uint64_t growth(uint64_t before, uint64_t now)
+{
+    return now > before ? now - before : 0;
+}
+
+/* Divides the traffic since the last report between clients and routes. Their counters never go back. */
+static void divide_traffic(struct load *load, const struct load *last, const json_t *statsz)
+{
+    bool has_clients = json_object_get(statsz, "sent_to_clients") != NULL;
+    bool has_closed = load->listed.old_rid_sum != last->listed.rid_sum;
+    double seconds = (double)growth(last->at_wall_ns, load->at_wall_ns) / 1e9;
+    uint64_t of_clients[LOAD_COUNTERS] = {0};
+
+    add_traffic(of_clients, statsz, "received_from_clients", "sent_to_clients");
+    for (unsigned i = 0; i < LOAD_COUNTERS; i++) {
+        uint64_t clients = growth(last->of_clients[i], of_clients[i]);
+        uint64_t others = growth(clients, growth(last->all[i], load->all[i]));
+        uint64_t routes = growth(last->listed.counters[i], load->listed.counters[i]);
+        double expected = last->unlisted_rates[i] * seconds;
+        uint64_t unlisted;
+
+        if (has_closed)
+            routes = expected < (double)others ? growth((uint64_t)expected, others) : 0;
+        unlisted = growth(routes, others);
+        load->of_routes[i] = last->of_routes[i] + routes;
+        load->of_clients[i] = last->of_clients[i] + (has_clients ? clients : unlisted);
+        load->unlisted_rates[i] = last->at_wall_ns != 0 && seconds >= 1 ? (double)unlisted / seconds
+                                                                        : last->unlisted_rates[i];
+    }
+}
+
+static struct load read_statsz(const json_t *statsz, const struct load *last, uint64_t now_wall_ns)
 {
     double cpu = json_number_value(json_object_get(statsz, "cpu"));
     const char *started = json_read_text(statsz, "start");
-    struct load load = {.at_wall_ns = now_wall_ns, .cpu = cpu > 0 ? cpu : 0};
+    struct load load = {.at_wall_ns = now_wall_ns,
+                        .connections = json_read_number(statsz, "connections"),
+                        .total_connections = json_read_number(statsz, "total_connections"),
+                        .subscriptions = json_read_number(statsz, "subscriptions"),
+                        .cpu = cpu > 0 ? cpu : 0,
+                        .mem_bytes = json_read_number(statsz, "mem"),
+                        .slow_consumers = json_read_number(statsz, "slow_consumers"),
+                        .listed = read_listed(json_object_get(statsz, "routes"), &last->listed)};
 
-    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
-        const struct field *f = &fields[i];
-        const json_t *object = f->object == NULL ? statsz : json_object_get(statsz, f->object);
-
-        *(uint64_t *)((char *)&load + f->offset) = json_read_number(object, f->name);
-    }
+    add_traffic(load.all, statsz, "received", "sent");
+    divide_traffic(&load, last, statsz);
     if (strlen(started) < sizeof load.started)
         memcpy(load.started, started, strlen(started));
     return load;
@@ -74,7 +116,7 @@ bool load_read(struct bytes json, const char *server_id, uint64_t now_wall_ns, s
     bool is_good = json_is_object(statsz) && is_from_server(message, server_id);
 
     if (is_good) {
-        *out = read_statsz(statsz, now_wall_ns);
+        *out = read_statsz(statsz, out, now_wall_ns);
         *routes = read_routes(statsz);
     }
     json_decref(message);

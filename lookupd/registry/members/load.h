@@ -3,6 +3,10 @@
  * Read from the standard event "$SYS.SERVER.<id>.STATSZ", {"server":{"id",...},"statsz":{...}}.
  * nats-server and natter nodes publish it regularly and on request.
  *
+ * Each node that a message passes counts it, so only the clients' part can be added up over a cluster. nats-servers before 2.12.9
+ * do not report this part: there it is what the routes have not carried. A report lists only open routes. When one has closed, its
+ * last traffic is estimated: the other traffic that the report does not explain is assumed to be as before.
+ *
  * Threads   Any. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_LOAD_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_LOAD_H
@@ -14,6 +18,17 @@
 
 #define LOAD_TIME_SIZE 40 /* RFC 3339 with nanoseconds, and a NUL */
 
+/* Counters since the server started. */
+enum load_counter { LOAD_IN_MSGS, LOAD_OUT_MSGS, LOAD_IN_BYTES, LOAD_OUT_BYTES, LOAD_COUNTERS };
+
+/* The routes in a report. */
+struct load_listed {
+    uint64_t counters[LOAD_COUNTERS]; /* their sums */
+    uint64_t rid_sum;                 /* of their ids */
+    uint64_t rid_max;
+    uint64_t old_rid_sum; /* of the ids up to <rid_max> of the report before */
+};
+
 /* All zero until the first report. */
 struct load {
     uint64_t at_wall_ns; /* when the report arrived; 0: no report yet */
@@ -24,10 +39,13 @@ struct load {
     double cpu; /* percent of one processor */
     uint64_t mem_bytes;
     uint64_t slow_consumers;
-    uint64_t in_msgs; /* from clients and other nodes, since the server started */
-    uint64_t in_bytes;
-    uint64_t out_msgs;
-    uint64_t out_bytes;
+    uint64_t all[LOAD_COUNTERS];        /* of clients, routes and leaf nodes */
+    uint64_t of_clients[LOAD_COUNTERS]; /* a part of these; of old nats-servers, with leaf nodes */
+    uint64_t of_routes
+        [LOAD_COUNTERS]; /* another part, with routes that have closed since the first report */
+    struct load_listed listed;
+    double unlisted_rates
+        [LOAD_COUNTERS]; /* per second: what the report assigns neither to clients nor to routes */
     char started[LOAD_TIME_SIZE]; /* when the server started, in its own words; "" if unknown */
 };
 
@@ -40,8 +58,8 @@ struct load_routes {
     bool is_known; /* false: it has not listed them, or not all have a name */
 };
 
-/* Reads a report. Missing or invalid numbers become 0. Returns false and leaves *out and *routes unchanged
- * if <json> is not a report of the server <server_id>. */
+/* Reads a report. *out is the server's last one, and is replaced. Missing or invalid numbers become 0. Returns false
+ * and leaves *out and *routes unchanged if <json> is not a report of the server <server_id>. */
 bool load_read(struct bytes json, const char *server_id, uint64_t now_wall_ns, struct load *out,
                struct load_routes *routes);
 

@@ -87,10 +87,12 @@ static void record_load(struct registry *registry, const struct member *member)
                    [HISTORY_CPU] = load->cpu,
                    [HISTORY_MEM] = (double)load->mem_bytes,
                    [HISTORY_SLOW_CONSUMERS] = (double)load->slow_consumers,
-                   [HISTORY_IN_MSGS] = (double)load->in_msgs,
-                   [HISTORY_OUT_MSGS] = (double)load->out_msgs,
-                   [HISTORY_IN_BYTES] = (double)load->in_bytes,
-                   [HISTORY_OUT_BYTES] = (double)load->out_bytes},
+                   [HISTORY_IN_CLIENT_MSGS] = (double)load->of_clients[LOAD_IN_MSGS],
+                   [HISTORY_OUT_CLIENT_MSGS] = (double)load->of_clients[LOAD_OUT_MSGS],
+                   [HISTORY_IN_CLIENT_BYTES] = (double)load->of_clients[LOAD_IN_BYTES],
+                   [HISTORY_OUT_CLIENT_BYTES] = (double)load->of_clients[LOAD_OUT_BYTES],
+                   [HISTORY_IN_ROUTE_MSGS] = (double)load->of_routes[LOAD_IN_MSGS],
+                   [HISTORY_OUT_ROUTE_MSGS] = (double)load->of_routes[LOAD_OUT_MSGS]},
     };
 
     history_put(&registry->history, member->info.server_id, member_name(member), &report,

@@ -326,7 +326,7 @@ static void store_load_report(struct server_session *session, const struct event
     struct member *member = session->member;
     struct bytes json = bytes_after(message->payload, message->header_len);
     struct load_routes routes;
-    struct load load;
+    struct load load = member->load;
 
     if (!load_read(json, member->info.server_id, session->registry->wall_ns, &load, &routes))
         return;

@@ -124,7 +124,7 @@ describe('the last minutes', { timeout: 240_000 }, () => {
         const connection = await nats.connect({ servers: node.url });
         const timer = setInterval(() => connection.publish('tick'), 10);
         const last = async () => (await daemon.json('/history?samples=1')).nodes[0];
-        await until(async () => (await last())?.in_msgs[0] > 0);
+        await until(async () => (await last())?.in_client_msgs[0] > 0);
         const { connections, mem, cpu } = await last();
         assert.deepEqual(connections, [1]);
         assert.ok(mem[0] > 0 && cpu[0] >= 0);

@@ -352,6 +352,30 @@ static const char *leafs_of(unsigned count)
     return answer;
 }
 
+Test(api_routes, asks_one_node_or_a_few, .init = fixture_open, .fini = close_fixture)
+{
+    struct server *a = server_registers("a");
+    struct server *b = server_registers("b");
+    const char *text;
+    size_t asked = 0;
+
+    ask("/routes?node=a");
+    cr_expect_eq(count_of(hears(b), ".ROUTEZ "), 0);
+    answers_daemon(a, hears(a),
+                   "{\"data\":{\"routes\":[{\"rid\":6,\"remote_id\":\"b\",\"rtt\":\"1.5ms\","
+                   "\"pending_size\":9}]}}");
+    text = later_part("/routes?node=a", "routes.0");
+    cr_expect_eq(count_of(text, "\"remote_id\":\"b\""), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"rtt_ms\":1.5"), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"pending_bytes\":9"), 1, "%s", text);
+    for (unsigned i = 0; i < 40; i++)
+        server_registers(text_of("n%u", i));
+    ask("/routes");
+    for (size_t i = 0; i < 42; i++)
+        asked += count_of(hears(&fixture.servers[i]), ".ROUTEZ ");
+    cr_expect_eq(asked, 32);
+}
+
 Test(api_leafnodes, lists_those_of_all_nodes, .init = fixture_open, .fini = close_fixture)
 {
     struct server *a = server_registers("a");

@@ -35,11 +35,30 @@ Test(api_history, shows_a_sample_each_five_seconds)
     expect_answer("/history?samples=3", 200,
                   "{\"interval_s\":5,\"end\":\"2026-11-30T22:55:36.123Z\",\"total\":1,\"nodes\":[{"
                   "\"id\":\"a\",\"name\":\"name-a\",\"connections\":[null,2,2],"
-                  "\"in_msgs\":[null,null,20],\"out_msgs\":[null,null,0],"
-                  "\"in_bytes\":[null,null,0],\"out_bytes\":[null,null,0],"
-                  "\"cpu\":[null,1.5,1.5],\"mem\":[null,0,0],\"slow_consumers\":[null,0,0]}]}");
-    expect_part("/history?samples=1", "nodes.0.in_msgs", "[20]");
+                  "\"cpu\":[null,1.5,1.5],\"mem\":[null,0,0],\"slow_consumers\":[null,0,0],"
+                  "\"in_client_msgs\":[null,null,20],\"out_client_msgs\":[null,null,0],"
+                  "\"in_client_bytes\":[null,null,0],\"out_client_bytes\":[null,null,0],"
+                  "\"in_route_msgs\":[null,null,0],\"out_route_msgs\":[null,null,0]}]}");
+    expect_part("/history?samples=1", "nodes.0.in_client_msgs", "[20]");
     expect_answer("/history?samples=121", 400, "{\"message\":\"INVALID_ARG_SAMPLES\"}");
+}
+
+Test(api_history, has_an_hour_of_one_node_or_of_all_together)
+{
+    struct server *a = server_registers("a");
+    struct server *b = server_registers("b");
+
+    for (unsigned i = 0; i < 12; i++) {
+        reports(a, 100 * i, 0);
+        reports(b, i < 8 ? 0 : 600, 0);
+        pass(5);
+    }
+    expect_part("/history?hour=1", "interval_s", "30");
+    expect_part("/history?hour=1", "end", "\"2026-11-30T22:56:21.123Z\"");
+    expect_part("/history?hour=1&samples=3&node=b", "nodes.0.in_client_msgs", "[null,0,20]");
+    expect_part("/history?node=b", "total", "1");
+    expect_part("/history?hour=1&samples=3&sum=1", "sum.in_client_msgs", "[null,20,40]");
+    expect_part("/history?samples=1&sum=1", "sum.connections", "[4]");
 }
 
 Test(api_history, keeps_the_figures_of_a_lost_node)
@@ -51,7 +70,7 @@ Test(api_history, keeps_the_figures_of_a_lost_node)
     server_leaves(a);
     pass(5);
     expect_part("/history?samples=2", "nodes.0.connections", "[2,null]");
-    pass(600);
+    pass(3600);
     expect_part("/history", "nodes", "[]");
     sleep_through(24 * 3600); /* its tombstone */
     cr_expect_eq(registry_next_due(&fixture.registry), UINT64_MAX);

@@ -95,6 +95,7 @@ Test(api_metrics, describes_each_node_by_its_last_load_report)
     expect_line("natter_node_cpu_percent" LABELS "12.5");
     expect_line("natter_node_resident_memory_bytes" LABELS "7000000");
     expect_line("natter_node_in_msgs_total" LABELS "10");
+    expect_line("natter_node_client_in_msgs_total" LABELS "10");
     expect_line("natter_node_out_bytes_total" LABELS "0");
     expect_line("natter_node_subjects" LABELS "0");
 }

@@ -45,7 +45,10 @@ Test(api_nodes, shows_the_last_load_report)
     expect_part("/nodes/a", "load",
                 "{\"connections\":3,\"subscriptions\":4,\"cpu\":12.5,\"mem\":5000000,"
                 "\"slow_consumers\":1,\"in_msgs\":10,\"out_msgs\":30,\"in_bytes\":20,"
-                "\"out_bytes\":9007199254740993,\"started\":\"2026-11-29T10:00:00Z\",\"at\":\"2026-"
+                "\"out_bytes\":9007199254740993,\"in_client_msgs\":10,\"out_client_msgs\":30,"
+                "\"in_client_bytes\":20,\"out_client_bytes\":9007199254740993,\"in_route_msgs\":0,"
+                "\"out_route_msgs\":0,\"in_route_bytes\":0,\"out_route_bytes\":0,"
+                "\"started\":\"2026-11-29T10:00:00Z\",\"at\":\"2026-"
                 "11-30T22:55:26.123Z\"}");
 }
 

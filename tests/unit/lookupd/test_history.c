@@ -28,7 +28,7 @@ static void reports(const char *id, double connections, double in_msgs)
 {
     const struct history_report report = {
         .at_ns = now_ns,
-        .values = {[HISTORY_CONNECTIONS] = connections, [HISTORY_IN_MSGS] = in_msgs}};
+        .values = {[HISTORY_CONNECTIONS] = connections, [HISTORY_IN_CLIENT_MSGS] = in_msgs}};
 
     history_put(&history, id, "name", &report, now_ns);
     history_check(&history);
@@ -52,13 +52,13 @@ Test(history, keeps_figures_and_turns_totals_into_rates)
 {
     step(1);
     reports("a", 3, 1000);
-    cr_expect(isnan(sample("a", HISTORY_IN_MSGS, 0)));
+    cr_expect(isnan(sample("a", HISTORY_IN_CLIENT_MSGS, 0)));
     step(1);
     reports("a", 4, 1050);
     cr_expect_eq(sample("a", HISTORY_CONNECTIONS, 0), 4);
     cr_expect_eq(sample("a", HISTORY_CONNECTIONS, 1), 3);
     cr_expect(isnan(sample("a", HISTORY_CONNECTIONS, 2)));
-    cr_expect_eq(sample("a", HISTORY_IN_MSGS, 0), 10);
+    cr_expect_eq(sample("a", HISTORY_IN_CLIENT_MSGS, 0), 10);
 }
 
 Test(history, rate_is_unknown_after_totals_went_back)
@@ -67,10 +67,10 @@ Test(history, rate_is_unknown_after_totals_went_back)
     reports("a", 1, 1000);
     step(1);
     reports("a", 1, 10);
-    cr_expect(isnan(sample("a", HISTORY_IN_MSGS, 0)));
+    cr_expect(isnan(sample("a", HISTORY_IN_CLIENT_MSGS, 0)));
     step(1);
     reports("a", 1, 15);
-    cr_expect_eq(sample("a", HISTORY_IN_MSGS, 0), 1);
+    cr_expect_eq(sample("a", HISTORY_IN_CLIENT_MSGS, 0), 1);
 }
 
 Test(history, reports_at_nearly_the_same_time_give_no_rate)
@@ -79,7 +79,7 @@ Test(history, reports_at_nearly_the_same_time_give_no_rate)
     reports("a", 1, 0);
     now_ns += STEP / 100;
     reports("a", 1, 500);
-    cr_expect(isnan(sample("a", HISTORY_IN_MSGS, 0)));
+    cr_expect(isnan(sample("a", HISTORY_IN_CLIENT_MSGS, 0)));
 }
 
 Test(history, old_report_counts_until_it_is_stale)
@@ -95,13 +95,18 @@ Test(history, old_report_counts_until_it_is_stale)
     cr_expect_eq(sample("a", HISTORY_CONNECTIONS, 1), 7);
 }
 
-Test(history, node_is_forgotten_ten_minutes_after_its_last_report)
+Test(history, node_is_forgotten_an_hour_after_its_last_report)
 {
     step(1);
     reports("a", 1, 0);
     for (unsigned i = 1; i < HISTORY_SAMPLES; i++)
         step(1);
     cr_expect_eq(sample("a", HISTORY_CONNECTIONS, HISTORY_SAMPLES - 1), 1);
+    step((HISTORY_HOUR_STEP - 1) * HISTORY_SAMPLES);
+    cr_expect(isnan(sample("a", HISTORY_CONNECTIONS, HISTORY_SAMPLES - 1)));
+    cr_expect_eq(history_hour_sample(&history, history_find(&history, "a"), HISTORY_CONNECTIONS,
+                                     HISTORY_SAMPLES - 1),
+                 1);
     step(1);
     cr_expect_null(history_find(&history, "a"));
 }
@@ -132,4 +137,6 @@ Test(history, number_of_nodes_is_limited)
     }
     cr_expect_eq(table_count(&history.by_id), HISTORY_NODES_MAX);
     cr_expect_null(history_find(&history, id));
+    step(HISTORY_SAMPLES);
+    cr_expect_eq(table_count(&history.by_id), HISTORY_GONE_NODES_MAX, "nodes that left make room");
 }

@@ -1,6 +1,7 @@
 #include "lookupd/registry/members/load.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 
 static struct load load;
 static struct load_routes routes;
@@ -26,10 +27,10 @@ Test(load, reads_the_statsz_event)
     cr_expect_eq(load.mem_bytes, 14671872);
     cr_expect_eq(load.slow_consumers, 1);
     cr_expect_str_eq(load.started, "2026-11-30T22:55:26Z");
-    cr_expect_eq(load.out_msgs, 10);
-    cr_expect_eq(load.out_bytes, 100);
-    cr_expect_eq(load.in_msgs, 20);
-    cr_expect_eq(load.in_bytes, 200);
+    cr_expect_eq(load.all[LOAD_OUT_MSGS], 10);
+    cr_expect_eq(load.all[LOAD_OUT_BYTES], 100);
+    cr_expect_eq(load.all[LOAD_IN_MSGS], 20);
+    cr_expect_eq(load.all[LOAD_IN_BYTES], 200);
 }
 
 Test(load, reads_the_names_of_routes)
@@ -50,13 +51,66 @@ Test(load, reads_the_names_of_routes)
     free(routes.names);
 }
 
+/* The next report, after five seconds, with one route. <of_clients> is -1 for a server that does not report it. */
+static void receives(unsigned all, int of_clients, unsigned rid, unsigned of_route)
+{
+    char clients[128] = "";
+    char json[512];
+
+    if (of_clients >= 0)
+        snprintf(clients, sizeof clients,
+                 "\"sent_to_clients\":{},\"received_from_clients\":{\"msgs\":%d},", of_clients);
+    snprintf(json, sizeof json,
+             "{\"server\":{\"id\":\"NID\"},\"statsz\":{\"received\":{\"msgs\":%u},%s"
+             "\"routes\":[{\"rid\":%u,\"received\":{\"msgs\":%u}}]}}",
+             all, clients, rid, of_route);
+    cr_assert(load_read(bytes_of_str(json), "NID", load.at_wall_ns + 5000000000, &load, &routes));
+    free(routes.names);
+}
+
+static void expect_parts(uint64_t of_clients, uint64_t of_routes)
+{
+    cr_expect_eq(load.of_clients[LOAD_IN_MSGS], of_clients);
+    cr_expect_eq(load.of_routes[LOAD_IN_MSGS], of_routes);
+}
+
+/* A leaf node sends 10 messages between two reports. */
+Test(load, separates_clients_from_routes_also_when_a_route_is_replaced)
+{
+    receives(1110, 100, 5, 1000);
+    receives(2220, 200, 5, 2000);
+    expect_parts(200, 2000);
+    receives(3330, 300, 9, 400);
+    expect_parts(300, 3000);
+    receives(4440, 400, 9, 1400);
+    expect_parts(400, 4000);
+}
+
+Test(load, clients_of_an_old_server_have_what_routes_have_not_carried)
+{
+    receives(1100, -1, 5, 1000);
+    receives(2200, -1, 5, 2000);
+    expect_parts(200, 2000);
+    receives(3300, -1, 9, 400);
+    expect_parts(300, 3000);
+    receives(4350, -1, 9, 1400);
+    expect_parts(350, 4000);
+}
+
+Test(load, parts_never_go_back)
+{
+    receives(1100, 100, 5, 1000);
+    receives(1100, 90, 5, 900);
+    expect_parts(100, 1000);
+}
+
 Test(load, missing_or_invalid_fields_are_zero)
 {
     cr_assert(read_load("{\"server\":{\"id\":\"NID\"},\"statsz\":{\"mem\":-1,\"cpu\":-3,\"sent\":7,"
                         "\"connections\":\"many\"}}"));
     cr_expect_eq(load.mem_bytes, 0);
     cr_expect_eq(load.cpu, 0);
-    cr_expect_eq(load.out_msgs, 0);
+    cr_expect_eq(load.all[LOAD_OUT_MSGS], 0);
     cr_expect_eq(load.connections, 0);
 }
 
