@@ -264,14 +264,12 @@ static void print_summary(const struct top *t)
     const struct view *view = &views[t->view];
     size_t count = json_array_size(t->rows);
     size_t client_count = (size_t)top_rows_sum(t->rows, "clients");
-    char in[QUANTITY_SIZE];
-    char out[QUANTITY_SIZE];
+    char rates[128];
     char time_text[16];
     time_t now = time(NULL);
     struct tm local;
 
-    quantity_write_count(in, (uint64_t)top_rows_sum(t->rows, "in_msgs_rate"));
-    quantity_write_count(out, (uint64_t)top_rows_sum(t->rows, "out_msgs_rate"));
+    top_rows_write_rates(t->rows, t->view == SERVERS, rates, sizeof rates);
     strftime(time_text, sizeof time_text, "%H:%M:%S", localtime_r(&now, &local));
     if (view->traffic != NULL) {
         printf("%s  %s in the last %.0f s\n\n", time_text, view->traffic->title, t->seconds);
@@ -281,7 +279,7 @@ static void print_summary(const struct top *t)
     if (t->view == SERVERS)
         printf(", %zu client%s", client_count, REPORT_PLURAL(client_count));
     if (top_rows_count_rates(t->rows) > 0)
-        printf("  %s msgs/s in, %s out", in, out);
+        printf("  %s", rates);
     fputs("\n\n", stdout);
 }
 

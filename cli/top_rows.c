@@ -7,7 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *const counters[] = {"in_msgs", "out_msgs", "in_bytes", "out_bytes"};
+static const char *const counters[] = {"in_msgs",   "out_msgs",       "in_bytes",
+                                       "out_bytes", "in_client_msgs", "out_client_msgs"};
 #define COUNTER_COUNT (sizeof counters / sizeof counters[0])
 
 /* A member of a row, and its path in the answer. */
@@ -45,6 +46,8 @@ json_t *top_rows_of_servers(const json_t *answers)
         {"slow", "data.slow_consumers"},
         {"in_msgs", "data.in_msgs"},
         {"out_msgs", "data.out_msgs"},
+        {"in_client_msgs", "data.in_client_msgs"},
+        {"out_client_msgs", "data.out_client_msgs"},
         {"in_bytes", "data.in_bytes"},
         {"out_bytes", "data.out_bytes"},
     };
@@ -74,6 +77,8 @@ json_t *top_rows_of_nodes(const json_t *nodes)
         {"slow", "load.slow_consumers"},
         {"in_msgs", "load.in_msgs"},
         {"out_msgs", "load.out_msgs"},
+        {"in_client_msgs", "load.in_client_msgs"},
+        {"out_client_msgs", "load.out_client_msgs"},
         {"in_bytes", "load.in_bytes"},
         {"out_bytes", "load.out_bytes"},
         {"at", "load.at"},
@@ -212,6 +217,30 @@ size_t top_rows_count_rates(const json_t *rows)
     for (size_t i = 0; i < json_array_size(rows); i++)
         count += json_object_get(json_array_get(rows, i), "in_msgs_rate") != NULL;
     return count;
+}
+
+void top_rows_write_rates(const json_t *rows, bool are_servers, char *out, size_t size)
+{
+    bool has_clients = are_servers;
+    char in_text[QUANTITY_SIZE];
+    char out_text[QUANTITY_SIZE];
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+
+        if (json_object_get(row, "in_msgs") != NULL &&
+            json_object_get(row, "in_client_msgs") == NULL)
+            has_clients = false;
+    }
+    quantity_write_count(in_text, (uint64_t)top_rows_sum(rows, has_clients ? "in_client_msgs_rate"
+                                                                           : "in_msgs_rate"));
+    quantity_write_count(out_text, (uint64_t)top_rows_sum(rows, has_clients ? "out_client_msgs_rate"
+                                                                            : "out_msgs_rate"));
+    if (has_clients)
+        snprintf(out, size, "%s msgs/s from clients, %s to them", in_text, out_text);
+    else
+        snprintf(out, size, "%s msgs/s in, %s out%s", in_text, out_text,
+                 are_servers ? ", with routes" : "");
 }
 
 double top_rows_sum(const json_t *rows, const char *member)

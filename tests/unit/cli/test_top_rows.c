@@ -68,3 +68,19 @@ Test(top_rows, clients_without_a_name_have_their_address)
     json_decref(answers);
     json_decref(rows);
 }
+
+Test(top_rows, sum_of_servers_counts_a_message_once)
+{
+    json_t *rows = json_loads(
+        "[{\"in_msgs\":1,\"in_msgs_rate\":5,\"in_client_msgs\":1,\"in_client_msgs_rate\":5},"
+        "{\"in_msgs\":1,\"in_msgs_rate\":5,\"in_client_msgs\":0,\"out_client_msgs_rate\":9}]",
+        0, NULL);
+    char text[128];
+
+    top_rows_write_rates(rows, true, text, sizeof text);
+    cr_expect_str_eq(text, "5 msgs/s from clients, 9 to them");
+    json_object_del(json_array_get(rows, 1), "in_client_msgs");
+    top_rows_write_rates(rows, true, text, sizeof text);
+    cr_expect_str_eq(text, "10 msgs/s in, 0 out, with routes");
+    json_decref(rows);
+}
