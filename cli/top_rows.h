@@ -7,8 +7,8 @@
 #define NATTER_CLI_TOP_ROWS_H
 
 #include <jansson.h>
-#include <stddef.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 /* Rows of nodes, from answers to VARZ (server_source.h) or from the list of a lookup daemon. */

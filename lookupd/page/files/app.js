@@ -80,7 +80,7 @@ function banner() {
         if (text !== '') announce(text);
     }
     const isLost = cluster.connection === 'lost';
-    return text !== '' && h('p', { class: `banner ${isLost ? 'lost' : 'back'}` }, icon(isLost ? 'warning' : 'ok'), text,
+    return text !== '' && h('section', { 'aria-label': 'Connection', class: `banner ${isLost ? 'lost' : 'back'}` }, icon(isLost ? 'warning' : 'ok'), text,
         isLost && h('span', { class: 'muted' }, duration((Date.now() - cluster.lostAt) / 1000)));
 }
 

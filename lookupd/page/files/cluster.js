@@ -2,14 +2,14 @@
 //
 //     /nodes, /problems every 2 s --> nodes, rates, problems --> redraw()
 //     /daemons every 2 s          --> daemons, and /incidents when there are new ones --> events
-//     /history at the start       --> the charts' last ten minutes, continued here
+//     /history at the start       --> the first rates
 //
 // It does not read the stream of events: browsers allow six connections to a server, for all tabs together.
 //
 // When the daemon does not answer, the page keeps what it has, says so, and tries again every second.
 
 import { get, onPost } from './api.js';
-import { compareNames } from './format.js';
+import { compareNames, isolate } from './format.js';
 import { readLatestEvents } from './incidents.js';
 
 const POLL_MS = 2000;
@@ -18,11 +18,7 @@ const RETRY_MS = 1000;
 const LOGIN_MS = 120_000; // to enter a password into the browser's dialog
 const PAGE = 1000; // nodes in one answer
 
-export const STEP_S = 5; // between two samples
-export const SAMPLES = 120;
-const RATES = ['in_msgs', 'out_msgs', 'in_bytes', 'out_bytes'];
-const GAUGES = ['connections', 'cpu', 'mem'];
-const METRICS = [...RATES, ...GAUGES];
+const RATES = ['in_client_msgs', 'out_client_msgs', 'in_client_bytes', 'out_client_bytes', 'in_route_msgs', 'out_route_msgs'];
 
 export const cluster = {
     connection: 'connecting', // then 'live', 'lost', or 'refused': the daemon wants a login
@@ -36,14 +32,12 @@ export const cluster = {
     incidents: null, // { changes, saved }
     daemons: [], // the first one serves this page
     me: null, // the answer of /whoami
-    samples: new Map(), // node id -> metric -> SAMPLES numbers or null, the newest last
-    version: 0, // changes with the samples
 };
 
 export const hasSeveralClusters = () => cluster.nodes.some((node) => node.cluster !== cluster.nodes[0].cluster);
 
 // Names of nodes are unique only within a cluster.
-export const fullName = (node) => (hasSeveralClusters() && node.cluster ? `${node.name} of cluster ${node.cluster}` : node.name);
+export const fullName = (node) => (hasSeveralClusters() && node.cluster ? `${isolate(node.name)} of cluster ${isolate(node.cluster)}` : isolate(node.name));
 
 // --- redrawing
 
@@ -65,81 +59,33 @@ export function redraw() {
 
 // --- rates, from two load reports
 
-const lastLoads = new Map(); // node id -> { load, rates }
+let lastLoads = new Map(); // node id -> { load, rates }
 
-// The latest from the daemon's history, for the first seconds of the page.
-function sampledRates(id) {
-    const samples = cluster.samples.get(id);
-    const at = samples?.in_msgs.findLastIndex((value) => value !== null) ?? -1;
-    return at < SAMPLES - 4 ? null : Object.fromEntries(RATES.map((name) => [name, samples[name][at]]));
+// The latest from the daemon's history, until the page has two reports.
+async function readFirstRates() {
+    const { nodes } = await get('history?samples=1');
+    lastLoads = new Map(nodes.map((node) => [node.id, { load: null, rates: node[RATES[0]][0] === null ? null : Object.fromEntries(RATES.map((name) => [name, node[name][0]])) }]));
 }
 
-function ratesOf(node) {
-    const last = lastLoads.get(node.id);
-    const load = node.load;
-    if (load === null) return null;
-    if (last?.load.at === load.at) return last.rates;
-    const seconds = last === undefined ? 0 : (Date.parse(load.at) - Date.parse(last.load.at)) / 1000;
-    let rates = last === undefined ? sampledRates(node.id) : null;
-    if (seconds > 0.1 && load.in_msgs >= last.load.in_msgs && load.out_msgs >= last.load.out_msgs)
-        rates = Object.fromEntries(RATES.map((name) => [name, Math.max(0, load[name] - last.load[name]) / seconds]));
-    lastLoads.set(node.id, { load, rates });
-    return rates;
+// Reports can follow each other closely. A rate between those would mean nothing.
+function nextRates(last, load) {
+    if (!last?.load || load === null) return { load, rates: last?.rates ?? null };
+    const seconds = (Date.parse(load.at) - Date.parse(last.load.at)) / 1000;
+    if (seconds >= 0 && seconds < 1) return last;
+    const isValid = seconds > 0 && RATES.every((name) => load[name] >= last.load[name]);
+    return { load, rates: isValid ? Object.fromEntries(RATES.map((name) => [name, (load[name] - last.load[name]) / seconds])) : null };
 }
 
-// --- samples for the charts
-
-const empty = () => Object.fromEntries(METRICS.map((name) => [name, new Array(SAMPLES).fill(null)]));
-
-function samplesOf(id) {
-    if (!cluster.samples.has(id)) cluster.samples.set(id, empty());
-    return cluster.samples.get(id);
+function addRates(nodes) {
+    lastLoads = new Map(nodes.map((node) => [node.id, nextRates(lastLoads.get(node.id), node.load)]));
+    for (const node of nodes) node.rates = lastLoads.get(node.id).rates;
 }
 
-function addSamples() {
-    const nodes = new Map(cluster.connection === 'live' ? cluster.nodes.map((node) => [node.id, node]) : []);
-    for (const [id, samples] of cluster.samples) {
-        const node = nodes.get(id);
-        for (const name of METRICS) {
-            samples[name].shift();
-            samples[name].push((RATES.includes(name) ? node?.rates?.[name] : node?.load?.[name]) ?? null);
-        }
-        if (samples.connections.every((value) => value === null) && node === undefined) cluster.samples.delete(id);
-    }
-    cluster.version++;
-    redraw();
-}
+// Messages a second from and to the clients of a node, or null.
+export const clientMessages = ({ rates }) => rates && rates.in_client_msgs + rates.out_client_msgs;
 
-async function readHistory() {
-    const history = await get('history');
-    const late = Math.max(0, Math.round((Date.now() - Date.parse(history.end)) / 1000 / STEP_S));
-    for (const node of history.nodes) {
-        const samples = samplesOf(node.id);
-        for (const name of METRICS) {
-            const known = node[name] ?? [];
-            const values = [...known, ...new Array(Math.min(late, SAMPLES)).fill(late <= 2 ? known.at(-1) ?? null : null)].slice(-SAMPLES);
-            const missing = SAMPLES - values.length;
-            // A daemon that has restarted knows less than this page.
-            samples[name] = samples[name].map((old, i) => values[i - missing] ?? old);
-        }
-    }
-    cluster.version++;
-}
-
-let totals = { version: -1 };
-
-// The sum over all nodes, or the samples of one. Null where no node has a value.
-export function seriesOf(name, id) {
-    if (id !== undefined) return cluster.samples.get(id)?.[name] ?? new Array(SAMPLES).fill(null);
-    if (totals.version !== cluster.version) totals = { version: cluster.version };
-    totals[name] ??= Array.from({ length: SAMPLES }, (_, i) => {
-        let sum = null;
-        for (const samples of cluster.samples.values())
-            if (samples[name][i] !== null) sum = (sum ?? 0) + samples[name][i];
-        return sum;
-    });
-    return totals[name];
-}
+// The problems of a node, the worst first. That it drains is its state.
+export const problemsOf = (node) => cluster.problems.filter((problem) => problem.node_id === node.id && problem.kind !== 'node_draining');
 
 export function sumOf(read) {
     let sum = null;
@@ -189,16 +135,13 @@ async function connect() {
     else if (cluster.connection === 'lost') say('The lookup daemon answers again.');
     cluster.me = await get('whoami');
     cluster.info = info;
-    await readHistory();
+    await readFirstRates();
 }
 
 async function readAll() {
     if (cluster.connection !== 'live') await connect();
     const { nodes, tombstones } = await readNodes();
-    for (const node of nodes) {
-        node.rates = ratesOf(node);
-        samplesOf(node.id);
-    }
+    addRates(nodes);
     nodes.sort((a, b) => compareNames(a.cluster, b.cluster) || compareNames(a.name, b.name));
     Object.assign(cluster, { nodes, tombstones });
     [{ problems: cluster.problems }] = await Promise.all([get('problems'), readDaemons()]);
@@ -241,9 +184,8 @@ export function start() {
     // An action may have been the first thing that needed a login.
     onPost(() => { if (!cluster.me?.logged_in) logIn().catch(() => {}); });
     refresh();
-    setInterval(addSamples, STEP_S * 1000);
     // A hidden page does not poll.
     document.addEventListener('visibilitychange', () => {
-        if (!document.hidden) readHistory().catch(() => {}).then(refresh);
+        if (!document.hidden) readFirstRates().catch(() => {}).then(refresh);
     });
 }

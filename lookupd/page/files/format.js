@@ -63,6 +63,9 @@ export function ago(time) {
 // "2.11.0-natter.0.1.0" -> "0.1.0": the first part is the version of the protocol.
 export const version = (text) => text.replace(/^.*-natter\./, '');
 
+// Like <bdi>, for names inside a plain text: one that runs from right to left does not move its neighbours.
+export const isolate = (text) => (/[\u0590-\u08ff\u200f\u202a-\u202e\u2066-\u2069\ufb1d-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u.test(text) ? `\u2068${text}\u2069` : text);
+
 // Cuts out the middle: "nats-production-12" -> "nats-p…ion-12"
 export function shorten(text, length) {
     const end = Math.floor((length - 1) / 2);

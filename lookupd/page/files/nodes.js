@@ -2,17 +2,17 @@
 
 import { explain, get, post } from './api.js';
 import { clientsCard } from './clients.js';
-import { cluster, fullName, hasSeveralClusters, redraw, refresh } from './cluster.js';
+import { cluster, fullName, hasSeveralClusters, problemsOf, redraw, refresh } from './cluster.js';
 import { h } from './dom.js';
-import { ago, duration, percent, plural, short, size, version, whole } from './format.js';
-import { leafnodeCard, watch } from './leafnodes.js';
+import { busiest, charts } from './figures.js';
+import { ago, duration, isolate, percent, plural, short, size, version, whole } from './format.js';
+import { leafnodeCard } from './leafnodes.js';
 import { formerNode, goneNodes } from './lost.js';
-import { charts } from './overview.js';
 import { announce, confirm, facts, icon, linkToNode, note, searchField, state } from './parts.js';
+import { routeCard } from './routes.js';
 import { sortBy, sorted, table } from './table.js';
 
 export const title = 'Nodes';
-export const { start: enter, stop: leave } = watch;
 
 // --- the list
 
@@ -21,13 +21,24 @@ const sorting = sortBy('name');
 
 const uptime = (node) => (node.load?.started ? (Date.now() - Date.parse(node.load.started)) / 1000 : null);
 
+const perSecond = (rate) => (rate === null || rate === undefined ? '–' : `${short(rate)}/s`);
+const routeMessages = ({ rates }) => rates && rates.in_route_msgs + rates.out_route_msgs;
+
+// A node with a problem is not simply "up".
+function condition(node) {
+    const [problem] = problemsOf(node);
+    if (problem === undefined) return state(node.state);
+    return h('span', { class: `state ${problem.severity}` }, icon(problem.severity), node.state === 'up' ? 'problem' : `${node.state}, problem`);
+}
+
 const columns = [
-    { key: 'name', title: 'Name', value: (node) => node.name, show: (node) => linkToNode(node.id, node.name) },
-    { key: 'state', title: 'State', value: (node) => node.state, show: (node) => state(node.state) },
-    { key: 'zone', title: 'Zone', isLess: true, value: (node) => node.zone, show: (node) => node.zone || '–' },
+    { key: 'name', title: 'Name', value: (node) => node.name, show: (node) => [linkToNode(node.id, node.name), problemsOf(node).slice(0, 1).map(({ text }) => h('span', { class: 'sub' }, text))] },
+    { key: 'state', title: 'State', value: (node) => `${problemsOf(node)[0]?.severity ?? 'well'} ${node.state}`, show: condition },
+    { key: 'zone', title: 'Zone', isLess: true, value: (node) => node.zone, show: (node) => h('bdi', {}, node.zone || '–') },
     { key: 'clients', title: 'Clients', isNumber: true, value: (node) => node.load?.connections, show: (node) => whole(node.load?.connections) },
-    { key: 'in', title: 'In/s', isNumber: true, value: (node) => node.rates?.in_msgs, show: (node) => short(node.rates?.in_msgs) },
-    { key: 'out', title: 'Out/s', isNumber: true, value: (node) => node.rates?.out_msgs, show: (node) => short(node.rates?.out_msgs) },
+    { key: 'in', title: 'From clients', isNumber: true, value: (node) => node.rates?.in_client_msgs, show: (node) => perSecond(node.rates?.in_client_msgs) },
+    { key: 'out', title: 'To clients', isNumber: true, value: (node) => node.rates?.out_client_msgs, show: (node) => perSecond(node.rates?.out_client_msgs) },
+    { key: 'routed', title: 'Over routes', isNumber: true, isLess: true, isOnPhone: true, value: routeMessages, show: (node) => perSecond(routeMessages(node)) },
     { key: 'cpu', title: 'CPU', isNumber: true, value: (node) => node.load?.cpu, show: (node) => meter(node.load?.cpu) },
     { key: 'memory', title: 'Memory', isNumber: true, value: (node) => node.load?.mem, show: (node) => size(node.load?.mem) },
     { key: 'subscriptions', title: 'Subs', isNumber: true, isLess: true, value: (node) => node.load?.subscriptions, show: (node) => whole(node.load?.subscriptions) },
@@ -42,12 +53,12 @@ function meter(cpu) {
 }
 
 const shownColumns = () => (hasSeveralClusters()
-    ? columns.toSpliced(2, 0, { key: 'cluster', title: 'Cluster', isLess: true, value: (node) => node.cluster, show: (node) => node.cluster }) : columns);
+    ? columns.toSpliced(2, 0, { key: 'cluster', title: 'Cluster', isLess: true, value: (node) => node.cluster, show: (node) => h('bdi', {}, node.cluster) }) : columns);
 
 function list() {
     const words = search.toLowerCase().split(/\s+/).filter(Boolean);
     const rows = cluster.nodes.filter((node) => {
-        const text = [node.name, node.zone, node.cluster, node.state, node.version, ...node.client_urls].join(' ').toLowerCase();
+        const text = [node.name, node.zone, node.cluster, node.state, problemsOf(node).length > 0 ? 'problem' : '', node.version, ...node.client_urls].join(' ').toLowerCase();
         return words.every((word) => text.includes(word));
     });
     const shown = shownColumns();
@@ -56,6 +67,7 @@ function list() {
             h('p', {}, rows.length === cluster.nodes.length ? plural(rows.length, 'node') : `${rows.length} of ${plural(cluster.nodes.length, 'node')}`),
             searchField({ label: 'Search nodes', placeholder: 'Name, zone, state, address', value: search, oninput: (text) => { search = text; redraw(); } })),
         goneNodes(true),
+        busiest(),
         rows.length === 0 ? note(cluster.nodes.length === 0 ? 'No node is registered.' : 'No node matches this search.')
             : table({ label: 'Nodes', columns: shown, rows: sorted(rows, shown, sorting), sorting, keyOf: (node) => node.id }),
         goneNodes(false),
@@ -67,6 +79,7 @@ function list() {
 let action = null; // { id, isRunning, error }
 
 async function change(node, name) {
+    if (action?.id === node.id && action.isRunning) return;
     const clients = node.load === null ? 'Its clients' : `Its ${plural(node.load.connections, 'client')}`;
     const isAgreed = await confirm(name === 'drain'
         ? { title: `Drain ${fullName(node)}?`, action: 'Drain',
@@ -109,7 +122,8 @@ async function readConfig(node) {
 
 // Parts of the answer that are not configuration. The page shows most of them elsewhere.
 const NOT_OPTIONS = new Set(['now', 'uptime', 'mem', 'cpu', 'connections', 'total_connections', 'routes', 'remotes', 'leafnodes', 'in_msgs', 'out_msgs',
-    'in_bytes', 'out_bytes', 'slow_consumers', 'subscriptions', 'http_req_stats', 'slow_consumer_stats', 'server_id', 'server_name', 'start', 'version', 'proto', 'go', 'git_commit']);
+    'in_bytes', 'out_bytes', 'in_client_msgs', 'out_client_msgs', 'in_client_bytes', 'out_client_bytes',
+    'slow_consumers', 'subscriptions', 'http_req_stats', 'slow_consumer_stats', 'server_id', 'server_name', 'start', 'version', 'proto', 'go', 'git_commit']);
 
 // nats-server reports durations in nanoseconds.
 function readable(name, text) {
@@ -128,7 +142,8 @@ function configuration(node) {
     readConfig(node);
     return h('section', { class: 'card' }, h('h2', {}, 'Configuration'),
         config.error ? note(config.error) : config.values === null ? note('Asking the node…')
-            : facts(flatten(config.values).filter(([name]) => !NOT_OPTIONS.has(name.split('.')[0])).map(([name, value]) => [name, readable(name, value) || '–']), 'configuration'));
+            : h('div', { class: 'configuration', tabindex: '0', role: 'group', 'aria-label': 'Options' },
+                facts(flatten(config.values).filter(([name]) => !NOT_OPTIONS.has(name.split('.')[0])).map(([name, value]) => [name, readable(name, value) || '–']))));
 }
 
 // --- one node
@@ -156,16 +171,20 @@ function one(name) {
     const mine = action?.id === node.id ? action : null;
     return [
         back,
-        h('div', { class: 'heading' }, h('h1', {}, fullName(node)), state(node.state),
-            h('button', { type: 'button', class: 'action', disabled: mine?.isRunning === true, onclick: () => change(node, isUp ? 'drain' : 'undrain') },
+        h('div', { class: 'heading' }, h('h1', {}, fullName(node)), condition(node),
+            // A disabled button would lose the focus.
+            h('button', { type: 'button', class: 'action', 'aria-disabled': mine?.isRunning ? 'true' : null, onclick: () => change(node, isUp ? 'drain' : 'undrain') },
                 mine?.isRunning ? 'Waiting…' : isUp ? 'Drain…' : 'Undrain…')),
         mine?.error && h('p', { class: 'error', role: 'alert' }, icon('critical'), mine.error),
-        charts(node.id),
+        problemsOf(node).length > 0 && h('section', { key: 'problems', class: 'problems', 'aria-label': 'Problems' }, h('ul', {}, problemsOf(node).map(({ severity, text }) =>
+            h('li', { class: severity }, icon(severity), h('span', { class: 'text' }, text))))),
+        charts(node),
         clientsCard(node.id),
+        routeCard(node.id),
         leafnodeCard(node.id),
-        h('div', { class: 'columns even' },
+        h('div', { key: 'facts', class: 'columns even' },
             h('section', { class: 'card' }, h('h2', {}, 'Node'), facts([
-                ['Version', `${node.kind} ${version(node.version)}`], ['Cluster', node.cluster], ['Zone', node.zone],
+                ['Version', `${node.kind} ${version(node.version)}`], ['Cluster', isolate(node.cluster)], ['Zone', isolate(node.zone)],
                 ['For clients', node.client_urls.join(', ')], ['For WebSocket clients', node.ws_urls.join(', ')], ['For other nodes', node.route_url],
                 ['Started', node.load?.started && ago(node.load.started)], ['Registered', ago(node.since)],
                 ['Subscriptions', whole(node.load?.subscriptions)], ['Subjects', whole(node.subjects)],

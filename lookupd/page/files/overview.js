@@ -1,18 +1,17 @@
-// overview: problems first, then the figures of the last ten minutes, the picture of the cluster, and what has happened.
+// overview: problems first, then the charts, the picture of the cluster, and what has happened.
 
-import { chartCard } from './chart.js';
-import { cluster, fullName, seriesOf, sumOf } from './cluster.js';
+import { cluster, fullName } from './cluster.js';
 import { h } from './dom.js';
 import { latestEvents } from './events.js';
-import { ago, percent, plural, short, size, version } from './format.js';
-import { leafnodeCard, watch } from './leafnodes.js';
+import { busiest, charts } from './figures.js';
+import { ago, plural, version } from './format.js';
+import { leafnodeCard } from './leafnodes.js';
 import { dismissButton } from './lost.js';
 import { icon, linkToClient, linkToNode, note } from './parts.js';
 import { clusterPicture } from './picture.js';
 import { talkersCard } from './talkers.js';
 
 export const title = 'Overview';
-export const { start: enter, stop: leave } = watch;
 
 function problems() {
     if (cluster.problems.length === 0 && cluster.nodes.length === 0) return null; // the next answer has the problem
@@ -24,24 +23,6 @@ function problems() {
             node && h('strong', {}, linkToNode(id, nameOf(id, node))), h('span', { class: 'text' }, text,
                 clients.map((client, n) => [n === 0 ? ' Latest: ' : ', ', linkToClient(id, client.cid, client.name)])),
             since && h('time', { datetime: since }, ago(since)), kind === 'node_lost' && dismissButton(id)))));
-}
-
-// Large clusters use many cores.
-const processor = (value) => (value >= 1000 ? `${short(value / 100)} cores` : percent(value));
-
-export function charts(id) {
-    const values = (name) => seriesOf(name, id);
-    const now = (read) => sumOf((node) => (id === undefined || node.id === id ? read(node) : null));
-    const pair = (one, two) => [
-        { name: 'in', values: values(one), now: now((node) => node.rates?.[one]) },
-        { name: 'out', values: values(two), now: now((node) => node.rates?.[two]) }];
-    const single = (name) => [{ name, values: values(name), now: now((node) => node.load?.[name]) }];
-    return h('div', { class: 'charts' },
-        chartCard({ title: 'Messages', unit: '/s', series: pair('in_msgs', 'out_msgs'), format: short }),
-        chartCard({ title: 'Data', unit: '/s', series: pair('in_bytes', 'out_bytes'), format: size }),
-        chartCard({ title: 'Clients', series: single('connections'), format: short }),
-        chartCard({ title: 'Processor', series: single('cpu'), format: processor, note: '100% is one core' }),
-        chartCard({ title: 'Memory', series: single('mem'), format: size }));
 }
 
 function summary() {
@@ -58,7 +39,7 @@ export function view() {
     return [
         h('div', { class: 'heading' }, h('h1', {}, names.length === 1 ? names[0] || 'Cluster' : 'All clusters'), h('p', {}, summary())),
         problems(),
-        charts(),
+        charts(undefined, busiest()),
         h('div', { class: 'columns' },
             h('section', { class: 'card' }, h('h2', {}, 'Nodes and routes'),
                 cluster.nodes.length === 0 ? note('Start a node with ', h('code', {}, '--lookupd'), ' and the address of this daemon.') : clusterPicture()),

@@ -39,7 +39,7 @@ export const linkTo = (view, name, query) => h('a', { href: addressOf(view, name
 
 export const linkToClient = (nodeId, cid, name) => h('a', { href: `${addressOf('clients', nodeId)}/${cid}` }, h('bdi', {}, name || `client ${cid}`));
 
-export const linkToNode = (id, name) => h('a', { href: addressOf('nodes', id) }, name);
+export const linkToNode = (id, name) => h('a', { href: addressOf('nodes', id) }, h('bdi', {}, name));
 
 export const note = (text, ...more) => h('p', { class: 'empty' }, text, more);
 

@@ -1,24 +1,30 @@
 // picture: the live picture of the cluster.
 //
 // As many nodes as there is room for stand in a ring, with names and figures. Nodes of a zone are neighbours on a common band,
-// and lines are routes. More nodes become a map: a cell for each, filled as far as its processor is busy. A node that is gone keeps its
-// place as long as the daemon remembers it. Leaf nodes and hubs are boxes outside the ring.
+// and lines are routes: wide if they carry much, and coloured if they are slow.
+// More nodes become a map: a cell for each, filled as far as its processor is busy. A lost node keeps its
+// place as long as the cluster misses it. Leaf nodes and hubs are boxes outside the ring.
 
-import { cluster, redraw } from './cluster.js';
+import { clientMessages, cluster, problemsOf, redraw } from './cluster.js';
 import { h } from './dom.js';
-import { compareNames, percent, plural, short, shorten } from './format.js';
-import { leafnodes } from './leafnodes.js';
+import { compareNames, isolate, percent, plural, short, shorten } from './format.js';
+import { allPeers } from './leafnodes.js';
+import { combine, describeLink, HEALTH_TEXTS, healthOf, messagesOf } from './links.js';
 import { addressOf } from './parts.js';
+import { allRoutes } from './routes.js';
 
-const LABEL = 95; // pixels that a node with its name needs
+const SPACING = 80; // pixels of the ring that a node needs
 const NEIGHBOURS = 128; // pixels between two nodes of a zone, if there is room
 const LETTERS = 17; // of a label, so that neighbours do not overlap
+const RING_MAX = 20; // nodes
+const HEIGHTS = [150, 190, 230, 270]; // half of the ring's; the first is taken that has room for all labels
+const QUIET = 100; // messages a second; the widest line stands for at least so many
 const NARROW = 520;
 const PEER = { width: 160, height: 40, gap: 16, letters: 20 }; // of a leaf node or hub
 const NAMED_MAX = 60; // nodes; the cells of more are too small for names
 
 let width = 0;
-let pointed = null; // id of the node under the pointer, or with the focus
+let pointed = null; // id of the node under the pointer or with the focus, or key of the line under the pointer
 
 const observer = new ResizeObserver((entries) => {
     const shown = entries.find(({ contentRect }) => contentRect.width > 0); // 0: no longer on the page
@@ -29,16 +35,9 @@ const observer = new ResizeObserver((entries) => {
 
 // --- zones
 
-const lastZones = new Map(); // id -> zone of nodes that may have gone
-
 function members() {
-    const names = new Set(cluster.nodes.map((node) => `${node.cluster} ${node.name}`));
-    const problems = new Map(cluster.problems.filter(({ kind }) => kind !== 'node_draining').map((problem) => [problem.node_id, problem.text]));
-    const nodes = cluster.nodes.map((node) => ({ ...node, problem: problems.get(node.id) }));
-    for (const node of nodes) lastZones.set(node.id, node.zone);
-    for (const gone of cluster.tombstones)
-        if (gone.reason !== 'left' && lastZones.has(gone.id) && !names.has(`${gone.cluster} ${gone.name}`))
-            nodes.push({ ...gone, zone: lastZones.get(gone.id), state: 'gone', load: null, rates: null });
+    const nodes = [...cluster.nodes.map((node) => ({ ...node, problem: problemsOf(node)[0]?.text })),
+        ...cluster.tombstones.filter(({ missing }) => missing).map((lost) => ({ ...lost, state: 'gone', load: null, rates: null }))];
     return nodes.sort((a, b) => compareNames(a.cluster, b.cluster) || compareNames(a.zone, b.zone) || compareNames(a.name, b.name));
 }
 
@@ -47,19 +46,24 @@ function zonesOf(nodes) {
     return [...zones].map(([key, members]) => ({ key, name: members[0].zone || members[0].cluster, nodes: members }));
 }
 
+const stateOf = ({ state }) => ({ gone: 'lost', tombstoned: 'hidden' })[state] ?? state;
+
 function describe(node) {
-    if (node.state === 'gone') return `${node.name} is gone`;
-    return [`${node.name}${node.zone ? ` in zone ${node.zone}` : ''}: ${node.state}`, node.rates && `${short(node.rates.in_msgs)} messages a second`,
+    if (node.state === 'gone') return `${isolate(node.name)} is lost`;
+    return [`${isolate(node.name)}${node.zone ? ` in zone ${isolate(node.zone)}` : ''}: ${node.state}`, node.rates && `${short(node.rates.in_client_msgs)} messages a second from clients, ${short(node.rates.out_client_msgs)} to them`,
         node.load && `${plural(node.load.connections, 'client')}, processor ${percent(node.load.cpu)}`, node.problem].filter(Boolean).join(', ');
 }
 
+function pointAt(key) {
+    pointed = key;
+    redraw();
+}
+
+const pointing = (key) => ({ onpointerenter: () => pointAt(key), onpointerleave: () => pointAt(null) });
+
 // Properties of a link to a node, in the ring and in the map.
-const linkProperties = (node) => {
-    const point = () => { pointed = node.id; redraw(); };
-    const unpoint = () => { pointed = null; redraw(); };
-    return { key: node.id, href: addressOf('nodes', node.id), 'aria-label': describe(node),
-        onpointerenter: point, onpointerleave: unpoint, onfocus: point, onblur: unpoint };
-};
+const linkProperties = (node) => ({ key: node.id, href: addressOf('nodes', node.id), 'aria-description': describe(node),
+    ...pointing(node.id), onfocus: () => pointAt(node.id), onblur: () => pointAt(null) });
 
 // --- the ring
 
@@ -80,8 +84,6 @@ function ellipse(rx, ry) {
     };
     return { rx, ry, total, point };
 }
-
-const ringFor = (isNarrow) => (isNarrow ? ellipse(Math.max(60, width / 2 - 56), 120) : ellipse(Math.min(width / 2 - 175, 400), 150));
 
 // Gives each node its x and y. Neighbours in a zone are close together, and the zones far apart. A single zone fills the ring.
 function place(zones, count, ring, isNarrow) {
@@ -105,47 +107,73 @@ const f = (number) => number.toFixed(1);
 const band = ({ key, nodes }, radius) => h('path', { key: `band ${key}`, class: 'band', 'stroke-width': f(radius * 2 + 18),
     d: `M${nodes.map(({ x, y }) => `${f(x)} ${f(y)}`).join('L')}h0.1` });
 
-// Each node has a route to each other node of its cluster.
-function routes(nodes) {
-    const paths = { usual: '', chosen: '' };
-    const present = nodes.filter((node) => node.state !== 'gone');
-    present.forEach((a, i) => {
-        for (const b of present.slice(i + 1)) {
-            if (a.cluster !== b.cluster) continue;
-            const kind = a.id === pointed || b.id === pointed ? 'chosen' : 'usual';
-            paths[kind] += `M${f(a.x)} ${f(a.y)}Q${f((a.x + b.x) * 0.36)} ${f((a.y + b.y) * 0.36)} ${f(b.x)} ${f(b.y)}`;
-        }
-    });
-    return Object.entries(paths).map(([kind, d]) => h('path', { key: kind, class: `route ${kind}`, d }));
-}
-
 // The share of one processor, as an arc around the node.
 function arc(radius, share) {
     const angle = Math.min(0.9999, share) * 2 * Math.PI;
     return `M0 ${f(-radius)}A${f(radius)} ${f(radius)} 0 ${angle > Math.PI ? 1 : 0} 1 ${f(Math.sin(angle) * radius)} ${f(-Math.cos(angle) * radius)}`;
 }
 
-// Outside the ring: above, below or beside the node.
-function label(node, radius, { rx, ry }, isNarrow) {
-    const [dx, dy] = [node.x / rx, node.y / ry];
-    const isSide = Math.abs(dx) > 0.5 && !isNarrow;
-    const x = isSide ? Math.sign(dx) * (radius + 18) : 0;
-    const y = isSide ? -2 : dy < 0 ? -radius - 30 : radius + 26;
-    const anchor = !isSide ? 'middle' : dx > 0 ? 'start' : 'end';
-    const clients = node.load === null ? '' : plural(node.load.connections, 'client');
-    const detail = node.state !== 'up' ? node.state : [shorten(node.zone, LETTERS - clients.length), clients].filter(Boolean).join(' · ');
+const ruler = new OffscreenCanvas(1, 1).getContext('2d');
+
+const zoneText = (node) => isolate(shorten(node.zone, 9));
+
+// It does not depend on figures that change, so the layout stays as it is.
+function labelWidth(node) {
+    const measure = (font, text) => {
+        ruler.font = `${font} ${getComputedStyle(document.documentElement).fontFamily}`;
+        return ruler.measureText(text).width;
+    };
+    return Math.max(measure('600 13px', shorten(node.name, LETTERS)), measure('12px', `${zoneText(node)} · 000 clients`)) + 4;
+}
+
+const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+
+// Gives each node a label outside the ring: beside, above or below it. False if one has no room.
+function placeLabels(nodes, radius, { rx }, isNarrow) {
+    const taken = nodes.map(({ x, y }) => ({ left: x - radius, right: x + radius, top: y - radius, bottom: y + radius }));
+    return nodes.every((node) => {
+        const side = Math.sign(node.x) || 1;
+        const beside = { x: side * (radius + 14), y: -2, anchor: side > 0 ? 'start' : 'end' };
+        const upright = { x: 0, y: node.y < 0 ? -radius - 30 : radius + 26, anchor: 'middle' };
+        const slanted = { ...upright, x: -side * radius / 2, anchor: beside.anchor };
+        node.label = (Math.abs(node.x / rx) > 0.5 && !isNarrow ? [beside, slanted, upright] : [upright, slanted]).find(({ x, y, anchor }) => {
+            const left = node.x + x - node.labelWidth * { start: 0, middle: 0.5, end: 1 }[anchor];
+            const box = { left, right: left + node.labelWidth, top: node.y + y - 14, bottom: node.y + y + 20 };
+            return box.left >= -width / 2 && box.right <= width / 2 && !taken.some((other) => overlap(box, other)) && taken.push(box);
+        });
+        return node.label !== undefined;
+    });
+}
+
+// Places the nodes and their labels in a ring. False if there is no room.
+function fitRing(zones, nodes, radius, isNarrow) {
+    if (width === 0 || nodes.length > RING_MAX) return false;
+    for (const node of nodes) node.labelWidth = labelWidth(node);
+    const margin = radius + 16 + Math.max(...nodes.map((node) => node.labelWidth));
+    return (isNarrow ? [120] : HEIGHTS).some((ry) => {
+        const ring = ellipse(Math.max(60, isNarrow ? width / 2 - 56 : Math.min(width / 2 - margin, 400)), ry);
+        if (nodes.length + (zones.length > 1 ? zones.length * 0.8 : 0) > ring.total / SPACING) return false;
+        place(zones, nodes.length, ring, isNarrow);
+        return placeLabels(nodes, radius, ring, isNarrow);
+    });
+}
+
+function label(node) {
+    const { x, y, anchor } = node.label;
+    const count = node.load?.connections;
+    const detail = node.state !== 'up' ? stateOf(node) : [zoneText(node), node.load && (count < 1000 ? plural(count, 'client') : `${short(count)} clients`)].filter(Boolean).join(' · ');
     return [h('text', { class: 'name', x: f(x), y: f(y), 'text-anchor': anchor }, shorten(node.name, LETTERS)),
         h('text', { class: 'detail', x: f(x), y: f(y + 15), 'text-anchor': anchor }, detail)];
 }
 
-function ringNode(node, radius, ring, isNarrow) {
+function ringNode(node, radius) {
     const cpu = (node.load?.cpu ?? 0) / 100;
     return h('a', { ...linkProperties(node), class: `node ${node.state}`, transform: `translate(${f(node.x)} ${f(node.y)})` },
         h('circle', { class: 'disc', r: radius }),
         cpu > 0.005 && h('path', { class: 'load', d: arc(radius, cpu) }),
-        h('text', { class: 'rate', y: 4.5, 'text-anchor': 'middle' }, node.state === 'gone' ? '✕' : node.rates === null ? '–' : short(node.rates.in_msgs)),
+        h('text', { class: 'rate', y: 4.5, 'text-anchor': 'middle' }, node.state === 'gone' ? '✕' : node.rates === null ? '–' : short(clientMessages(node))),
         node.problem && h('g', { class: 'badge', transform: `translate(${f(radius * 0.75)} ${f(-radius * 0.75)})` }, h('circle', { r: 8 }), h('text', { y: 4, 'text-anchor': 'middle' }, '!')),
-        label(node, radius, ring, isNarrow));
+        label(node));
 }
 
 // --- leaf nodes and hubs
@@ -174,39 +202,75 @@ function placeRow(peers, y) {
 // Above and below the ring, so that few lines cross it.
 function placePeers(nodes, top, bottom) {
     const places = new Map(nodes.map((node) => [node.id, node]));
-    const peers = leafnodes.peers.map((peer) => ({ ...peer, ends: [...new Set(peer.connections.map((connection) => connection.node_id))].map((id) => places.get(id)).filter(Boolean) }))
+    const peers = allPeers().map((peer) => ({ ...peer, ends: [...new Set(peer.connections.map((connection) => connection.node_id))].map((id) => places.get(id)).filter(Boolean) }))
         .filter(({ ends }) => ends.length > 0);
     const isAbove = ({ ends }) => mean(ends.map(({ y }) => y)) < 0;
     const rows = [[peers.filter(isAbove), top - PEER.height - 12], [peers.filter((peer) => !isAbove(peer)), bottom + 12]];
     return rows.flatMap(([row, y]) => (row.length === 0 ? [] : placeRow(row, y)));
 }
 
-const peerLine = ({ key, state, ends, x, y }) => h('path', { key: `line ${key}`, class: `leaf ${state}${ends.some(({ id }) => id === pointed) ? ' chosen' : ''}`,
-    d: ends.map((node) => `M${f(node.x)} ${f(node.y)}L${f(x)} ${f(y + PEER.height / 2)}`).join('') });
-
 function peerBox({ key, name, kind, state, connections, x, y }) {
-    const rates = connections.map((connection) => connection.rate).filter((rate) => rate !== null && rate !== undefined);
+    const { rates } = combine(connections);
     const what = { hub: 'hub', leaf: 'leaf node', others: '' }[kind];
-    const rate = rates.length === 0 ? '' : `${short(rates.reduce((sum, value) => sum + value, 0))}/s`;
+    const rate = rates && `${short(messagesOf({ rates }))}/s`;
     return h('g', { key, class: `peer ${state}`, transform: `translate(${f(x)} ${f(y)})` },
         h('rect', { x: -PEER.width / 2, y: 0, width: PEER.width, height: PEER.height, rx: 8 }),
         h('text', { class: 'name', y: 17, 'text-anchor': 'middle' }, shorten(name, PEER.letters)),
         h('text', { class: 'detail', y: 32, 'text-anchor': 'middle' }, [what, state === 'down' ? 'down' : rate].filter(Boolean).join(' · ')));
 }
 
-function ringPicture(zones, nodes, ring, isNarrow) {
-    const radius = isNarrow ? 20 : 25;
-    place(zones, nodes.length, ring, isNarrow);
+// --- lines: { key, link, ends, d }, where <link> has the figures, and <ends> are nodes or boxes
+
+function routeLines(nodes) {
+    const places = new Map(nodes.filter((node) => node.state !== 'gone').map((node) => [node.id, node]));
+    return allRoutes().filter((link) => places.has(link.node_id) && places.has(link.remote_id)).map((link) => {
+        const [a, b] = [places.get(link.node_id), places.get(link.remote_id)];
+        return { key: link.key, kind: 'route', link, ends: [a, b], d: `M${f(a.x)} ${f(a.y)}Q${f((a.x + b.x) * 0.36)} ${f((a.y + b.y) * 0.36)} ${f(b.x)} ${f(b.y)}` };
+    });
+}
+
+const peerLines = (peer) => peer.ends.map((node) => ({ key: `${peer.key} ${node.id}`, kind: 'leaf', ends: [node, peer],
+    link: combine(peer.connections.filter((connection) => connection.node_id === node.id)), d: `M${f(node.x)} ${f(node.y)}L${f(peer.x)} ${f(peer.y + PEER.height / 2)}` }));
+
+const describeLine = ({ ends, link }) => `${ends.map(({ name }) => isolate(name)).join(' – ')}: ${describeLink(link)}`;
+
+// Many lines have to be thinner.
+function scaleOf(lines) {
+    const most = Math.max(QUIET, ...lines.map(({ link }) => messagesOf(link)));
+    const widest = lines.length > 30 ? 4 : 7;
+    return { most, widthOf: (messages) => f(1 + (widest - 1) * (messages ?? 0) / most) };
+}
+
+// The second path is easier to point at.
+function line({ key, kind, link, ends, d }, { widthOf }) {
+    const isChosen = key === pointed || ends.some(({ id }) => id === pointed);
+    return h('g', { key, ...pointing(key) },
+        h('path', { class: `link ${kind} ${healthOf(link)}${isChosen ? ' chosen' : ''}`, d, 'stroke-width': widthOf(messagesOf(link)) }), h('path', { class: 'target', d }));
+}
+
+function lineLegend({ most, widthOf }) {
+    const item = (health, messages, text) => h('li', {}, h('svg', { width: 28, height: 10, 'aria-hidden': 'true' },
+        h('path', { class: `link ${health}`, d: 'M0 5H28', 'stroke-width': widthOf(messages) })), text);
+    return h('ul', { class: 'legend lines', 'aria-label': 'Lines' }, item('well', 0, 'idle'), item('well', most, `${short(most)} messages/s`),
+        Object.entries(HEALTH_TEXTS).map(([health, text]) => item(health, most / 3, text)));
+}
+
+// Returns the picture, and a text about the line under the pointer.
+function ringPicture(zones, nodes, radius) {
     const [highest, lowest] = [Math.min(...nodes.map(({ y }) => y)) - radius - 48, Math.max(...nodes.map(({ y }) => y)) + radius + 48];
     const peers = placePeers(nodes, highest, lowest);
     const top = Math.min(highest, ...peers.map(({ y }) => y - 2));
     const bottom = Math.max(lowest, ...peers.map(({ y }) => y + PEER.height + 2));
-    return h('svg', { width: f(width), height: f(bottom - top), viewBox: `${f(-width / 2)} ${f(top)} ${f(width)} ${f(bottom - top)}`, role: 'group', 'aria-label': 'Nodes and their routes' },
+    const isWell = ({ link }) => healthOf(link) === 'well';
+    const lines = [...routeLines(nodes), ...peers.flatMap(peerLines)].sort((a, b) => isWell(b) - isWell(a) || compareNames(a.key, b.key));
+    const scale = scaleOf(lines);
+    const chosen = lines.find(({ key }) => key === pointed);
+    const picture = h('svg', { width: f(width), height: f(bottom - top), viewBox: `${f(-width / 2)} ${f(top)} ${f(width)} ${f(bottom - top)}`, role: 'group', 'aria-label': 'Nodes and their routes' },
         zones.length > 1 && zones.map((zone) => band(zone, radius)),
-        routes(nodes),
-        peers.map(peerLine),
-        nodes.map((node) => ringNode(node, radius, ring, isNarrow)),
+        lines.map((one) => line(one, scale)),
+        nodes.map((node) => ringNode(node, radius)),
         peers.map(peerBox));
+    return [[picture, lines.length > 0 && lineLegend(scale)], chosen && describeLine(chosen)];
 }
 
 // --- the map
@@ -216,25 +280,25 @@ const MARKS = { up: '', draining: '↓', tombstoned: '–', gone: '✕' };
 // Hundreds of cells are no stops for the Tab key; the view of all nodes has the same links.
 function cell(node, isNamed) {
     const properties = { ...linkProperties(node), style: { '--load': `${Math.round(Math.min(100, node.load?.cpu ?? 0))}%` } };
-    if (!isNamed) return h('a', { ...properties, class: `cell ${node.state}${node.problem ? ' troubled' : ''}`, tabindex: '-1' }, node.problem ? '!' : MARKS[node.state]);
-    return h('a', { ...properties, class: `cell named ${node.state}${node.problem ? ' troubled' : ''}` }, h('strong', {}, shorten(node.name, LETTERS), node.problem && ' !'),
-        h('span', {}, node.state !== 'up' ? node.state : node.rates && `${short(node.rates.in_msgs)}/s`));
+    if (!isNamed) return h('a', { ...properties, class: `cell ${node.state}${node.problem ? ' troubled' : ''}`, tabindex: '-1', 'aria-label': node.name }, node.problem ? '!' : MARKS[node.state]);
+    return h('a', { ...properties, class: `cell named ${node.state}${node.problem ? ' troubled' : ''}` }, h('strong', {}, h('bdi', {}, shorten(node.name, LETTERS)), node.problem && ' !'),
+        h('span', {}, node.state !== 'up' ? stateOf(node) : node.rates && `${short(clientMessages(node))}/s`));
 }
 
 const nodeMap = (zones, isNamed) => h('div', { class: 'map' }, zones.map((zone) => h('section', { key: zone.key },
-    h('h3', {}, zone.name, h('span', {}, plural(zone.nodes.length, 'node'))), h('div', { class: 'cells' }, zone.nodes.map((node) => cell(node, isNamed))))));
+    h('h3', {}, h('bdi', {}, zone.name), h('span', {}, plural(zone.nodes.length, 'node'))), h('div', { class: 'cells' }, zone.nodes.map((node) => cell(node, isNamed))))));
 
 export function clusterPicture() {
     const isNarrow = width < NARROW;
     const nodes = members();
     const zones = zonesOf(nodes);
-    const ring = ringFor(isNarrow);
-    const isRing = nodes.length + (zones.length > 1 ? zones.length * 0.8 : 0) <= ring.total / LABEL;
+    const radius = isNarrow ? 20 : 25;
+    const isRing = fitRing(zones, nodes, radius, isNarrow);
     const chosen = nodes.find((node) => node.id === pointed);
     const isNamed = nodes.length <= NAMED_MAX;
-    const legend = isRing ? `In the circle: messages a second. Around it: processor load. Lines: routes.${leafnodes.peers.length > 0 ? ' Boxes: leaf nodes and hubs.' : ''}`
-        : isNamed ? 'Messages a second. The bar is the processor load.' : 'The fuller the colour, the higher the processor load.';
-    return h('div', { class: 'picture', ref: (element) => observer.observe(element) },
-        width > 0 && (isRing ? ringPicture(zones, nodes, ring, isNarrow) : nodeMap(zones, isNamed)),
-        h('p', { class: 'legend' }, chosen ? describe(chosen) : legend));
+    const [picture, aboutLine] = isRing ? ringPicture(zones, nodes, radius) : [width > 0 && nodeMap(zones, isNamed)];
+    const legend = isRing ? 'In the circle: messages a second from and to its clients. Around it: processor load.'
+        : `${isNamed ? 'Messages a second from and to clients. The bar is the processor load.' : 'The fuller the colour, the higher the processor load.'} Open a node for its routes.`;
+    return h('div', { class: 'picture', ref: (element) => observer.observe(element) }, picture,
+        h('p', { key: 'caption', class: 'legend caption' }, chosen ? describe(chosen) : aboutLine ?? legend));
 }

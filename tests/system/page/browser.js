@@ -65,6 +65,7 @@ class Look {
 
     // Waits until nothing is missing that the page reads after its frame: rates, pictures, lists.
     async isDrawn() {
+        await this.page.evaluate(async () => { for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame); }); // after a resize
         await until(() => this.page.evaluate(() => {
             const main = document.querySelector('main');
             return !/–\s*\/s/.test(main.innerText) && ![...main.querySelectorAll('.empty')].some((note) => note.innerText.endsWith('…'));
@@ -90,9 +91,10 @@ class Look {
     }
 }
 
-async function openBrowser() {
+async function openBrowser({ hasScrollbars = true } = {}) {
     const browser = await puppeteer.launch({
         executablePath: process.env.NATTER_CHROMIUM, headless: true, timeout: TIMEOUT_MS, protocolTimeout: 4 * TIMEOUT_MS,
+        ignoreDefaultArgs: hasScrollbars ? ['--hide-scrollbars'] : [], // they take room
         args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--font-render-hinting=none'],
     });
     const looks = [];

@@ -5,11 +5,12 @@ const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
 const { Cluster, OPERATOR, until } = require('../lookupd/cluster');
 const { openBrowser } = require('./browser');
+const { accessibilityFaults, overlappingLabels, tooWide } = require('./checks');
+const { compareFigures } = require('./compare');
 const { startCrowd } = require('./crowd');
 const { startScene } = require('./scene');
 
 const STEP_MS_MAX = 1500; // processor time for one step of a person; usually a tenth of it
-const VIEWS = ['', 'nodes', 'nodes/eu-1-a', 'clients', 'subjects', 'subjects/orders.%3E', 'services', 'services/stock', 'events'];
 
 const cluster = new Cluster();
 let scene;
@@ -31,6 +32,8 @@ after(async () => {
     }
 });
 
+const has = (page, count, selector) => until(() => page.evaluate((count, selector) => document.querySelectorAll(selector).length === count, count, selector), `${count} ${selector}`);
+
 const stateOf = async (name) => (await daemon.json(`/nodes/${name}`)).state;
 
 test('overview shows nodes, zones, routes and rates', async () => {
@@ -39,13 +42,14 @@ test('overview shows nodes, zones, routes and rates', async () => {
     await page.sees('No problems');
     await page.sees(/eu-1-a\n?.*eu-1 · \d+ clients/s, '.picture');
     await page.sees(/Messages\n+[\d.]+k?\n?\/s/, '.charts');
-    assert.ok(await page.evaluate(() => document.querySelector('.route.usual').getAttribute('d').split('M').length - 1) === 10, 'each node has a route to each other');
+    await has(page, 10, '.link.route');
+    await page.sees(/Busiest node\s+by messages \S+ [\d.]+k?\/s/, '.busiest');
 });
 
 test('leaf nodes are in the picture, in the list and on the page of their node', async () => {
     const page = await browser.look(daemon);
     await page.sees(/workshop-bern\s+leaf node · \d+\/s/, '.picture');
-    await page.sees(/workshop-ulm\s+leaf node · 127\.0\.0\.1:\d+\s+up\s+eu-1-a\s+\$G\s+[\d.]+ ms\s+\d+/, '.leafnodes tbody');
+    await page.sees(/workshop-ulm\s+leaf node · 127\.0\.0\.1:\d+\s+up\s+eu-1-a\s+\$G\s+\d[^]*[\d.]+ ms/, '.leafnodes tbody');
     await page.goTo('nodes/eu-1-a');
     await page.sees('workshop-ulm', '.leafnodes');
     await page.goTo('nodes/eu-1-b');
@@ -61,6 +65,22 @@ test('problems of every kind are shown, with the text of the daemon', async () =
         window.fetch = async (url, options) => (String(url).endsWith('/problems') ? new Response(answer) : fetch(url, options));
     });
     await page.sees(/eu-1-a\s+It reports no load\.[^]*eu-1-b\s+It is new\./, '.problems');
+});
+
+test('node with a problem does not look healthy', async () => {
+    const page = await browser.look(daemon, 'nodes');
+    await page.evaluate((id) => {
+        const answer = JSON.stringify({ problems: [{ severity: 'critical', kind: 'memory', node: 'eu-1-b', node_id: id, text: 'Memory is short.' }] });
+        const { fetch } = window;
+        window.fetch = async (url, options) => (String(url).endsWith('/problems') ? new Response(answer) : fetch(url, options));
+    }, (await daemon.json('/nodes/eu-1-b')).id);
+    await page.sees(/eu-1-a\s+up[^]*eu-1-b\s+Memory is short\.\s+problem/, 'tbody');
+    await page.goTo('nodes/eu-1-b');
+    await page.sees('Memory is short.', '.problems');
+});
+
+test('figures agree with /connz, /routez and /varz of the nodes', async () => {
+    await compareFigures(await browser.look(daemon, '', { width: 1440 }), scene.nodes);
 });
 
 test('nodes are found and sorted', async () => {
@@ -100,10 +120,41 @@ test('node is drained only after a confirmation', async () => {
     await page.sees(/eu-2-d\s+The node is draining/, '.problems');
 
     await page.goTo('nodes/eu-2-d');
-    await page.press('Undrain…');
-    await page.press('Undrain');
-    await page.sees('up', '.heading');
+    await page.page.focus('.heading .action');
+    await page.keys('Enter');
+    await page.sees('Undrain eu-2-d?', 'dialog');
+    await page.keys('Tab', 'Enter');
+    await page.sees('Drain…', '.heading');
     assert.equal(await stateOf('eu-2-d'), 'up');
+    assert.equal(await page.text(':focus'), 'Drain…', 'the button keeps the focus');
+});
+
+test('charts have axes, marks for events, values for the keyboard, and an hour', async () => {
+    const page = await browser.look(daemon, 'nodes/eu-1-a');
+    const spoken = () => page.evaluate(() => document.activeElement.getAttribute('aria-valuetext'));
+    const minutes = async () => {
+        const [one, two] = (await page.text('.chart:first-child .x-axis span')).split('\n').map((time) => Number(time.slice(3)));
+        return (one - two + 60) % 60;
+    };
+    await page.sees(/^\d+\s+[1-9]\d*\s+0$/, '.chart:nth-child(4) .y-axis');
+    assert.equal(await minutes(), 2);
+    await page.page.focus('.chart:nth-child(4) .plot');
+    await page.keys('ArrowLeft', 'End');
+    await until(async () => /^\d\d:\d\d:\d\d, [1-9]/.test(await spoken()), 'the chart has a value');
+    await page.keys('Home', 'PageUp');
+    await page.sees(/\d\d:\d\d:\d\d eu-1-a /, '.marked');
+    await page.press('1 hour');
+    await until(async () => await minutes() % 10 === 0, 'the axis has an hour');
+    await until(() => page.evaluate(() => document.querySelector('.chart:nth-child(4) .line').getAttribute('d') !== ''), 'the hour has a sample', 60_000);
+});
+
+test('scrollbar does not change the layout', async () => {
+    const page = await browser.look(daemon);
+    const widthAt = async (height) => {
+        await page.resize(1280, 'light', height);
+        return page.evaluate(() => document.querySelector('.picture').clientWidth);
+    };
+    assert.equal(await widthAt(400), await widthAt(3000));
 });
 
 test('subjects are a tree for mouse and keyboard', async () => {
@@ -164,11 +215,12 @@ test('published message arrives at a listener', async () => {
 
 test('page says when the daemon is gone, and reconnects', async () => {
     const other = await cluster.daemon();
-    const page = await browser.look(other, 'nodes');
+    const page = await browser.look(other);
     page.expectErrors(/ERR_CONNECTION|ERR_INCOMPLETE|ERR_EMPTY_RESPONSE/);
     await other.kill();
     await page.sees('No connection to the lookup daemon', '.banner');
     assert.equal(await page.text('.connection'), 'no connection');
+    assert.deepEqual(await accessibilityFaults(page), []);
     await other.start();
     await page.sees('The lookup daemon has restarted. This page is connected again.', '.banner');
     assert.equal(await page.text('.connection'), 'live');
@@ -201,83 +253,35 @@ test('right node is drained if two clusters have one of the same name', async ()
     await Promise.all(nodes.map((node) => node.kill()));
 });
 
-// Elements whose content is wider than they are: they scroll sideways, or cut it off. Names that end in "…" are meant to.
-function tooWide() {
-    return [document.documentElement, ...document.querySelectorAll('body *')].filter((element) => {
-        const { overflowX, textOverflow } = getComputedStyle(element);
-        const isEdge = element === document.documentElement || (overflowX !== 'visible' && textOverflow !== 'ellipsis');
-        return isEdge && element.checkVisibility() && !element.matches('.for-readers, input') && element.scrollWidth > element.clientWidth;
-    }).map((element) => `${element.localName} ${element.getAttribute('class') ?? ''}: ${element.scrollWidth} instead of ${element.clientWidth} pixels`);
-}
-
-async function fitsAllScreens(page, views) {
-    for (const width of [375, 768, 1440]) {
+async function fitsAllScreens(page, view) {
+    for (const width of [320, 768, 1280]) {
         await page.resize(width);
-        for (const view of views) {
-            await page.goTo(view);
-            await page.isDrawn();
-            assert.deepEqual(await page.evaluate(tooWide), [], `${view || 'overview'} on a screen of ${width} pixels`);
-        }
+        await page.isDrawn();
+        assert.deepEqual(await tooWide(page), [], `${view || 'overview'} on a screen of ${width} pixels`);
     }
 }
 
-test('nothing scrolls sideways on a phone, a tablet or a desktop', async () => {
-    await fitsAllScreens(await browser.look(daemon), VIEWS);
+test('each view fits a phone, a tablet and a desktop, and axe-core finds nothing in both themes', async () => {
+    const page = await browser.look(daemon);
+    const views = await page.evaluate(() => [...document.querySelectorAll('.top nav a')].map((link) => link.hash.slice(2)));
+    const [{ node_id: id, cid }] = (await daemon.json('/clients?search=dashboard-1')).clients;
+    const faults = [];
+    for (const view of [...views, 'nodes/eu-1-a', 'subjects/orders.%3E', 'services/stock', `clients/${id}/${cid}`]) {
+        await page.goTo(view);
+        await fitsAllScreens(page, view).catch((error) => faults.push(`${error.message}: ${error.actual}`));
+        faults.push(...(await accessibilityFaults(page)).map((fault) => `${view || 'overview'}: ${fault}`));
+    }
+    assert.deepEqual(faults, []);
 });
 
 test('phone shows nodes as a list, and either the subjects or the chosen one', async () => {
     const page = await browser.look(daemon, '', { width: 375 });
     await page.sees(/eu-1-a\s+[\d.]+k?\/s/, '.map');
+    assert.deepEqual(await accessibilityFaults(page), []);
     await page.goTo('subjects');
     await page.press('orders 4 subjects', 'treeitem');
     await page.sees('queue group invoices', '.interest');
     await page.seesNot('prices.quote');
-});
-
-// The contrast of each text with what is behind it, as WCAG 2 defines it. Returns the texts that are too faint.
-function faintTexts() {
-    const canvas = new OffscreenCanvas(1, 1).getContext('2d', { willReadFrequently: true });
-    const rgba = (color) => {
-        canvas.clearRect(0, 0, 1, 1);
-        canvas.fillStyle = color;
-        canvas.fillRect(0, 0, 1, 1);
-        return [...canvas.getImageData(0, 0, 1, 1).data];
-    };
-    const luminance = (rgb) => rgb.slice(0, 3).map((value) => value / 255)
-        .map((value) => (value <= 0.04045 ? value / 12.92 : ((value + 0.055) / 1.055) ** 2.4))
-        .reduce((sum, value, i) => sum + value * [0.2126, 0.7152, 0.0722][i], 0);
-    const backgroundOf = (element) => {
-        for (let at = element; at !== null; at = at.parentElement) {
-            const color = rgba(getComputedStyle(at).backgroundColor);
-            if (color[3] === 255) return color;
-        }
-        return rgba('white');
-    };
-    const faint = [];
-    const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
-    while (walker.nextNode()) {
-        const element = walker.currentNode.parentElement;
-        if (walker.currentNode.data.trim() === '' || !element.checkVisibility() || element.closest('.for-readers, noscript, :disabled')) continue;
-        const style = getComputedStyle(element);
-        const [a, b] = [luminance(rgba(element.ownerSVGElement ? style.fill : style.color)), luminance(backgroundOf(element))];
-        const contrast = (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05);
-        if (contrast < 4.5) faint.push(`${walker.currentNode.data}: ${contrast.toFixed(2)}`);
-    }
-    return faint;
-}
-
-test('texts have enough contrast, and controls have names', async () => {
-    const page = await browser.look(daemon);
-    for (const theme of ['light', 'dark']) {
-        await page.resize(1280, theme);
-        for (const view of VIEWS) {
-            await page.goTo(view);
-            assert.deepEqual(await page.evaluate(faintTexts), [], `${view || 'overview'}, ${theme}`);
-            const nameless = (node) => [...(/^(button|link|textbox|searchbox|combobox|tree|table)$/.test(node.role) && !node.name ? [node.role] : []),
-                ...(node.children ?? []).flatMap(nameless)];
-            assert.deepEqual(nameless(await page.page.accessibility.snapshot()), [], `${view || 'overview'}: controls without a name`);
-        }
-    }
 });
 
 // Calls <look> with a lookup daemon of its own and many pretended nodes.
@@ -290,8 +294,6 @@ async function withCrowd(size, look) {
         crowd.end();
     }
 }
-
-const has = (page, count, selector) => until(() => page.evaluate((count, selector) => document.querySelectorAll(selector).length === count, count, selector), `${count} ${selector}`);
 
 test('ten thousand subjects stay fluid', () => withCrowd({ count: 200, subjects: 10_000 }, async (large) => {
     const page = await browser.look(large, 'subjects');
@@ -311,21 +313,45 @@ test('ten thousand subjects stay fluid', () => withCrowd({ count: 200, subjects:
     assert.ok(await page.evaluate(() => document.querySelectorAll('.row').length) < 100, 'only the rows in view exist');
 }));
 
-test('long names of nodes do not overlap', () => withCrowd({ count: 6, zones: 3, prefix: 'nats-production-eu-central-1-worker' }, async (large) => {
+test('labels of twelve nodes with long names do not overlap', () => withCrowd({ count: 12, zones: 3, prefix: 'nats-production-eu-central-1-worker' }, async (large) => {
     const page = await browser.look(large, '', { width: 1440 });
-    await has(page, 6, '.node .name');
-    const overlaps = await page.evaluate(() => {
-        const boxes = [...document.querySelectorAll('.node .name, .node .detail')].map((text) => text.getBoundingClientRect());
-        return boxes.filter((a, i) => boxes.slice(i + 1).some((b) => a.left < b.right && b.left < a.right && a.top + 4 < b.bottom && b.top + 4 < a.bottom)).length;
-    });
-    assert.equal(overlaps, 0);
+    await has(page, 12, '.node .name');
     await page.sees('nats-pro…worker-6', '.picture');
+    for (const width of [1920, 1440, 1280, 1100, 900, 700]) {
+        await page.resize(width);
+        await page.isDrawn();
+        assert.deepEqual(await overlappingLabels(page), [], `${width} pixels`);
+    }
+}));
+
+const FEW_ROUTES = { '1,2': { rate: 5000 }, '1,3': { rtt: '250ms' }, '2,3': { pending_size: 5 << 20 } };
+
+test('lines show the routes that exist, with traffic, round trip and waiting data', () => withCrowd({ count: 4, routeOf: (...ends) => FEW_ROUTES[ends.sort()] ?? null }, async (large) => {
+    const page = await browser.look(large);
+    const lines = () => page.evaluate(() => [...document.querySelectorAll('.link.route')].map((line) => `${line.classList[2]} ${line.getAttribute('stroke-width')}`).sort());
+    await until(async () => (await lines()).join() === 'behind 1.0,slow 1.0,well 7.0', 'three lines');
+    await page.goTo('nodes/node-3');
+    await page.sees(/node-2\s[^]*5\.00 MB[^]*node-1\s[^]*250 ms/, '.routes tbody');
+}));
+
+test('name from right to left stays in its place', () => withCrowd({ count: 2, prefix: 'שרת' }, async (large) => {
+    const page = await browser.look(large, 'nodes');
+    await page.sees(/by clients \S+ \d/, '.busiest');
+    assert.ok(await page.evaluate(() => {
+        const link = document.querySelector('.busiest span:last-child a');
+        const figure = new Range();
+        figure.selectNode(link.nextSibling);
+        return figure.getBoundingClientRect().left >= link.getBoundingClientRect().right - 1;
+    }), 'the figure follows the name');
 }));
 
 test('two hundred nodes stay quick, and fit all screens', () => withCrowd({ count: 200 }, async (large) => {
     const page = await browser.look(large);
     await has(page, 200, '.cell');
-    await fitsAllScreens(page, ['nodes', '']);
+    for (const view of ['nodes', '']) {
+        await page.goTo(view);
+        await fitsAllScreens(page, view);
+    }
     const steps = {
         'point at ten nodes': async () => {
             for (let i = 1; i <= 10; i++) {

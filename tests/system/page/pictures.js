@@ -15,8 +15,8 @@ const { startScene } = require('./scene');
 const FOLDER = path.join(__dirname, '../../../docs/images');
 
 const PICTURES = [
-    { name: 'overview', view: '', width: 1420, height: 880 },
-    { name: 'overview-dark', view: '', width: 1420, height: 880, theme: 'dark' },
+    { name: 'overview', view: '', width: 1420, height: 1160 },
+    { name: 'overview-dark', view: '', width: 1420, height: 1160, theme: 'dark' },
     { name: 'subjects', view: 'subjects/orders.%3E', width: 1420, height: 880, prepare: listen },
     { name: 'services', view: 'services', width: 1420, height: 300, prepare: (page) => page.sees(/\d,\d{3}/, 'tbody') },
 ];
@@ -28,8 +28,8 @@ async function listen(page) {
 
 (async () => {
     const cluster = new Cluster();
-    const scene = await startScene(cluster);
-    const browser = await openBrowser();
+    const scene = await startScene(cluster, { isLively: true });
+    const browser = await openBrowser({ hasScrollbars: false });
     const minutes = Number(process.argv[2] ?? 10);
     console.log(`the cluster runs for ${minutes} minutes first: ${scene.daemon.url}`);
     await pause(minutes * 60_000);

@@ -34,11 +34,17 @@ function every(ms, act) {
     timers.add(setInterval(act, ms));
 }
 
+// Tests need little traffic, at a constant rate. Pictures look better with more, in waves.
+let volume = () => 0.1;
+
+// A timer that is late catches up.
 function publishSteadily(client, count, messageOf) {
-    let sent = 0;
+    let [sent, due, last] = [0, 0, Date.now()];
     every(TICK_MS, () => {
-        const wave = 1 + 0.5 * Math.sin(Date.now() / 20_000);
-        for (let i = 0; i < count * wave && !client.isClosed(); i++) client.publish(...messageOf(sent++));
+        const now = Date.now();
+        due += count * volume() * (now - last) / TICK_MS;
+        last = now;
+        while (sent < due && !client.isClosed()) client.publish(...messageOf(sent++));
     });
 }
 
@@ -77,11 +83,14 @@ async function startLeafNodes(cluster, port) {
     }));
 }
 
-async function startScene(cluster, { zones = ['eu-1', 'eu-1', 'eu-2', 'eu-2', 'us-1'], config = '' } = {}) {
+async function startScene(cluster, { zones = ['eu-1', 'eu-1', 'eu-2', 'eu-2', 'us-1'], config = '', isLively = false } = {}) {
+    if (isLively) volume = () => 1 + 0.5 * Math.sin(Date.now() / 20_000);
     const daemon = cluster.daemons[0] ?? await cluster.daemon();
     const leafPort = await freePort();
-    const nodes = await Promise.all(zones.map((zone, i) => cluster.node({ name: `${zone}-${'abcdefgh'[i % 8]}`, zone,
+    const httpPorts = await Promise.all(zones.map(freePort));
+    const nodes = await Promise.all(zones.map((zone, i) => cluster.node({ name: `${zone}-${'abcdefgh'[i % 8]}`, zone, args: ['-m', String(httpPorts[i])],
         config: i === 0 ? `${config}\nleafnodes { listen: "127.0.0.1:${leafPort}" }` : config })));
+    nodes.forEach((node, i) => { node.monitor = async (path) => (await fetch(`http://127.0.0.1:${httpPorts[i]}${path}`)).json(); });
     await until(async () => (await daemon.nodes()).length === nodes.length, 'all nodes register');
     const clients = await startLeafNodes(cluster, leafPort);
     for (const [role, count, act] of CAST) {
@@ -107,7 +116,7 @@ module.exports = { startScene };
 if (require.main === module) {
     (async () => {
         const cluster = new Cluster();
-        const scene = await startScene(cluster);
+        const scene = await startScene(cluster, { isLively: true });
         console.log(`${scene.daemon.url}/ui/`);
         process.once('SIGINT', async () => {
             await scene.end();
