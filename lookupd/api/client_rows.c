@@ -136,6 +136,11 @@ static void put_facts(struct buffer *out, const json_t *c, const char *node, con
     buffer_put_str(out, json_read_number(c, "pending_bytes") > CLIENT_ROWS_PENDING_SLOW
                             ? ",\"slow\":true"
                             : ",\"slow\":false");
+    if (json_object_get(c, "waiting_bytes") != NULL) {
+        put_text(out, ",\"slow_rule\":", json_read_text(c, "slow_rule"));
+        json_put_number(out, ",\"waiting_bytes\":", json_read_number(c, "waiting_bytes"));
+        json_put_number(out, ",\"dropped_msgs\":", json_read_number(c, "dropped_msgs"));
+    }
     if (json_read_text(c, "tls_version")[0] != '\0')
         put_text(out, ",\"tls\":", json_read_text(c, "tls_version"));
     if (json_read_text(c, "stop")[0] != '\0') {

@@ -17,6 +17,9 @@ export const nameOf = (client) => client.name || `client ${client.cid}`;
 // The name of a node, with its cluster if there are several.
 export const nodeOf = ({ node_id: id, node: name }) => fullName(cluster.nodes.find((node) => node.id === id) ?? { name });
 
+// Bytes in its outbox, and at its subscriptions.
+export const waitingOf = (client) => client.pending_bytes + (client.waiting_bytes ?? 0);
+
 // The reasons are those of /connz.
 const REASONS = [
     [/^Client Closed/, 'The client closed the connection itself.'],
@@ -74,7 +77,8 @@ function tiles(client) {
     const traffic = (title, msgs, bytes) => (client.closed ? tile(title, short(client[msgs]), 'messages', size(client[bytes]))
         : tile(title, short(client.rates?.[msgs]), `messages/s · ${size(client.rates?.[bytes])}/s`, `${plural(client[msgs], 'message')} and ${size(client[bytes])} so far`));
     return h('div', { class: 'tiles' }, traffic('Sent', 'in_msgs', 'in_bytes'), traffic('Received', 'out_msgs', 'out_bytes'),
-        !client.closed && tile('Waiting', size(client.pending_bytes), '', client.slow ? 'The client reads too slowly.' : 'until the client reads it'));
+        !client.closed && tile('Waiting', size(waitingOf(client)), '', client.slow ? 'The client reads too slowly.' : 'until the client reads it'),
+        Boolean(client.slow_rule) && tile('Dropped by a slow rule', short(client.dropped_msgs), 'messages', bdi(client.slow_rule)));
 }
 
 const whyClosed = (client) => h('p', { class: `card closed-reason error ${isCutOff(client) ? 'caution' : 'muted'}` }, icon(isCutOff(client) ? 'warning' : 'info'),

@@ -43,7 +43,8 @@ const columns = [
     { key: 'reason', title: 'Closed', show: (c) => (c.closed ? [h('span', { class: 'main' }, c.reason), sub(ago(c.closed))] : null) },
     { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main' }, c.user || '–'), c.account !== GLOBAL_ACCOUNT && sub(c.account)] },
     { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, client.nodeOf(c)) },
-    { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.closed ? null : c.pending_bytes) },
+    { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.closed ? null : client.waitingOf(c)) },
+    { key: 'rule', title: 'Slow rule', show: (c) => (c.slow_rule ? [h('bdi', { class: 'main', title: c.slow_rule }, c.slow_rule), sub(`${short(c.dropped_msgs)} dropped`)] : null) },
     { key: 'in', title: 'Sent', isNumber: true, show: (c) => short(c.in_msgs) },
     { key: 'out', title: 'Received', isNumber: true, show: (c) => short(c.out_msgs) },
     { key: 'subs', title: 'Subs', isNumber: true, isLess: true, isOnPhone: true, show: (c) => whole(c.subscriptions) },
@@ -54,6 +55,7 @@ const columns = [
 
 function clientTable(rows, ...hidden) {
     hidden.push(...(rows.some((c) => c.closed) ? ['rtt', 'library'] : ['reason']));
+    hidden.push(...(rows.some((c) => c.slow_rule) ? ['rtt', 'library'] : ['rule']));
     return table({ label: 'Clients', columns: columns.filter(({ key }) => !hidden.includes(key)), rows, sorting: {}, keyOf: (c) => `${c.node_id} ${c.cid}` });
 }
 

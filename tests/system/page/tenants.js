@@ -6,7 +6,7 @@ const { connect } = require('nats');
 const { until } = require('../lookupd/cluster');
 
 const TICK_MS = 100;
-const CONFIG = `max_pending: 2MB, accounts { ${['shop', 'store', 'web'].map((user) => `${user.toUpperCase()} { users: [ { user: ${user}, password: sesame } ] }`).join(', ')} }`;
+const CONFIG = `max_pending: 2MB, slow_subscribers: [ { subject: "rates.>", keep: latest, every: 1s } ], accounts { ${['shop', 'store', 'web'].map((user) => `${user.toUpperCase()} { users: [ { user: ${user}, password: sesame } ] }`).join(', ')} }`;
 
 async function serveStock(client) {
     const stock = (await client.services.add({ name: 'stock', version: '1.4.0' })).addGroup('stock');
@@ -31,6 +31,12 @@ async function startTenants(cluster) {
     }, TICK_MS);
     return {
         daemon,
+        // Sends three messages to "audit", whose rule lets only one pass at once.
+        async hurryAudit() {
+            audit.subscribe('rates.>', { callback: () => {} });
+            for (let i = 0; i < 3; i++) audit.publish('rates.eur', '1');
+            await audit.flush();
+        },
         // Connects a client that does not read, and sends it messages until its node closes it.
         async cutOff(name) {
             const socket = net.connect(a.port, '127.0.0.1').on('error', () => {}).pause();

@@ -215,6 +215,21 @@ Test(api_clients, shows_what_the_node_reports)
         "\"subscriptions\":5,\"user\":\"ann\",\"version\":\"1.31\"}");
 }
 
+Test(api_clients, shows_the_rule_of_a_slow_subscriber)
+{
+    struct server *a = server_registers("a");
+    const char *text;
+
+    ask("/clients");
+    answers_daemon(a, hears(a),
+                   "{\"data\":{\"total\":1,\"offset\":0,\"connections\":[{\"cid\":7,"
+                   "\"slow_rule\":\"p.*: keep latest\",\"waiting_bytes\":8,\"dropped_msgs\":9}]}}");
+    text = later_part("/clients", "clients.0");
+    cr_expect_eq(count_of(text, "\"slow_rule\":\"p.*: keep latest\""), 1);
+    cr_expect_eq(count_of(text, "\"waiting_bytes\":8"), 1);
+    cr_expect_eq(count_of(text, "\"dropped_msgs\":9"), 1);
+}
+
 Test(api_clients, search_reads_all_pages_of_a_node)
 {
     struct server *a = server_registers("a");
