@@ -9,15 +9,20 @@
 #include "cli/payload.h"
 #include "cli/report.h"
 #include "lib/base/clock.h"
+#include "lib/nats/subject.h"
 
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 
 /* Longest wait for a reply before checking the connection. */
 #define REQ_POLL_MS 100
+
+/* A node answers with the stored messages that match the payload: see docs/reference/protocol.md. */
+#define LAST_VALUE_SUBJECT "$SYS.REQ.LAST_VALUE"
 
 /* One request with an inbox of its own, so that late replies to earlier requests are not
  * mistaken for its replies. */
@@ -29,6 +34,7 @@ struct request {
     natsSubscription *sub;
     uint64_t sent_ns;
     uint32_t reply_count;
+    bool wants_all_values;  /* it asks for the last values of a pattern, which end with a status */
     bool is_late;           /* the time limit has passed */
     uint32_t in_time_count; /* replies received before that */
 };
@@ -67,10 +73,12 @@ static enum command_status finish_after_timeout(const struct request *r)
 {
     const struct req_options *o = r->options;
 
-    if (r->reply_count > 0 && o->replies == 0)
+    if (r->reply_count > 0 && o->replies == 0 && !r->wants_all_values)
         return COMMAND_DONE;
     if (r->reply_count == 0)
         report_error("no reply from %s within %" PRId64 " ms", r->out.subject, o->timeout_ms);
+    else if (r->wants_all_values)
+        report_error("not all values arrived within %" PRId64 " ms", o->timeout_ms);
     else {
         report_error("received only %" PRIu32 " of %" PRIu32 " replies from %s within %" PRId64
                      " ms",
@@ -102,21 +110,45 @@ static bool is_finished(struct request *r, uint64_t left_ms)
     return r->reply_count >= r->in_time_count;
 }
 
+/* Whether <msg> is the status that ends the answers to a request for last values. If so, reports it and sets <result>. */
+static bool ends_values(const struct request *r, natsMsg *msg, enum command_status *result)
+{
+    const char *status = "";
+    const char *description = "";
+
+    if (strcmp(r->out.subject, LAST_VALUE_SUBJECT) != 0 || natsMsg_GetDataLength(msg) > 0 ||
+        natsMsgHeader_Get(msg, "Nats-Subject", &status) == NATS_OK ||
+        natsMsgHeader_Get(msg, "Status", &status) != NATS_OK)
+        return false;
+    natsMsgHeader_Get(msg, "Description", &description);
+    *result = strcmp(status, "204") == 0 ? COMMAND_DONE : COMMAND_FAILED;
+    if (*result != COMMAND_DONE)
+        report_error("no last value: %.8s %.80s", status, description != NULL ? description : "");
+    else if (r->reply_count == 0)
+        report_notice("no last value matches");
+    return true;
+}
+
 static enum command_status collect_replies(struct request *r, uint64_t *printed)
 {
     const struct req_options *o = r->options;
     uint64_t deadline_ns = r->sent_ns + (uint64_t)o->timeout_ms * CLOCK_NS_A_MS;
 
-    while (o->replies == 0 || r->reply_count < o->replies) {
+    while (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies) {
         uint64_t now_ns = clock_now_ns();
         uint64_t left_ms = now_ns < deadline_ns ? (deadline_ns - now_ns) / CLOCK_NS_A_MS + 1 : 0;
         natsMsg *msg = NULL;
+        enum command_status result;
         natsStatus s;
 
         if (is_finished(r, left_ms))
             return finish_after_timeout(r);
         s = natsSubscription_NextMsg(&msg, r->sub,
                                      left_ms < REQ_POLL_MS ? (int64_t)left_ms : REQ_POLL_MS);
+        if (s == NATS_OK && ends_values(r, msg, &result)) {
+            natsMsg_Destroy(msg);
+            return result;
+        }
         if (s == NATS_OK) {
             bool is_printed = print_reply(r, msg, printed);
 
@@ -138,7 +170,11 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
 static enum command_status request_once(const struct req_options *o, struct connection *connection,
                                         const struct outgoing *out, uint64_t *printed)
 {
-    struct request r = {.options = o, .connection = connection, .out = *out};
+    struct request r = {.options = o,
+                        .connection = connection,
+                        .out = *out,
+                        .wants_all_values = strcmp(out->subject, LAST_VALUE_SUBJECT) == 0 &&
+                                            subject_has_wildcard(out->payload)};
     int64_t lost_count = 0;
     natsStatus s = send_request(&r);
     enum command_status status = s == NATS_OK
@@ -223,6 +259,8 @@ const struct command command_req = {
     .summary = "send a request and print the reply",
     .details = "Exits with status 0 if all replies arrived (with --replies 0: at least one).\n"
                "With --count, the first request that fails ends the command.\n"
+               "A request to $SYS.REQ.LAST_VALUE prints all stored messages that match its\n"
+               "payload, whatever --replies says. A refusal ends it with status 1.\n"
                "\n"
                "SUBJECT, headers and PAYLOAD may contain templates. Standard input is sent as\n"
                "it is, unless you add --templates.\n"
@@ -230,6 +268,7 @@ const struct command command_req = {
     .examples = "  natter req time.now\n"
                 "  natter req orders.total '{\"id\":7}' --timeout 500ms --raw\n"
                 "  natter req '$SRV.PING' '' --replies 0 --timeout 1s --json\n"
+                "  natter req '$SYS.REQ.LAST_VALUE' 'prices.>'\n"
                 "  natter req health.check '' || echo 'service is down'\n",
     .groups = (const struct args_group *const[]){&own_group, &command_output_group,
                                                  &command_common_group, NULL},

@@ -120,6 +120,9 @@ static const struct table_column open_columns[] = {
     {"BYTES OUT", "out_bytes", TABLE_BYTES, 6},
     {"RTT", "rtt", TABLE_RTT, 7},
     {"CLIENT", "client", TABLE_TEXT, 8},
+    {"WAITING", "waiting_bytes", TABLE_BYTES, TABLE_IF_ANY + 4},
+    {"DROPPED", "dropped_msgs", TABLE_COUNT, TABLE_IF_ANY + 1},
+    {"SLOW RULE", "slow_rule", TABLE_LONG, TABLE_IF_ANY},
     {"CLOSED", "reason", TABLE_LONG, 0}, /* only with --state all */
 };
 
@@ -346,7 +349,9 @@ const struct command command_server_report_connections = {
     .details = "PENDING data waits for a client that does not read fast enough. MSGS IN counts\n"
                "messages that the client has published. With --state closed, REASON says why a\n"
                "connection ended; with --state all, CLOSED does. --subject looks in all\n"
-               "accounts, but a message stays in its own unless another one imports it.\n",
+               "accounts, but a message stays in its own unless another one imports it.\n"
+               "SLOW RULE is a client's rule of slow_subscribers, if it has one. WAITING data\n"
+               "can still be replaced or dropped by it; DROPPED counts such messages.\n",
     .examples = "  natter server report connections --sort pending --top 10\n"
                 "  natter server report connections --subject orders.paid\n"
                 "  natter server report connections --state closed\n",

@@ -9,6 +9,7 @@
 #include "lib/base/clock.h"
 #include "lib/nats/nkey.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <libsmartcols.h>
 #include <stdio.h>
@@ -23,6 +24,8 @@
 
 /* Widths of shortened values to try, until the table fits the terminal. */
 static const size_t widths[] = {32, 24, 16, 12};
+
+#define COLUMNS_MAX 32
 
 /* Rather than make values shorter than this, hide spare columns. */
 #define WIDTH_MIN_BESIDE_SPARE 16
@@ -401,7 +404,17 @@ static bool add_columns(struct libscols_table *table, const struct table_column 
     return true;
 }
 
-bool table_print(const struct table_column *columns, size_t column_count, const json_t *rows)
+static bool is_shown(const struct table_column *column, const json_t *rows)
+{
+    bool has_value = (column->spare & TABLE_IF_ANY) == 0;
+
+    for (size_t row = 0; !has_value && row < json_array_size(rows); row++)
+        has_value = rows_find(json_array_get(rows, row), column->path) != NULL;
+    return has_value;
+}
+
+static bool print_columns(const struct table_column *columns, size_t column_count,
+                          const json_t *rows)
 {
     struct libscols_table *table = new_table();
     bool is_filled = table != NULL && add_columns(table, columns, column_count);
@@ -416,6 +429,21 @@ bool table_print(const struct table_column *columns, size_t column_count, const 
     if (is_filled)
         fit_terminal(table, columns, column_count, rows);
     return print_and_free(table, is_filled);
+}
+
+bool table_print(const struct table_column *columns, size_t column_count, const json_t *rows)
+{
+    struct table_column shown[COLUMNS_MAX];
+    size_t count = 0;
+
+    assert(column_count <= COLUMNS_MAX);
+    for (size_t i = 0; i < column_count; i++) {
+        if (!is_shown(&columns[i], rows))
+            continue;
+        shown[count] = columns[i];
+        shown[count++].spare &= ~TABLE_IF_ANY;
+    }
+    return print_columns(shown, count, rows);
 }
 
 /* Wraps long values in the second column of a terminal. */

@@ -38,6 +38,9 @@ enum table_kind {
 
 #define TABLE_ID_SHOWN 8 /* letters of an ID; commands accept the beginning of an ID */
 
+/* Add this to <spare> for a column that is left out if no row has a value for it. */
+#define TABLE_IF_ANY 0x100
+
 struct table_column {
     const char *title;
     const char *path; /* such as "name" or "load.cpu" */

@@ -86,6 +86,9 @@ static const struct table_column client_columns[] = {
     {"IN B/S", "in_bytes_rate", TABLE_BYTES, 3},
     {"OUT B/S", "out_bytes_rate", TABLE_BYTES, 3},
     {"UP", "start", TABLE_AGE, 4},
+    {"WAITING", "waiting_bytes", TABLE_BYTES, TABLE_IF_ANY + 2},
+    {"DROPPED", "dropped_msgs", TABLE_COUNT, TABLE_IF_ANY + 1},
+    {"SLOW RULE", "slow_rule", TABLE_LONG, TABLE_IF_ANY},
 };
 
 static const struct rows_key client_keys[] = {
@@ -601,6 +604,9 @@ const struct command command_top = {
                "Keys: left and right change the order, r reverses it, up and down scroll,\n"
                "space pauses, q quits. s shows servers, c clients, t subjects, p publishers,\n"
                "n messages without subscribers.\n"
+               "\n"
+               "SLOW RULE is a client's rule of slow_subscribers, if it has one. WAITING data\n"
+               "can still be replaced or dropped by it; DROPPED counts such messages.\n"
                "\n"
                "If the output is no terminal, it prints one table.\n",
     .examples = "  natter top\n"
