@@ -134,6 +134,9 @@ endif()
 natter_system_criterion(test_pressure)
 natter_system_test(pressure TIMEOUT 150 COMMAND $<TARGET_FILE:test_pressure>)
 
+natter_system_criterion(test_real_time)
+natter_system_test(real_time TIMEOUT 120 COMMAND $<TARGET_FILE:test_real_time>)
+
 natter_system_criterion(test_rates)
 natter_system_test(rates TIMEOUT 90 COMMAND $<TARGET_FILE:test_rates>)
 
