@@ -233,6 +233,9 @@ if(NOT NATTER_SANITIZE)
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run incidents.test.js)
+    natter_add_test(system/page/prices LABELS system docs slow TIMEOUT 200
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+            ${CMAKE_CURRENT_SOURCE_DIR}/page/run prices.test.js)
     natter_add_test(system/page/clients LABELS system lookupd slow TIMEOUT 400
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>

@@ -98,19 +98,31 @@ async function openBrowser({ hasScrollbars = true } = {}) {
         args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--font-render-hinting=none'],
     });
     const looks = [];
+    async function newLook(expected) {
+        await looks.at(-1)?.page.close();
+        const page = await browser.newPage();
+        await page.bringToFront(); // hidden pages do not poll
+        const look = new Look(page, []);
+        look.expectErrors(expected);
+        looks.push(look);
+        const note = (text) => { if (!isFromOutside(text) && !look.expected?.test(text)) look.errors.push(text); };
+        page.on('pageerror', (error) => note(error.stack));
+        page.on('console', (message) => {
+            if (message.type() === 'error' || message.type() === 'warn') note(`${message.text()} (${message.location().url})`);
+        });
+        return look;
+    }
     return {
+        // Any other page.
+        async open(url) {
+            const look = await newLook();
+            await look.resize(1280);
+            await look.page.goto(url, { timeout: TIMEOUT_MS });
+            return look;
+        },
         async look(daemon, view = '', { width = 1280, theme, user = OPERATOR, expected } = {}) {
-            await looks.at(-1)?.page.close();
-            const page = await browser.newPage();
-            await page.bringToFront(); // hidden pages do not poll
-            const look = new Look(page, []);
-            look.expectErrors(expected);
-            looks.push(look);
-            const note = (text) => { if (!isFromOutside(text) && !look.expected?.test(text)) look.errors.push(text); };
-            page.on('pageerror', (error) => note(error.stack));
-            page.on('console', (message) => {
-                if (message.type() === 'error' || message.type() === 'warn') note(`${message.text()} (${message.location().url})`);
-            });
+            const look = await newLook(expected);
+            const { page } = look;
             await look.logInAs(user);
             await look.resize(width, theme);
             await until(async () => {
