@@ -25,9 +25,9 @@
 #define NO_VALUE STATUS_LINE("404 Message Not Found")
 #define TOO_MANY STATUS_LINE("429 Too Many Requests")
 
-#define VISITS_MAX 2000 /* values that one refill looks at */
-#define VISITS_AN_OPEN 20
-#define WORK_NS_A_VISIT UINT64_C(100)
+#define VISITS_MAX 500 /* values that one refill looks at */
+#define VISITS_AN_OPEN 4
+#define WORK_NS_A_VISIT UINT64_C(400)
 
 /* The values of one account for one subscription or request. */
 struct replay {

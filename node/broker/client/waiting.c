@@ -299,6 +299,7 @@ static void remove_entry(struct waiting_queue *q, struct entry *e)
     struct entries *list = list_of(q, e);
 
     QUEUE_REMOVE(list, e);
+    assert(q->ready.oldest != e && q->delayed.oldest != e); /* for clang-tidy */
     if (q->keeps_latest)
         table_remove(&q->by_subject, bytes_hash(subject_of(e)), e);
     count_bytes(q, entry_bytes(e), 0);
@@ -627,12 +628,28 @@ bool waiting_is_held(const struct client *c, const struct subscription *sub)
 
 /* --- changes of the client -------------------------------------------------------------------- */
 
+static void flush_queues(struct client *c, struct sub_state *state)
+{
+    for (struct waiting_queue *q = state->queues, *next; q != NULL; q = next) {
+        next = q->next;
+        flush_queue(c, q);
+    }
+}
+
+static void discard_queues(struct client *c, struct sub_state *state, enum loss reason)
+{
+    for (struct waiting_queue *q = state->queues, *next; q != NULL; q = next) {
+        next = q->next;
+        discard_queue(c, q, reason);
+    }
+}
+
 void waiting_flush(struct client *c, struct subscription *sub)
 {
     struct sub_state *state = find_state(c, sub);
 
-    while (state != NULL && state->queues != NULL)
-        flush_queue(c, state->queues);
+    if (state != NULL)
+        flush_queues(c, state);
 }
 
 void waiting_forget(struct client *c, struct subscription *sub)
@@ -641,8 +658,7 @@ void waiting_forget(struct client *c, struct subscription *sub)
 
     if (state == NULL)
         return;
-    while (state->queues != NULL)
-        discard_queue(c, state->queues, LOSS_NONE);
+    discard_queues(c, state, LOSS_NONE);
     table_remove(&c->waiting->subs, hash_of(sub), state);
     free(state);
 }
@@ -652,8 +668,7 @@ void waiting_clear(struct client *c)
     struct sub_state *state;
 
     for (uint32_t at = 0; (state = table_next(&c->waiting->subs, &at)) != NULL;) {
-        while (state->queues != NULL)
-            discard_queue(c, state->queues, lost_reason_of_closing(&c->peer));
+        discard_queues(c, state, lost_reason_of_closing(&c->peer));
         free(state);
     }
     table_fini(&c->waiting->subs);
@@ -671,12 +686,8 @@ void waiting_rules_changed(struct client *c)
     w->rules_digest = digest;
     w->rule_id = 0;
     c->peer.has_slow_rule = false;
-    for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;) {
-        for (struct waiting_queue *q = state->queues, *next; q != NULL; q = next) {
-            next = q->next;
-            flush_queue(c, q);
-        }
-    }
+    for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;)
+        flush_queues(c, state);
 }
 
 void waiting_follow_client(struct client *c)

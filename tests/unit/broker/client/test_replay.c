@@ -45,8 +45,20 @@ static void publish_many(void)
     char *at = text;
 
     for (int i = 0; i < MANY; i++)
-        at += sprintf(at, "PUB p.%d 1\r\n0\r\n", i);
+        at += snprintf(at, 32, "PUB p.%d 1\r\n0\r\n", i);
     say(feed, text);
+}
+
+/* A search that has found nothing in one step goes on by a timer. */
+static const char *heard_to_the_end(void)
+{
+    const char *text = heard(reader);
+
+    while (client_waiting_bytes(reader) > 0) {
+        pass(0.001);
+        text = text_of("%s%s", text, heard(reader));
+    }
+    return text;
 }
 
 static const char *request(const char *pattern)
@@ -312,7 +324,7 @@ Test(replay, reload_ends_it_only_for_imports_that_are_gone)
     publish_many();
     say(reader, "SUB > 1\r\n");
     configure(IMPORTING(IMPORT("p.>", "y")));
-    text = heard(reader);
+    text = heard_to_the_end();
     cr_expect_eq(count_of(text, "HMSG y.p."), MANY);
     cr_expect_lt(count_of(text, "HMSG x.p."), MANY / 2);
 }
