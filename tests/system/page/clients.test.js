@@ -123,6 +123,16 @@ test('page of a closed client says why it was closed', async () => {
     await page.sees(/Slow Consumer \(Pending Bytes\)\. It read too slowly/, '.closed-reason');
 });
 
+test('list and page of a client show its rule of slow_subscribers', async () => {
+    await page.goTo('clients');
+    await page.sees('audit', 'tbody');
+    await page.seesNot('Slow rule', 'thead');
+    await scene.hurryAudit();
+    await page.sees(/rates\.>: keep latest, every 1s\s+[12] dropped/, 'tbody');
+    await page.press('audit', 'link');
+    await page.sees(/Dropped by a slow rule\s+[12]\s+messages\s+rates\.>: keep latest/, '.tiles');
+});
+
 test('failed request keeps the rows, and says that they are old', async () => {
     await page.goTo('clients?account=WEB');
     await page.sees('flood', 'tbody');
@@ -133,14 +143,4 @@ test('failed request keeps the rows, and says that they are old', async () => {
     await choose('First', 'Oldest connection');
     await page.sees(/These figures are \d+ s old\. The lookup daemon is waiting/, '.old');
     await page.sees('flood', 'tbody');
-});
-
-test('list and page of a client show its rule of slow_subscribers', async () => {
-    await page.goTo('clients');
-    await page.sees('audit', 'tbody');
-    await page.seesNot('Slow rule', 'thead');
-    await scene.hurryAudit();
-    await page.sees(/rates\.>: keep latest, every 1s\s+[12] dropped/, 'tbody');
-    await page.press('audit', 'link');
-    await page.sees(/Dropped by a slow rule\s+[12]\s+messages\s+rates\.>: keep latest/, '.tiles');
 });
