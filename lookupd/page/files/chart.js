@@ -12,6 +12,7 @@ const NEAR = 2; // samples between the pointer and a mark that attracts it
 const LISTED_MAX = 4; // events of one moment
 
 let pointed = null; // { title, ms }: the chart, and the time of a sample
+window.addEventListener('hashchange', () => { pointed = null; }); // a chart that is removed gets no more events
 
 // --- time
 

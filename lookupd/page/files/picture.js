@@ -25,6 +25,7 @@ const NAMED_MAX = 60; // nodes; the cells of more are too small for names
 
 let width = 0;
 let pointed = null; // id of the node under the pointer or with the focus, or key of the line under the pointer
+window.addEventListener('hashchange', () => { pointed = null; });
 
 const observer = new ResizeObserver((entries) => {
     const shown = entries.find(({ contentRect }) => contentRect.width > 0); // 0: no longer on the page

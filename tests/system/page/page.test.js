@@ -143,6 +143,11 @@ test('charts have axes, marks for events, values for the keyboard, and an hour',
     await until(async () => /^\d\d:\d\d:\d\d, [1-9]/.test(await spoken()), 'the chart has a value');
     await page.keys('Home', 'PageUp');
     await page.sees(/\d\d:\d\d:\d\d eu-1-a /, '.marked');
+    await page.page.hover('.chart:nth-child(4) .plot');
+    await page.goTo('clients');
+    await page.page.mouse.move(0, 0);
+    await page.goTo('');
+    assert.equal(await page.text('.moment'), '', 'another view shows the present');
     await page.press('1 hour');
     await until(async () => await minutes() % 10 === 0, 'the axis has an hour');
     await until(() => page.evaluate(() => document.querySelector('.chart:nth-child(4) .line').getAttribute('d') !== ''), 'the hour has a sample', 60_000);
