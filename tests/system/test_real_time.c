@@ -267,6 +267,41 @@ Test(real_time, slow_reader_loses_the_oldest_messages_and_stays_connected)
     stop();
 }
 
+/* Closing the first client frees enough, although the system does not get the memory back at once. */
+Test(real_time, lack_of_memory_closes_only_the_client_for_which_most_waits)
+{
+    enum { SUBSCRIPTIONS = 200, ALL = 8000 };
+    struct wire greedy, modest;
+    char line[32];
+
+    start("max_memory: 64mb, max_pending: 1gb, write_deadline: 100s\n"
+          "slow_subscribers: [ { subject: p.1, drop: oldest } ]");
+    if (!node_has_steady_memory()) {
+        stop();
+        cr_skip("sanitizers need more memory");
+    }
+    cr_assert(wire_open(&modest, node_port(node), 16384) && wire_expect_info(&modest));
+    wire_send_text(&modest, CONNECT "SUB p.0 1\r\n");
+    receive_all(&modest);
+    cr_assert(publish(1, 1, ALL, 1000));
+    cr_assert(wire_open(&greedy, node_port(node), 16384) && wire_expect_info(&greedy));
+    wire_send_text(&greedy, CONNECT);
+    for (int i = 0; i < SUBSCRIPTIONS; i++) {
+        snprintf(line, sizeof line, "SUB p.1 %d\r\n", i);
+        wire_send_text(&greedy, line);
+    }
+    receive_all(&greedy);
+    for (int i = 0; monitored("/varz", "\"connections\"") == 3; i++) {
+        cr_assert_lt(i, 1000);
+        cr_assert(publish(2, 0, 40, 1000));
+    }
+    for (long number = 1; number <= ALL; number++)
+        cr_assert_eq(await_price(&modest).number, number);
+    wire_close(&greedy);
+    wire_close(&modest);
+    stop();
+}
+
 /* --- last_value --- */
 
 enum { BUSY = SUBJECTS - 1, ROUNDS_AT_ONCE = 5 }; /* the last subject never changes */

@@ -410,8 +410,7 @@ void client_note_delivered(struct client *c, struct subscription *sub, bool ende
         client_touch_subscription(c, sub);
 }
 
-/* The client is closing. */
-static void drop_waiting(struct client *c)
+void client_drop_waiting(struct client *c)
 {
     if (c->waiting == NULL)
         return;
@@ -494,7 +493,7 @@ bool client_shed(struct peer *p)
     if (table_count(&c->subs) <= SHED_COUNT)
         return true;
     record_closed(c);
-    drop_waiting(c);
+    client_drop_waiting(c);
     while (count < SHED_COUNT && bytes < SHED_BYTES) {
         struct subscription *sub = table_next(&c->subs, &c->shed_at);
 
@@ -518,7 +517,7 @@ void client_free(struct peer *p)
     struct client *c = client_of(p);
 
     record_closed(c);
-    drop_waiting(c);
+    client_drop_waiting(c);
     free(c->waiting);
     client_auth_end(c);
     stream_import_remove_all(c);

@@ -154,6 +154,9 @@ void client_refill(struct peer *p, enum refill how);
 /* Memory for these messages. */
 size_t client_waiting_bytes(const struct client *c);
 
+/* Frees them, and counts them as lost. The client must be closing, and no batch may be pending. */
+void client_drop_waiting(struct client *c);
+
 /* Appends one such message for <sub> to the outbox, and counts it. <text> must be the room that writer_reserve() has just returned. Takes no
  * lock and closes nobody. False when out of memory. */
 bool client_send_message(struct subscription *sub, struct bytes subject, struct bytes text,

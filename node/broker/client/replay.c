@@ -101,7 +101,8 @@ static struct replays *get_replays(struct client *c)
         return c->waiting->replays;
     all = malloc(sizeof *all);
     if (all != NULL)
-        *all = (struct replays){.deadline.act = on_due, .timers = c->waiting->timers, .client = c};
+        *all =
+            (struct replays){.deadline.act = on_due, .timers = &c->peer.shard->timers, .client = c};
     c->waiting->replays = all;
     return all;
 }

@@ -21,9 +21,10 @@
 struct entry {
     struct entry *older;
     struct entry *newer;
-    uint64_t due_ns; /* it is delayed until then; 0: it is ready */
-    uint32_t len;    /* of the message; 0: there is none to send */
-    uint32_t cap;    /* room for the message */
+    struct block *shared; /* ends with the payload and its CR LF; NULL: <text> has them */
+    uint64_t due_ns;      /* it is delayed until then; 0: it is ready */
+    uint32_t len;         /* of the message in <text>; 0: there is none to send */
+    uint32_t cap;         /* room for the message */
     uint32_t payload_bytes;
     uint32_t subject_len;
     char text[]; /* subject, message */
@@ -76,6 +77,12 @@ static void count_loss(struct client *c, enum loss reason, uint64_t count, struc
                                              .peer = &c->peer});
 }
 
+static void count_own_bytes(struct waiting *w, size_t before, size_t after)
+{
+    w->own_bytes += after - before;
+    w->shard->waiting_bytes += after - before;
+}
+
 /* --- subscriptions and their queues ----------------------------------------------------------- */
 
 static uint32_t hash_of(const struct subscription *sub)
@@ -102,7 +109,7 @@ bool waiting_begin(struct client *c)
     if (c->waiting == NULL)
         return false;
     c->may_wait = true;
-    c->waiting->timers = &c->peer.shard->timers;
+    c->waiting->shard = c->peer.shard;
     c->waiting->rules_digest = slow_rules_digest(client_slow_rules(c));
     return true;
 }
@@ -162,6 +169,7 @@ static struct waiting_queue *get_queue(struct client *c, const struct waiting_me
     }
     LIST_ADD(&state->queues, q);
     c->waiting->bytes += sizeof *q;
+    count_own_bytes(c->waiting, 0, sizeof *q);
     return q;
 }
 
@@ -181,10 +189,11 @@ static void update_turn(struct waiting *w, struct waiting_queue *q)
 static void free_queue(struct waiting *w, struct waiting_queue *q)
 {
     update_turn(w, q);
-    timers_cancel(w->timers, &q->deadline.timer);
+    timers_cancel(&w->shard->timers, &q->deadline.timer);
     table_fini(&q->by_subject);
     LIST_REMOVE(q);
     w->bytes -= sizeof *q;
+    count_own_bytes(w, sizeof *q, 0);
     free(q);
 }
 
@@ -204,9 +213,9 @@ static void settle_queue(struct client *c, struct waiting_queue *q)
     }
     update_turn(w, q);
     if (q->has_turn && c->peer.outbox.pending == 0)
-        is_set = timers_set(w->timers, &q->deadline.timer, c->peer.shard->now_ns + 1);
+        is_set = timers_set(&w->shard->timers, &q->deadline.timer, c->peer.shard->now_ns + 1);
     else if (q->delayed.oldest != NULL && !timer_is_set(&q->deadline.timer))
-        is_set = timers_set(w->timers, &q->deadline.timer, q->delayed.oldest->due_ns);
+        is_set = timers_set(&w->shard->timers, &q->deadline.timer, q->delayed.oldest->due_ns);
     if (!is_set)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
@@ -218,9 +227,14 @@ static struct bytes subject_of(const struct entry *e)
     return bytes_of(e->text, e->subject_len);
 }
 
+static size_t shared_bytes(const struct entry *e)
+{
+    return e->shared == NULL ? 0 : e->shared->capacity;
+}
+
 static size_t entry_bytes(const struct entry *e)
 {
-    return sizeof *e + e->subject_len + e->cap + OVERHEAD_BYTES;
+    return sizeof *e + e->subject_len + e->cap + OVERHEAD_BYTES + shared_bytes(e);
 }
 
 static bool has_subject(const void *item, const void *key)
@@ -249,6 +263,34 @@ static void count_bytes(struct waiting_queue *q, size_t before, size_t after)
     w->held_bytes += q->rule_id == 0 ? after - before : 0;
 }
 
+/* The same for entries without a shared payload. */
+static void count_entry_bytes(struct waiting_queue *q, size_t before, size_t after)
+{
+    count_bytes(q, before, after);
+    count_own_bytes(client_of_queue(q)->waiting, before, after);
+}
+
+/* Takes a reference to <shared>, which may be NULL. */
+static void set_shared(struct waiting_queue *q, struct entry *e, struct block *shared)
+{
+    count_bytes(q, shared_bytes(e), shared == NULL ? 0 : shared->capacity);
+    if (shared != NULL)
+        block_ref(shared);
+    if (e->shared != NULL)
+        block_unref(e->shared);
+    e->shared = shared;
+}
+
+/* NULL when out of memory. */
+static struct block *copy_to_block(struct shard *shard, const char *data, size_t len)
+{
+    struct block *block = block_take_sized(&shard->blocks, len);
+
+    if (block != NULL)
+        memcpy(block->data, data, len);
+    return block;
+}
+
 static struct entry *allocate_entry(struct bytes subject, size_t cap, uint64_t due_ns)
 {
     struct entry *e = malloc(sizeof *e + subject.len + cap);
@@ -272,7 +314,7 @@ static struct entry *add_entry(struct waiting_queue *q, struct bytes subject, si
         return NULL;
     }
     QUEUE_ADD(list_of(q, e), e);
-    count_bytes(q, 0, entry_bytes(e));
+    count_entry_bytes(q, 0, entry_bytes(e));
     return e;
 }
 
@@ -289,7 +331,8 @@ static struct entry *replace_entry(struct waiting_queue *q, struct entry *old, s
     *(e->older == NULL ? &list->oldest : &e->older->newer) = e;
     *(e->newer == NULL ? &list->newest : &e->newer->older) = e;
     table_replace(&q->by_subject, bytes_hash(subject_of(e)), old, e);
-    count_bytes(q, entry_bytes(old), entry_bytes(e));
+    set_shared(q, old, NULL);
+    count_entry_bytes(q, entry_bytes(old), entry_bytes(e));
     free(old);
     return e;
 }
@@ -302,7 +345,8 @@ static void remove_entry(struct waiting_queue *q, struct entry *e)
     assert(q->ready.oldest != e && q->delayed.oldest != e); /* for clang-tidy */
     if (q->keeps_latest)
         table_remove(&q->by_subject, bytes_hash(subject_of(e)), e);
-    count_bytes(q, entry_bytes(e), 0);
+    set_shared(q, e, NULL);
+    count_entry_bytes(q, entry_bytes(e), 0);
     free(e);
 }
 
@@ -357,21 +401,33 @@ static void drop_beyond_limits(struct client *c, struct waiting_queue *q)
 }
 
 /* False when out of memory. */
-static bool add_message(struct waiting_queue *q, const struct waiting_messages *what,
-                        const struct message *m)
+static bool add_message(struct waiting_queue *q, const struct waiting_messages *what, uint32_t at)
 {
-    size_t room = batch_message_room(what->form, m);
+    const struct message *m = &what->messages[at];
+    const char *end = m->tail + m->tail_len;
+    uint32_t payload_bytes = m->size - (what->form->headers ? 0 : m->header_len);
+    bool is_shared = m->size >= BATCH_SHARE_BYTES;
+    uint32_t copied = is_shared ? 0 : payload_bytes + 2;
+    size_t room = batch_line_room(what->form, m) + copied;
     struct entry *e = find_entry(q, what->subject);
     bool replaces = e != NULL && e->len > 0;
 
+    if (is_shared && what->payloads[at] == NULL)
+        what->payloads[at] =
+            copy_to_block(q->state->sub->peer->shard, end - m->size - 2, m->size + 2);
+    if (is_shared && what->payloads[at] == NULL)
+        return false;
     if (e == NULL)
         e = add_entry(q, what->subject, room, 0);
     else if (e->cap < room || e->cap > 2 * room + SPARE_BYTES_MAX)
         e = replace_entry(q, e, room + room / 8);
     if (e == NULL)
         return false;
-    e->len = (uint32_t)batch_write_message(what->form, m, e->text + e->subject_len);
-    e->payload_bytes = m->size - (what->form->headers ? 0 : m->header_len);
+    e->len = (uint32_t)batch_write_line(what->form, m, e->text + e->subject_len);
+    memcpy(e->text + e->subject_len + e->len, end - copied, copied);
+    e->len += copied;
+    e->payload_bytes = payload_bytes;
+    set_shared(q, e, what->payloads[at]);
     count_loss(client_of_queue(q), LOSS_REPLACED, replaces, what->subject);
     return true;
 }
@@ -383,7 +439,7 @@ void waiting_add(struct client *c, const struct waiting_messages *what)
 
     if (q != NULL)
         count_loss(c, LOSS_REPLACED, at, what->subject);
-    for (; q != NULL && at < what->count && add_message(q, what, &what->messages[at]); at++) {
+    for (; q != NULL && at < what->count && add_message(q, what, at); at++) {
         if (q->rule_id != 0)
             drop_beyond_limits(c, q);
     }
@@ -443,16 +499,26 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
 
 /* --- sending them ----------------------------------------------------------------------------- */
 
-/* False when out of memory. */
-static bool send_entry(struct client *c, struct subscription *sub, struct entry *e)
+/* False when out of memory. Closes the client if that happens in the middle of the message. */
+static bool send_entry(struct client *c, struct waiting_queue *q, struct entry *e)
 {
-    char *text = writer_reserve(&c->peer.shard->writer, e->len);
+    struct shard *shard = c->peer.shard;
+    char *text = c->waiting->is_broken ? NULL : writer_reserve(&shard->writer, e->len);
+    size_t rest = e->payload_bytes + 2;
 
     if (text == NULL)
         return false;
     memcpy(text, e->text + e->subject_len, e->len);
-    if (!client_send_message(sub, subject_of(e), bytes_of(text, e->len), e->payload_bytes))
+    if (!client_send_message(q->state->sub, subject_of(e), bytes_of(text, e->len),
+                             e->payload_bytes))
         return false;
+    if (e->shared != NULL && !outbox_append(&c->peer.outbox, &shard->slices, e->shared,
+                                            e->shared->data + e->shared->capacity - rest, rest)) {
+        c->waiting->is_broken = true;
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        return false;
+    }
+    set_shared(q, e, NULL);
     e->len = 0;
     return true;
 }
@@ -464,7 +530,7 @@ static bool send_next(struct client *c, struct waiting_queue *q)
     struct entry *e = q->ready.oldest;
     bool ended_soon = subscription_ends_soon(sub);
 
-    if (!send_entry(c, sub, e))
+    if (!send_entry(c, q, e))
         return false;
     if (q->every_ns == 0) {
         remove_entry(q, e);
@@ -489,7 +555,8 @@ static void send_at_once(struct client *c, struct waiting_queue *q, size_t pendi
 
     while ((e = oldest_entry(q)) != NULL) {
         if (e->len > 0 && !subscription_is_exhausted(sub) &&
-            (c->peer.outbox.pending + e->len > pending_max || !send_entry(c, sub, e)))
+            (c->peer.outbox.pending + e->len + shared_bytes(e) > pending_max ||
+             !send_entry(c, q, e)))
             break;
         remove_entry(q, e);
     }
@@ -552,6 +619,8 @@ void waiting_refill(struct client *c, enum refill how)
     struct waiting *w = c->waiting;
     size_t before = c->peer.outbox.pending;
 
+    if (w->is_broken)
+        return;
     if (how != REFILL_SOME) {
         send_last(c);
         return;
@@ -690,22 +759,54 @@ void waiting_rules_changed(struct client *c)
         flush_queues(c, state);
 }
 
+/* Blocks belong to one shard. When out of memory, drops messages and returns false. */
+static bool copy_shared(struct client *c, struct waiting_queue *q, struct entry *first)
+{
+    bool is_complete = true;
+
+    for (struct entry *e = first, *next; e != NULL; e = next) {
+        struct block *copy;
+
+        next = e->newer;
+        if (e->shared == NULL)
+            continue;
+        copy = copy_to_block(c->peer.shard, e->shared->data, e->shared->capacity);
+        if (copy == NULL) {
+            count_loss(c, LOSS_OUT_OF_MEMORY, 1, subject_of(e));
+            remove_entry(q, e);
+            is_complete = false;
+            continue;
+        }
+        set_shared(q, e, copy);
+        block_unref(copy);
+    }
+    return is_complete;
+}
+
 void waiting_follow_client(struct client *c)
 {
     struct waiting *w = c->waiting;
-    struct timers *timers = &c->peer.shard->timers;
+    struct shard *shard = c->peer.shard;
     struct sub_state *state;
     bool is_set = true;
 
-    if (w->timers == timers)
+    if (w->shard == shard)
         return;
     for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;) {
         for (struct waiting_queue *q = state->queues; q != NULL; q = q->next) {
-            timers_cancel(w->timers, &q->deadline.timer);
-            is_set &= timers_set(timers, &q->deadline.timer, 0); /* on_due() sets it again */
+            timers_cancel(&w->shard->timers, &q->deadline.timer);
+            is_set &=
+                timers_set(&shard->timers, &q->deadline.timer, 0); /* on_due() sets it again */
+            if (w->bytes == w->own_bytes)
+                continue;
+            is_set &= copy_shared(c, q, q->ready.oldest);
+            is_set &= copy_shared(c, q, q->delayed.oldest);
+            update_turn(w, q);
         }
     }
-    w->timers = timers;
+    w->shard->waiting_bytes -= w->own_bytes;
+    shard->waiting_bytes += w->own_bytes;
+    w->shard = shard;
     if (!is_set)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
@@ -727,6 +828,7 @@ static size_t check_queue(const struct client *c, const struct waiting_queue *q)
 
     for (const struct entry *e = q->ready.oldest; e != NULL; e = e->newer, count++) {
         assert(e->due_ns == 0 && e->len > 0 && e->len <= e->cap);
+        assert(e->shared == NULL || e->shared->pool == &c->peer.shard->blocks);
         bytes += entry_bytes(e);
     }
     for (const struct entry *e = q->delayed.oldest; e != NULL; e = e->newer, count++) {
@@ -757,6 +859,6 @@ void waiting_check(const struct client *c)
         }
     }
     assert(bytes == w->bytes);
-    assert(w->timers == &c->peer.shard->timers);
+    assert(w->shard == c->peer.shard && w->own_bytes <= w->shard->waiting_bytes);
     assert(w->oldest == NULL || c->peer.outbox.pending > 0 || has_timer || c->peer.is_closing);
 }

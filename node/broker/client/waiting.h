@@ -12,6 +12,7 @@
  * The queues of a client take turns. Messages of one subject stay in order. Under a rule, they can be overtaken by those of other subjects.
  *
  * Ownership  The client owns its struct waiting, which it gets with the first such message. Queues own copies of their messages.
+ *            They share the copy of a large payload with each other and with outboxes.
  * Threads    The client's shard.
  * Limits     max_pending of the rule for each queue, and max_pending of the node for all queues of a client together. Beyond either, a queue
  *            with a rule drops its oldest messages. Without a rule, the client is closed as a slow consumer.
@@ -44,10 +45,12 @@ struct waiting {
     struct waiting_queue
         *oldest; /* the queues with messages to send, in the order of their turns */
     struct waiting_queue *newest;
-    struct timers *timers;   /* of the shard that has the timers of the queues */
+    struct shard *shard;     /* that has the timers and the blocks of the queues */
     struct replays *replays; /* belongs to replay.c */
     size_t bytes;            /* memory for all queues and messages */
     size_t held_bytes;       /* the part of that for messages without a rule */
+    size_t own_bytes;        /* the part of <bytes> that is not in blocks */
+    bool is_broken;          /* the outbox ends with an incomplete message */
     uint64_t dropped;        /* messages so far */
     uint64_t refilled_bytes; /* where the last portion ends: see needs_refill() */
     uint64_t rules_digest;
@@ -67,6 +70,8 @@ struct waiting_messages {
     struct bytes subject;         /* as the subscriber knows it */
     const struct form *form;
     const struct message *messages;
+    struct block **
+        payloads; /* one for each message, NULL at first. The caller releases them after the last subscription */
     uint32_t count;
     size_t bytes; /* about as many as they need in the outbox */
 };

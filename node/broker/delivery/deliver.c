@@ -234,7 +234,8 @@ static void deliver_or_wait(struct shard *shard, const struct waiting_messages *
 }
 
 /* The same as deliver_group(), for subscribers that may have a rule, or get stored messages. */
-static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_group *g)
+static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_group *g,
+                                      struct block **payloads)
 {
     struct delivery *d = shard->delivery;
     struct form form = {.headers = g->headers, .reply_cut = reply_cut(d)};
@@ -245,6 +246,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
                                                    : plan_subject_for(d->plan, g->name),
                                     .form = &form,
                                     .messages = d->batch.messages,
+                                    .payloads = payloads,
                                     .count = d->batch.count};
     uint32_t reached = 0;
 
@@ -280,13 +282,21 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard)
     const struct plan *p = d->plan;
     bool may_wait = p->may_wait || may_be_replayed(shard);
     uint32_t reached = p->is_stored;
+    uint32_t count = d->batch.count;
+    struct block *payloads[BATCH_MAX];
 
     if (p->is_stored && d->scope != DELIVER_TO_PLAIN)
         store_batch(shard);
     if (!may_wait)
         return reached + deliver_groups(shard);
+    for (uint32_t i = 0; i < count; i++)
+        payloads[i] = NULL;
     for (uint32_t i = 0; i < p->group_count; i++)
-        reached += deliver_waiting_group(shard, &p->groups[i]);
+        reached += deliver_waiting_group(shard, &p->groups[i], payloads);
+    for (uint32_t i = 0; i < count; i++) {
+        if (payloads[i] != NULL)
+            block_unref(payloads[i]);
+    }
     d->work_ns += p->member_count * WORK_NS_A_DELIVERY;
     return reached;
 }

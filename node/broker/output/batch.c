@@ -210,19 +210,24 @@ static inline char *put_head(char *at, const struct form *form, const struct mes
                                : put_prefix(at, form, m, has_headers);
 }
 
+static inline char *put_stripped_line(char *at, const struct form *form, const struct message *m)
+{
+    at = put_head(at, form, m, false);
+    if (m->reply_len > 0 && !has_queue_names(form) && form->reply_cut == 0 && !form->has_origin) {
+        at = put_bytes(at, m->tail, m->reply_len);
+        *at++ = ' ';
+    }
+    at += bytes_put_u64(at, m->size - m->header_len);
+    return put_bytes(at, "\r\n", 2);
+}
+
 /* Renders a message without its headers, for clients that do not support them: "MSG subject sid
  * [reply ]size CRLF payload CRLF" */
 static char *put_stripped(char *at, const struct form *form, const struct message *m)
 {
     size_t payload_len = m->size - m->header_len;
 
-    at = put_head(at, form, m, false);
-    if (m->reply_len > 0 && !has_queue_names(form) && form->reply_cut == 0 && !form->has_origin) {
-        at = put_bytes(at, m->tail, m->reply_len);
-        *at++ = ' ';
-    }
-    at += bytes_put_u64(at, payload_len);
-    at = put_bytes(at, "\r\n", 2);
+    at = put_stripped_line(at, form, m);
     return put_bytes(at, m->tail + m->tail_len - 2 - payload_len, payload_len + 2);
 }
 
@@ -245,16 +250,20 @@ static inline char *put_message(char *at, const struct form *form, const struct 
     return put_short_bytes(at, m->tail, m->tail_len);
 }
 
-size_t batch_message_room(const struct form *form, const struct message *m)
+size_t batch_line_room(const struct form *form, const struct message *m)
 {
-    return form->prefix.len + m->tail_len;
+    return form->prefix.len + m->tail_len - m->size - 2;
 }
 
-size_t batch_write_message(const struct form *form, const struct message *m, char *out)
+size_t batch_write_line(const struct form *form, const struct message *m, char *out)
 {
-    bool strips = m->header_len > 0 && !form->headers;
+    size_t len = unchanged_len(form, m);
 
-    return (size_t)((strips ? put_stripped(out, form, m) : put_changed(out, form, m)) - out);
+    if (m->header_len > 0 && !form->headers)
+        return (size_t)(put_stripped_line(out, form, m) - out);
+    return (size_t)(put_bytes(put_head(out, form, m, m->header_len > 0),
+                              m->tail + m->tail_len - len, len - m->size - 2) -
+                    out);
 }
 
 /* Maximum size of a rendered message without its tail. */

@@ -112,10 +112,10 @@ struct bytes batch_write_prefix(struct bytes subject, struct bytes sid, char *ou
 size_t batch_tail_room(const struct event *e);
 size_t batch_write_tail(const struct event *e, char *out);
 
-/* Renders one message for a client into <out>, which needs batch_message_room() bytes. Returns its length. The message must have the
+/* Renders the first line of a message for a client into <out>, which needs batch_line_room() bytes. Returns its length. The message must have the
  * subject of its batch. */
-size_t batch_message_room(const struct form *form, const struct message *m);
-size_t batch_write_message(const struct form *form, const struct message *m, char *out);
+size_t batch_line_room(const struct form *form, const struct message *m);
+size_t batch_write_line(const struct form *form, const struct message *m, char *out);
 
 void batch_clear(struct batch *batch);
 

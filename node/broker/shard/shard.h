@@ -95,6 +95,7 @@ struct shard {
     bool has_system_changes;
     struct message_trace *trace; /* of the current message, or NULL: see delivery/tracing.h */
     enum loss last_loss;      /* why this shard last lost a message: a message trace reports it */
+    size_t waiting_bytes;     /* memory for messages that wait (waiting.h), besides blocks */
     uint64_t replayed_number; /* the highest number of waiting_hold() so far */
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */

@@ -93,7 +93,8 @@ uint64_t pressure_used_bytes(struct pressure *pressure)
 
 /* Reads from the system what the workers do not count themselves. One worker does it for all, every SAMPLE_NS.
  *
- * The allocator keeps the memory of freed blocks for the next ones. So it belongs to the blocks, as many as there were. */
+ * The allocator keeps the memory of freed blocks for the next ones. So it belongs to the blocks, as many as there were. Messages that
+ * wait at subscriptions count as blocks. */
 static void sample_if_due(struct pressure *pressure, const struct shard *shard)
 {
     uint64_t blocks = atomic_load(&pressure->block_bytes_peak);
@@ -120,7 +121,8 @@ static uint64_t measure(struct pressure *pressure, struct shard *shard)
     uint64_t blocks;
 
     atomic_store_explicit(&pressure->block_bytes[shard->index],
-                          shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled,
+                          shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled +
+                              shard->waiting_bytes,
                           memory_order_relaxed);
     blocks = sum_block_bytes(pressure);
     if (blocks > atomic_load_explicit(&pressure->block_bytes_peak, memory_order_relaxed))
@@ -383,6 +385,8 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     } else {
         peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
     }
+    if (client_of(conn->peer) != NULL)
+        client_drop_waiting(client_of(conn->peer));
     input_drop(conn);
 }
 

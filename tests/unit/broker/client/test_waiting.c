@@ -320,3 +320,26 @@ Test(waiting, closed_client_gets_what_fits_and_the_rest_is_counted)
     cr_expect(got > 0 && got < 50);
     cr_expect_eq(lost(LOSS_SHUTDOWN), 50 - got);
 }
+
+Test(waiting, subscriptions_and_clients_share_one_copy_of_a_large_message)
+{
+    const struct shard *shard = fixture.shards[1];
+    struct client *other;
+
+    begin(EVERY);
+    other = join(1);
+    for (int i = 0; i < 20; i++)
+        sayf(other, "SUB p.a %d\r\n", i);
+    publish("p.a", "1");
+    say_large(feed, "p.a", 'x', 500000);
+    cr_expect_geq(other->waiting->bytes, 20 * 500000);
+    cr_expect_lt(shard->blocks.bytes_in_use + shard->waiting_bytes, 3 * 500000);
+    pass(1.1);
+    cr_expect_lt(shard->blocks.bytes_in_use + shard->waiting_bytes, 3 * 500000);
+    cr_assert(peer_move(&other->peer, fixture.shards[0]));
+    cr_expect(is_text(heard(reader),
+                      text_of(MSG("p.a", "1") "MSG p.a 1 500000\r\n%s\r\n", large('x', 500000))));
+    cr_expect_eq(count_of(heard(other), " 500000\r\nxxx"), 20);
+    pass(1.1);
+    cr_expect_eq(shard->waiting_bytes + fixture.shards[0]->waiting_bytes, 0);
+}
