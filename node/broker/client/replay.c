@@ -26,6 +26,7 @@
 #define TOO_MANY STATUS_LINE("429 Too Many Requests")
 
 #define VISITS_MAX 500 /* values that one refill looks at */
+#define CURSORS_MAX 64 /* of one client; further replays wait until one of these has ended */
 #define VISITS_AN_OPEN 4
 #define WORK_NS_A_VISIT UINT64_C(400)
 
@@ -53,6 +54,8 @@ struct replays {
     struct replay *newest;
     struct table by_sub;
     uint32_t requests;
+    uint32_t cursors;
+    size_t pending_max; /* where the current portion ends */
     size_t bytes;
 };
 
@@ -145,6 +148,7 @@ static void remove_replay(struct replays *all, struct replay *r)
     QUEUE_REMOVE(all, r);
     table_remove(&all->by_sub, hash_of(r->sub), r);
     all->requests -= r->reply_len > 0;
+    all->cursors -= r->cursor != NULL;
     all->bytes -= bytes_of_replay(r);
     if (r->cursor != NULL)
         last_values_close(r->cursor);
@@ -275,14 +279,24 @@ struct reading {
     struct replay *replay;
     const struct stream_import *imported; /* NULL: the client's own account */
     uint32_t sent;
+    uint64_t rewrite_ns; /* for long headers */
     bool has_failed;
 };
 
-static bool has_room(const struct client *c)
+/* Returns up to which size the outbox takes stored messages now. They get their share of an outbox that others keep full. */
+static size_t portion_end(const struct client *c)
 {
     size_t half = (size_t)c->peer.shard->options->max_pending / 2;
+    size_t end = REPLAY_READY_BYTES;
 
-    return c->peer.outbox.pending < (half < REPLAY_READY_BYTES ? half : REPLAY_READY_BYTES);
+    if (c->peer.outbox.pending >= end && waiting_portion_is_due(c, c->waiting->replayed_bytes))
+        end += c->peer.outbox.pending;
+    return end < half ? end : half;
+}
+
+static bool has_room(const struct client *c)
+{
+    return c->peer.outbox.pending < c->waiting->replays->pending_max;
 }
 
 /* Runs while the store is locked. */
@@ -313,6 +327,8 @@ static bool send_value(void *arg, const struct last_value *value)
                                       .change = &change,
                                       .body = bytes_after(value->payload, value->header_len)});
     reading->sent++;
+    if (value->header_len * WORK_NS_A_HEADER_BYTE >= WORK_HEAVY_NS)
+        reading->rewrite_ns += work_ns_of_rewrite(value->header_len, value->payload.len);
     r->has_sent = true;
     return !reading->has_failed && !subscription_is_exhausted(r->sub) && has_room(reading->client);
 }
@@ -348,8 +364,10 @@ static bool read_values(struct reading *reading, uint32_t *visits)
                           : r->reply_len > 0 && !may_subscribe(c, pattern_of(r)))
         return true;
     all->bytes -= bytes_of_replay(r);
-    if (r->cursor == NULL)
+    if (r->cursor == NULL) {
         r->cursor = last_values_open(r->account, pattern_of(r), r->number_max);
+        all->cursors += r->cursor != NULL;
+    }
     reading->has_failed = r->cursor == NULL;
     if (r->cursor != NULL)
         is_done = last_values_read(r->cursor, c->peer.shard->now_ns, visits, send_value, reading);
@@ -384,10 +402,12 @@ static uint32_t take_turn(struct client *c, uint32_t *visits)
 
     if (read_values(&reading, visits)) {
         reading.has_failed |= !finish(c, r);
-    } else {
+    } else if (all->cursors < CURSORS_MAX) {
         QUEUE_REMOVE(all, r);
         QUEUE_ADD(all, r);
     }
+    if (reading.rewrite_ns > 0)
+        work_budget_charge(&c->account->work_budget, c->peer.shard->now_ns, reading.rewrite_ns);
     *visits -= *visits < VISITS_AN_OPEN ? *visits : VISITS_AN_OPEN;
     client_note_delivered(c, sub, ended_soon);
     if (reading.has_failed)
@@ -412,9 +432,14 @@ void replay_refill(struct client *c)
     uint32_t sent = 0;
     uint64_t unpaid_ns;
 
+    if (c->waiting->replays == NULL)
+        return;
+    c->waiting->replays->pending_max = portion_end(c);
     while (c->waiting->replays != NULL && wait_ns == 0 && visits > 0 && has_room(c) &&
            !c->peer.is_closing)
         sent += take_turn(c, &visits);
+    if (sent > 0)
+        c->waiting->replayed_bytes = waiting_mark_outbox(c);
     unpaid_ns = VISITS_MAX - visits > sent ? (VISITS_MAX - visits - sent) * WORK_NS_A_VISIT : 0;
     if (unpaid_ns >= WORK_HEAVY_NS)
         work_budget_charge(budget, now_ns, unpaid_ns);

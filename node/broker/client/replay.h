@@ -11,7 +11,8 @@
  *
  * Ownership  The client's struct waiting owns its replays.
  * Threads    The client's shard.
- * Limits     REPLAY_REQUESTS_MAX unfinished requests of a client. Looking at values that it does not get is charged to its account. */
+ * Limits     REPLAY_REQUESTS_MAX unfinished requests of a client. Its account is charged for values that are looked at but not sent,
+ *            and for long headers. */
 #ifndef NATTER_NODE_BROKER_CLIENT_REPLAY_H
 #define NATTER_NODE_BROKER_CLIENT_REPLAY_H
 
@@ -24,7 +25,7 @@ struct subscription;
 #define REPLAY_REQUEST_SUBJECT "$SYS.REQ.LAST_VALUE"
 #define REPLAY_REQUESTS_MAX 256
 
-/* Stored messages move to the outbox until it has this many bytes. */
+/* Stored messages move to the outbox until it has this many bytes. If it never has fewer, they come in portions of this size. */
 #define REPLAY_READY_BYTES ((size_t)64 << 10)
 
 /* Call this when <sub> has been added, with its imports. Does nothing if it cannot match a stored message, or has a queue group. Sends

@@ -601,16 +601,14 @@ static void send_last(struct client *c)
 }
 
 /* At least so many bytes were ever appended to the outbox. */
-static uint64_t appended_bytes(const struct peer *p)
+uint64_t waiting_mark_outbox(const struct client *c)
 {
-    return p->out_bytes + p->out_msgs * (sizeof "MSG a 1 0\r\n\r\n" - 1);
+    return c->peer.out_bytes + c->peer.out_msgs * (sizeof "MSG a 1 0\r\n\r\n" - 1);
 }
 
-/* The next portion is due when the last one has been written. The outbox may never become empty, if other messages come as fast as the
- * client reads. */
-static bool needs_refill(const struct client *c)
+bool waiting_portion_is_due(const struct client *c, uint64_t mark)
 {
-    return c->peer.outbox.pending <= appended_bytes(&c->peer) - c->waiting->refilled_bytes &&
+    return c->peer.outbox.pending <= waiting_mark_outbox(c) - mark &&
            c->peer.outbox.pending < client_pending_max(c) / 2;
 }
 
@@ -625,14 +623,14 @@ void waiting_refill(struct client *c, enum refill how)
         send_last(c);
         return;
     }
-    if (w->oldest == NULL || !needs_refill(c))
+    if (w->oldest == NULL || !waiting_portion_is_due(c, w->refilled_bytes))
         return;
     while (w->oldest != NULL && !c->peer.is_closing &&
            c->peer.outbox.pending - before < within_max_pending(c, WAITING_READY_BYTES) / 2) {
         if (!send_next(c, w->oldest))
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
     }
-    w->refilled_bytes = appended_bytes(&c->peer);
+    w->refilled_bytes = waiting_mark_outbox(c);
 }
 
 static void on_due(struct deadline *deadline, uint64_t now_ns)

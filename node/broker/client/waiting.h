@@ -52,7 +52,8 @@ struct waiting {
     size_t own_bytes;        /* the part of <bytes> that is not in blocks */
     bool is_broken;          /* the outbox ends with an incomplete message */
     uint64_t dropped;        /* messages so far */
-    uint64_t refilled_bytes; /* where the last portion ends: see needs_refill() */
+    uint64_t refilled_bytes; /* where the last portion ends: see waiting_mark_outbox() */
+    uint64_t replayed_bytes; /* the same for stored messages */
     uint64_t rules_digest;
     uint64_t rule_id; /* the rule of its last message that had one; 0: none */
 };
@@ -85,6 +86,13 @@ void waiting_add(struct client *c, const struct waiting_messages *what);
 /* Moves messages to the outbox. REFILL_SOME removes subscriptions that reach their maximum, so no batch may be pending. REFILL_LAST
  * ignores `every`, and moves up to WAITING_PASS_BYTES. May close the client. */
 void waiting_refill(struct client *c, enum refill how);
+
+/* Returns a mark for the present end of the outbox. */
+uint64_t waiting_mark_outbox(const struct client *c);
+
+/* Whether the next portion is due, because the last one, which ends at <mark>, has been written. The outbox may never become empty, if
+ * other messages come as fast as the client reads. */
+bool waiting_portion_is_due(const struct client *c, uint64_t mark);
 
 /* Lets all messages for <sub> wait until waiting_release() has been called as often. <number> is for waiting_came_before(); 0 if no
  * older message can arrive any more. False when out of memory. */

@@ -367,3 +367,42 @@ Test(replay, unfinished_requests_have_a_limit)
     say(reader, "UNSUB 1\r\n");
     cr_expect_eq(count_of(heard(reader), "NATS/1.0 429 "), 2);
 }
+
+Test(replay, other_messages_do_not_starve_stored_ones)
+{
+    begin(PRICES);
+    publish_many();
+    say(reader, "SUB q 2\r\n");
+    say_large(feed, "q", 'x', 100000);
+    say(reader, "SUB p.* 1\r\n");
+    for (int i = 0; i < 20; i++) {
+        say_large(feed, "q", 'x', 100000);
+        take(reader, reader->peer.outbox.pending - 80000);
+    }
+    cr_expect_eq(client_waiting_bytes(reader), 0);
+}
+
+Test(replay, many_subscriptions_do_not_search_at_the_same_time)
+{
+    size_t most = 0;
+
+    begin(PRICES);
+    for (int i = 0; i < 700; i++)
+        publish(text_of("p.%d", i), "0");
+    for (int i = 0; i < 300; i++)
+        sayf(reader, "SUB p.*.none %d\r\n", i);
+    while (client_waiting_bytes(reader) > 0) {
+        most = client_waiting_bytes(reader) > most ? client_waiting_bytes(reader) : most;
+        pass(0.001);
+    }
+    cr_expect_lt(most, 400000);
+}
+
+Test(replay, long_headers_are_charged_to_the_account_of_the_reader)
+{
+    begin(IMPORTING(IMPORT("p.*", "x")));
+    sayf(feed, "HPUB p.a 100016 100017\r\nNATS/1.0\r\nA:%s\r\n\r\n1\r\n", large('x', 100000));
+    say(reader, "SUB > 1\r\n");
+    cr_expect_eq(count_of(heard(reader), AGE), 1);
+    cr_expect_geq(reader->account->work_budget.heavy_ns, 100000 * WORK_NS_A_HEADER_BYTE);
+}
