@@ -198,6 +198,37 @@ static enum status read_throttle(const struct line_operation *operation,
                                                                       : STATUS_BAD_ARGUMENTS;
 }
 
+static enum status read_value(const struct line_operation *operation,
+                              const struct parser_limits *limits, struct bytes args,
+                              struct bytes *body, void *out)
+{
+    struct route_event *event = out;
+    struct line_sizes sizes;
+
+    if (line_has_cr(args) || line_take_sizes(&args, operation->size_count, &sizes) != STATUS_OK)
+        return STATUS_BAD_ARGUMENTS;
+    event->account = line_first_word(&args);
+    event->message.subject = line_first_word(&args);
+    event->message.args = args;
+    if (args.len == 0)
+        return STATUS_BAD_ARGUMENTS;
+    return line_take_payload(limits, &sizes, body, &event->message);
+}
+
+static enum status read_value_sync(const struct line_operation *operation,
+                                   const struct parser_limits *limits, struct bytes args,
+                                   struct bytes *body, void *out)
+{
+    struct route_event *event = out;
+
+    (void)operation, (void)limits, (void)body;
+    if (line_has_cr(args))
+        return STATUS_BAD_ARGUMENTS;
+    event->account = line_first_word(&args);
+    event->message.args = args;
+    return args.len > 0 ? STATUS_OK : STATUS_BAD_ARGUMENTS;
+}
+
 static enum status read_json(const struct line_operation *operation,
                              const struct parser_limits *limits, struct bytes args,
                              struct bytes *body, void *out)
@@ -238,6 +269,8 @@ static const struct line_operation operations[] = {
     {"LMSG", LINE_ARGUMENTS, ROUTE_MESSAGE, 2, read_origin_lmsg},
     {"LS+", LINE_ACCOUNT, ROUTE_INTEREST, 0, read_origin_interest},
     {"LS-", LINE_ARGUMENTS, ROUTE_NO_INTEREST, 0, read_no_origin_interest},
+    {"LVAL", LINE_ACCOUNT, ROUTE_VALUE, 2, read_value},
+    {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
 };
 
 static const struct line_dialect dialect = {operations, sizeof operations / sizeof operations[0]};

@@ -7,6 +7,8 @@
  *     RS+ account subject [queue weight]                   the peer has subscribers from now on
  *     RS- account subject [queue]                          the peer has none any more
  *     A- account milliseconds                              the account is too busy at the peer (natter only)
+ *     LVSYNC account word...                               a step of the exchange of last values (natter only)
+ *     LVAL account subject word... header-size size        a last value, with its payload (natter only)
  *     LMSG origin account subject ... header-size size     a message from leaf nodes of the cluster <origin>
  *     LS+ origin account subject [queue weight]            interest of leaf nodes of the cluster <origin>
  *     LS- origin account subject [queue]
@@ -37,14 +39,16 @@ enum route_event_kind {
     ROUTE_NO_INTEREST, /* RS- or LS- */
     ROUTE_PING,
     ROUTE_PONG,
-    ROUTE_ERROR,    /* -ERR; message.args: the text without quotes */
-    ROUTE_THROTTLE, /* A- */
-    ROUTE_IGNORED   /* +OK, and A+ of gateways */
+    ROUTE_ERROR,      /* -ERR; message.args: the text without quotes */
+    ROUTE_THROTTLE,   /* A- */
+    ROUTE_VALUE,      /* LVAL; message.args: the words between the subject and the sizes */
+    ROUTE_VALUE_SYNC, /* LVSYNC; message.args: the words after the account */
+    ROUTE_IGNORED     /* +OK, and A+ of gateways */
 };
 
 struct route_event {
     enum route_event_kind kind;
-    /* ROUTE_MESSAGE, ROUTE_INTEREST, ROUTE_NO_INTEREST, ROUTE_THROTTLE; empty with leaf nodes */
+    /* of operations that name one; empty with leaf nodes */
     struct bytes account;
 
     /* LMSG, LS+ and LS- on routes: the cluster of leaf nodes that it comes from. Otherwise empty. nats-servers before 2.10 leave it out

@@ -25,17 +25,19 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
     const struct event *message = &event->message;
     bool is_interest = event->kind == ROUTE_INTEREST || event->kind == ROUTE_NO_INTEREST;
     bool is_message = event->kind == ROUTE_MESSAGE;
+    bool is_value = event->kind == ROUTE_VALUE;
 
     pieces_check(limits, message, block);
     assert(pieces_within(event->account, block) && pieces_within(event->queues, block));
     check_queues(event->queues);
     assert(is_message ? message->kind == EVENT_PUBLISH || message->kind == EVENT_TRACED
-                      : message->kind == EVENT_IGNORED);
+                      : message->kind == EVENT_IGNORED || (is_value && message->has_headers));
     assert((event->account.len > 0) ==
            (next == route_parser_next &&
-            (is_interest || is_message || event->kind == ROUTE_THROTTLE)));
+            (is_interest || is_message || is_value || event->kind == ROUTE_VALUE_SYNC ||
+             event->kind == ROUTE_THROTTLE)));
     assert(event->throttle_ms == 0 || event->kind == ROUTE_THROTTLE);
-    assert((message->subject.len > 0) == (is_interest || is_message));
+    assert((message->subject.len > 0) == (is_interest || is_message || is_value));
     assert(message->queue.len == 0 || is_interest);
     assert(event->queues.len == 0 || is_message);
     assert((event->weight > 0) == (event->kind == ROUTE_INTEREST && message->queue.len > 0));

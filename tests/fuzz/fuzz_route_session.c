@@ -6,6 +6,7 @@
  *     R S     this node sends the rest        r s   it reads its output
  *     N       node R disconnects, and connects again without sending anything
  *     H       the same, with a complete handshake
+ *     V       the same for a node that has last values; this node gets the option by a reload
  *     D       node R disconnects, and accepts the oldest dial
  *     d       the oldest dial fails
  *     A B     this client sends the rest      a b   it reads its output
@@ -17,6 +18,7 @@
 #include "lib/nats/route_parser.h"
 #include "node/broker/cluster/membership.h"
 #include "tests/fuzz/play.h"
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <assert.h>
@@ -116,6 +118,11 @@ static void run_step(struct bytes text)
         connect_node(0);
         if (what == 'H')
             fake_route_introduces_itself(nodes[0]);
+    } else if (what == 'V') {
+        connect_node(0);
+        nodes[0]->more = ",\"last_values\":true";
+        fake_route_introduces_itself(nodes[0]);
+        configure("last_value: \"foo.>\"");
     } else if (what == 'D') {
         accept_dial();
     } else if (what == 'd' && asked_to_dial()[0] != '\0') {

@@ -404,10 +404,12 @@ static enum status on_ignored(struct server_session *session, const struct route
 }
 
 static handler *const handlers[] = {
-    [ROUTE_CONNECT] = on_connect,   [ROUTE_INFO] = on_info,   [ROUTE_MESSAGE] = on_message,
-    [ROUTE_INTEREST] = on_interest, [ROUTE_PING] = on_ping,   [ROUTE_NO_INTEREST] = on_no_interest,
-    [ROUTE_PONG] = on_pong,         [ROUTE_ERROR] = on_error, [ROUTE_THROTTLE] = on_ignored,
-    [ROUTE_IGNORED] = on_ignored,
+    [ROUTE_CONNECT] = on_connect,    [ROUTE_INFO] = on_info,
+    [ROUTE_MESSAGE] = on_message,    [ROUTE_INTEREST] = on_interest,
+    [ROUTE_PING] = on_ping,          [ROUTE_NO_INTEREST] = on_no_interest,
+    [ROUTE_PONG] = on_pong,          [ROUTE_ERROR] = on_error,
+    [ROUTE_THROTTLE] = on_ignored,   [ROUTE_VALUE] = on_ignored,
+    [ROUTE_VALUE_SYNC] = on_ignored, [ROUTE_IGNORED] = on_ignored,
 };
 
 static struct parser_limits limits_of(const struct server_session *session)

@@ -120,9 +120,9 @@ struct last_value_cursor *last_values_open(struct account *account, struct bytes
     return cursor;
 }
 
-struct last_value_cursor *last_values_open_all(struct account *account)
+struct last_value_cursor *last_values_open_all(struct account *account, uint64_t number_max)
 {
-    struct last_value_cursor *cursor = new_cursor(account, bytes_of_str(">"), UINT64_MAX);
+    struct last_value_cursor *cursor = new_cursor(account, bytes_of_str(">"), number_max);
 
     if (cursor != NULL && cursor->method != READ_NOTHING) {
         cursor->method = READ_ALL;

@@ -64,7 +64,7 @@ struct last_value_store {
 
     struct store_rule *rules;
     _Atomic uint32_t rule_count;
-    _Atomic uint32_t generation;
+    _Atomic uint64_t option_digest;
     uint64_t count_max;
     uint64_t bytes_max;
 
@@ -74,6 +74,8 @@ struct last_value_store {
     struct tree_node *deletions;
     int64_t merged_ns; /* the latest time of a merged entry */
     struct last_value_stats stats;
+    struct table origins;  /* struct last_value_origin; a few may be empty */
+    uint32_t origin_count; /* that are not */
 
     bool
         is_reviewed; /* the rules have changed, and entries after <reviewed> have not been checked */

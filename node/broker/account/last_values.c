@@ -45,6 +45,57 @@ void last_values_unlock(struct last_values *all)
     account_lock_write_end(all->lock);
 }
 
+/* --- origins --------------------------------------------------------------------------------- */
+
+/* Up to this many origins stay when they are empty, so that messages from alternating servers allocate nothing. */
+#define ORIGINS_KEPT 64
+
+static bool is_origin(const void *item, const void *key)
+{
+    return ((const struct last_value_origin *)item)->origin == *(const uint64_t *)key;
+}
+
+static struct last_value_origin *find_origin(const struct last_value_store *store, uint64_t origin)
+{
+    return table_find(&store->origins, (uint32_t)origin, is_origin, &origin);
+}
+
+/* Counts one more entry. Returns NULL when out of memory. */
+static struct last_value_origin *hold_origin(struct last_value_store *store, uint64_t origin)
+{
+    struct last_value_origin *held = find_origin(store, origin);
+
+    if (held == NULL) {
+        held = calloc(1, sizeof *held);
+        if (held == NULL || !table_add(&store->origins, (uint32_t)origin, held)) {
+            free(held);
+            return NULL;
+        }
+        held->origin = origin;
+    }
+    store->origin_count += held->count++ == 0;
+    return held;
+}
+
+static void release_origin(struct last_value_store *store, struct last_value_origin *held)
+{
+    if (--held->count > 0)
+        return;
+    store->origin_count--;
+    if (table_count(&store->origins) > store->origin_count + ORIGINS_KEPT) {
+        table_remove(&store->origins, (uint32_t)held->origin, held);
+        free(held);
+    }
+}
+
+/* Without the headers: routes to some servers remove them. */
+static uint64_t digest_of(const struct stored_value *v)
+{
+    return bytes_digest(
+        bytes_of(v->text + v->subject_len + v->header_len, v->payload_len - v->header_len),
+        bytes_digest(stored_subject(v), 0));
+}
+
 /* --- entries --------------------------------------------------------------------------------- */
 
 int stored_compare_age(const void *key, const struct tree_node *node)
@@ -118,7 +169,9 @@ struct last_value stored_describe(const struct last_value_store *store,
                                .payload = bytes_of(v->text + v->subject_len, v->payload_len),
                                .header_len = v->header_len,
                                .age_ns = age_of(store, v),
-                               .origin = v->origin};
+                               .origin = v->origin,
+                               .time_ns = v->key.time_ns,
+                               .is_live = v->put_number == v->key.change};
 }
 
 static uint64_t bytes_for(size_t text_len)
@@ -150,8 +203,13 @@ static void add_by_age(struct last_value_store *store, struct stored_value *v)
     ++*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
 }
 
+/* Also takes it out of its origin. */
 static void remove_by_age(struct last_value_store *store, const struct stored_value *v)
 {
+    struct last_value_origin *origin = find_origin(store, v->origin);
+
+    origin->digest -= digest_of(v);
+    release_origin(store, origin);
     tree_remove(v->payload_len == 0 ? &store->deletions : &store->values, stored_compare_age,
                 &v->key);
     --*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
@@ -330,14 +388,20 @@ static void refuse_change(struct last_value_store *store, const struct change *c
 static bool apply_change(struct last_value_store *store, const struct change *c)
 {
     size_t payload_len = last_value_is_deletion(c->value) ? 0 : c->value->payload.len;
+    struct last_value_origin *origin = hold_origin(store, c->value->origin);
     struct stored_value *v = c->old;
     const char *why = NULL;
 
+    if (origin == NULL) {
+        refuse_change(store, c, "out_of_memory");
+        return false;
+    }
     if (v != NULL && fits_into(v, payload_len)) {
         remove_by_age(store, v);
         v->spare = (uint16_t)((size_t)v->payload_len + v->spare - payload_len);
         v->payload_len = (uint32_t)payload_len;
     } else if ((v = allocate_entry(store, c, payload_len, &why)) == NULL) {
+        release_origin(store, origin);
         refuse_change(store, c, why);
         evict_some(store);
         return false;
@@ -350,6 +414,9 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     if (payload_len > 0)
         memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
     add_by_age(store, v);
+    origin->digest += digest_of(v);
+    if (c->put_number == c->key.change)
+        origin->put_ns = (uint64_t)c->key.time_ns;
     return !evict_some(store) || stored_find(store, c->value->subject) != NULL;
 }
 
@@ -382,18 +449,20 @@ bool last_values_put(struct account *account, const struct last_value *value, ui
 }
 
 static enum last_value_merge merge(struct last_value_store *store, const struct last_value *value,
-                                   last_value_wins_fn *wins, void *arg)
+                                   uint64_t now_ns, last_value_wins_fn *wins, void *arg)
 {
     struct change c = {.value = value};
 
     if (!begin_change(store, &c) ||
         value->age_ns >= max_age_of(store, c.rule, last_value_is_deletion(value)))
         return LAST_VALUE_IGNORED;
-    c.key.time_ns = store->all->now_ns - (int64_t)value->age_ns;
+    c.key.time_ns = (int64_t)now_ns - (int64_t)value->age_ns;
     if (c.old != NULL) {
         struct last_value present = stored_describe(store, c.old);
+        struct last_value offered = *value;
 
-        if (stored_is_valid(store, c.old) && !wins(arg, value, &present))
+        offered.time_ns = c.key.time_ns;
+        if (stored_is_valid(store, c.old) && !wins(arg, &offered, &present))
             return LAST_VALUE_KEPT;
         c.put_number = c.old->put_number;
         if (c.key.time_ns < c.old->key.time_ns)
@@ -414,7 +483,7 @@ enum last_value_merge last_values_merge(struct account *account, const struct la
     if (store == NULL)
         return LAST_VALUE_IGNORED;
     last_values_lock(store->all, now_ns);
-    result = merge(store, value, wins, arg);
+    result = merge(store, value, now_ns, wins, arg);
     last_values_unlock(store->all);
     return result;
 }
@@ -433,11 +502,45 @@ bool last_values_are_kept(const struct account *account)
     return store != NULL && atomic_load(&store->rule_count) > 0;
 }
 
-uint32_t last_values_generation(const struct account *account)
+uint64_t last_values_option_digest(const struct account *account)
 {
     const struct last_value_store *store = atomic_load(&account->last_values);
 
-    return store == NULL ? 0 : atomic_load(&store->generation);
+    return store == NULL ? 0 : atomic_load(&store->option_digest);
+}
+
+bool last_values_find_origin(const struct account *account, uint64_t origin,
+                             struct last_value_origin *out)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    const struct last_value_origin *found;
+
+    if (store == NULL)
+        return false;
+    last_values_lock(store->all, 0);
+    found = find_origin(store, origin);
+    *out = found != NULL ? *found : (struct last_value_origin){0};
+    last_values_unlock(store->all);
+    return out->count > 0;
+}
+
+uint32_t last_values_list_origins(const struct account *account, struct last_value_origin *out,
+                                  uint32_t max)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    const struct last_value_origin *origin;
+    uint32_t count = 0;
+
+    if (store == NULL)
+        return 0;
+    last_values_lock(store->all, 0);
+    for (uint32_t at = 0; count < max && (origin = table_next(&store->origins, &at)) != NULL;) {
+        if (origin->count > 0)
+            out[count++] = *origin;
+    }
+    count = store->origin_count;
+    last_values_unlock(store->all);
+    return count;
 }
 
 bool last_values_overlap(const struct account *account, struct bytes pattern)
@@ -692,14 +795,14 @@ static bool replace_rules(struct last_value_store *store, const struct last_valu
     struct store_rule *rules = new_rules(store->account, option);
     struct store_rule *former = store->rules;
     uint32_t former_count = atomic_load(&store->rule_count);
-    bool has_new_pattern = false;
+    uint64_t digest = option->rule_count > 0;
 
     if (rules == NULL)
         return false;
     for (uint32_t i = 0; i < option->rule_count; i++) {
         const struct store_rule *same = rule_with_pattern(store, option->rules[i].pattern);
 
-        has_new_pattern |= same == NULL;
+        digest += bytes_digest(bytes_of_str(option->rules[i].pattern), 0) << 1;
         rules[i].since = same == NULL ? UINT64_MAX : same->since;
     }
     last_values_lock(store->all, 0);
@@ -709,7 +812,7 @@ static bool replace_rules(struct last_value_store *store, const struct last_valu
     }
     store->rules = rules;
     atomic_store(&store->rule_count, option->rule_count);
-    atomic_fetch_add(&store->generation, has_new_pattern);
+    atomic_store(&store->option_digest, digest);
     store->is_reviewed = store->by_subject != NULL;
     store->reviewed.len = 0;
     last_values_unlock(store->all);
@@ -775,10 +878,13 @@ void last_values_set_subscribed(struct account *account, bool is_subscribed)
 void last_values_fini(struct account *account)
 {
     struct last_value_store *store = atomic_load(&account->last_values);
-    struct stored_value *v;
+    void *v;
 
     if (store == NULL)
         return;
+    for (uint32_t at = 0; (v = table_next(&store->origins, &at)) != NULL;)
+        free(v);
+    table_fini(&store->origins);
     free_rules(account, store->rules, atomic_load(&store->rule_count));
     for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
         free(v);
@@ -812,6 +918,25 @@ static uint64_t check_by_age(const struct last_value_store *store, bool are_dele
     return bytes;
 }
 
+static void check_origins(const struct last_value_store *store)
+{
+    const struct last_value_origin *origin;
+    const struct stored_value *v;
+    uint64_t digest = 0;
+    uint64_t count = 0;
+    uint32_t origin_count = 0;
+
+    for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
+        digest += digest_of(v) * (v->origin | 1);
+    for (uint32_t at = 0; (origin = table_next(&store->origins, &at)) != NULL;) {
+        digest -= origin->digest * (origin->origin | 1);
+        count += origin->count;
+        origin_count += origin->count > 0;
+    }
+    assert(digest == 0 && count == table_count(&store->by_hash));
+    assert(origin_count == store->origin_count);
+}
+
 void last_values_check(const struct account *account)
 {
     const struct last_value_store *store = atomic_load(&account->last_values);
@@ -830,4 +955,5 @@ void last_values_check(const struct account *account)
     }
     assert(count == table_count(&store->by_hash));
     assert(count == store->stats.values + store->stats.deletions);
+    check_origins(store);
 }

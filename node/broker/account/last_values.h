@@ -33,6 +33,10 @@ struct last_value {
     uint32_t header_len;  /* 0: no headers */
     uint64_t age_ns;      /* since it was published */
     uint64_t origin; /* digest of the id of the server where it entered the cluster; 0: this node */
+
+    /* set by the store */
+    int64_t time_ns; /* when it was published, by this node's clock */
+    bool is_live;    /* it was put, not merged */
 };
 
 static inline bool last_value_is_deletion(const struct last_value *value)
@@ -115,8 +119,25 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
 /* --- for other nodes ------------------------------------------------------------------------- */
 
 /* Returns a cursor for all values and deletions, whose payload is empty, the oldest first. A subject that changes meanwhile is read at its
- * new place, so possibly twice. If changes come faster than they are read, the reading ends after as many of them as there were values. */
-struct last_value_cursor *last_values_open_all(struct account *account);
+ * new place, so possibly twice. If changes come faster than they are read, the reading ends after as many of them as there were values.
+ * <number_max> is as for last_values_open(). */
+struct last_value_cursor *last_values_open_all(struct account *account, uint64_t number_max);
+
+/* The values and deletions that have one origin. */
+struct last_value_origin {
+    uint64_t origin;
+    uint64_t digest; /* of subjects and bodies, in any order; the same on every node */
+    uint64_t count;
+    uint64_t put_ns; /* of its last message; 0: they have only been merged */
+};
+
+/* False if nothing has this origin. */
+bool last_values_find_origin(const struct account *account, uint64_t origin,
+                             struct last_value_origin *out);
+
+/* Copies up to <max> origins, and returns how many there are. */
+uint32_t last_values_list_origins(const struct account *account, struct last_value_origin *out,
+                                  uint32_t max);
 
 /* Whether the value <offered> by another node replaces the <present> one, which may be a deletion. */
 typedef bool last_value_wins_fn(void *arg, const struct last_value *offered,
@@ -137,8 +158,8 @@ enum last_value_merge {
 enum last_value_merge last_values_merge(struct account *account, const struct last_value *value,
                                         uint64_t now_ns, last_value_wins_fn *wins, void *arg);
 
-/* Grows when a reload gives the account's option a pattern that it did not have. Takes no lock. */
-uint32_t last_values_generation(const struct account *account);
+/* The same on all nodes whose option has the same patterns; 0 only without the option. Takes no lock. */
+uint64_t last_values_option_digest(const struct account *account);
 
 /* --- for the node ---------------------------------------------------------------------------- */
 

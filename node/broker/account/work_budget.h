@@ -41,6 +41,7 @@
 
 #define WORK_NS_AN_OPERATION UINT64_C(4000)       /* SUB, UNSUB and others, but not PUB */
 #define WORK_NS_AN_INTEREST_CHANGE UINT64_C(2000) /* RS+ or RS- of another node */
+#define WORK_NS_A_LAST_VALUE UINT64_C(1000)       /* LVAL of another node */
 
 /* One piece of work of this size is heavy: the account is throttled afterwards. */
 #define WORK_HEAVY_NS UINT64_C(20000)

@@ -271,6 +271,11 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
         set_state(admission, judge(&tally), now_ns);
         admission->is_ready = was_ready || may_become_ready(admission, &tally, now_ns);
     }
+    if (admission->is_ready && !was_ready) {
+        admission->waits_for_values =
+            admission->waits_for_nodes && last_value_sync_is_busy(cluster);
+        admission->is_ready = !admission->waits_for_values;
+    }
     if (admission->is_ready && !was_ready)
         admission->log_due_ns = now_ns; /* if it is alone, it serves clients now */
     log_state(admission, &tally, now_ns);
@@ -357,6 +362,8 @@ const char *admission_explain(const struct admission *admission)
     case ADMISSION_UNREACHABLE:
         return "no other node or lookup daemon answers: see cluster.alone in the node's log";
     default:
+        if (admission->waits_for_values)
+            return "the node is starting: it receives the last values of the other nodes";
         return "the node is starting: it has not yet tried to reach every node and lookup daemon";
     }
 }

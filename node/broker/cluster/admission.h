@@ -17,6 +17,8 @@
  * ADMISSION_JITTER_NS at random, only nodes that are ready themselves can keep this one from clients. Lookup daemons can only
  * if they are all that it knows.
  *
+ * A node with the option last_value also waits until it has the values of the others, within the same ADMISSION_WAIT_NS.
+ *
  * Once ready, a node stays ready: a broken network must not take away all nodes. But it logs that it is alone, and metrics
  * show it. Until it is ready, no node and no lookup daemon sends clients to it.
  *
@@ -49,6 +51,7 @@ struct admission {
     enum admission_state state;
     bool is_ready; /* stays true */
     bool waits_for_nodes;
+    bool waits_for_values; /* otherwise it would be ready */
     uint64_t wait_until_ns;
     uint64_t ignore_unready_ns; /* when to ignore refusals by nodes that are not ready either */
     enum admission_state logged;

@@ -63,6 +63,8 @@ struct cluster {
     size_t gone_urls[PORT_KINDS]; /* URLs that clients know, but new ones do not: see gossip.c */
     uint64_t next_gossip_ns;
     struct node_sync node_sync;
+    struct last_value_sync last_value_sync;
+    struct last_value_send last_value_send;
     size_t interest_lines_max; /* ROUTE_INTEREST_LINES_MAX; tests use less */
 };
 

@@ -290,7 +290,7 @@ void route_count_oversized(struct route *route, enum status why, bool is_message
 bool route_begin_skipping(struct route *route, struct bytes in)
 {
     struct bytes name = bytes_after(in, in.len > 0 ? 1 : 0); /* without R, H or L */
-    bool has_payload = bytes_start_with(name, bytes_of_str("MSG "));
+    bool has_payload = outbox_reader_has_payload(in);
 
     if (!has_payload && !bytes_start_with(name, bytes_of_str("S+ ")) &&
         !bytes_start_with(name, bytes_of_str("S- ")))

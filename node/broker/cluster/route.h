@@ -23,6 +23,7 @@
 #include "lib/base/table.h"
 #include "lib/nats/server_info.h"
 #include "node/broker/account/local_interest.h"
+#include "node/broker/cluster/last_value_sync.h"
 #include "node/broker/cluster/route_queue.h"
 #include "node/broker/shard/peer.h"
 
@@ -116,6 +117,8 @@ struct route {
     enum interest_form interest_form; /* while interest_sync.c sends something */
     /* interest that has moved to the outbox at once, since this node stops */
     size_t interest_bytes;
+    struct route_last_values last_values;
+    struct value_transfers value_transfers;
 };
 
 static inline struct route *route_of(struct peer *p)

@@ -751,6 +751,8 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     case SHARD_MESSAGES_FENCED:
         if (p != NULL)
             peer_note_fence_answer(p);
+        else if (record.client_ref.cid == 0 && shard->broker->cluster != NULL)
+            last_value_send_fence_answered(shard->broker->cluster);
         break;
     case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */
         break;

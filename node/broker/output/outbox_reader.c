@@ -53,15 +53,25 @@ static bool read_line(struct outbox_reader *reader, struct bytes *line, size_t *
     return true;
 }
 
+static bool is_message(struct bytes line)
+{
+    return line.len > 0 && bytes_start_with(bytes_after(line, 1), bytes_of_str("MSG "));
+}
+
+bool outbox_reader_has_payload(struct bytes line)
+{
+    return is_message(line) || bytes_start_with(line, bytes_of_str("LVAL "));
+}
+
 bool outbox_reader_next_message(struct outbox_reader *reader, struct bytes *line)
 {
     size_t size;
 
     while (read_line(reader, line, &size)) {
-        if (bytes_start_with(bytes_after(*line, 1), bytes_of_str("MSG "))) {
+        if (outbox_reader_has_payload(*line))
             skip_bytes(reader, size + 2);
+        if (is_message(*line))
             return true;
-        }
     }
     return false;
 }

@@ -23,4 +23,7 @@ bool outbox_reader_next_message(struct outbox_reader *reader, struct bytes *line
 /* Returns the number at the end of a line that comes in parts: <text> is the next part, <before> the result for the earlier ones. */
 size_t outbox_reader_last_number(size_t before, struct bytes text);
 
+/* Whether a payload follows the line between nodes that begins like this. */
+bool outbox_reader_has_payload(struct bytes line);
+
 #endif

@@ -253,6 +253,7 @@ static enum status on_route_pong(struct route *route, const struct route_event *
     (void)e;
     (void)holder;
     keepalive_pong(&route->peer, route->peer.shard->now_ns);
+    last_value_sync_pong(route);
     return STATUS_OK;
 }
 
@@ -293,6 +294,22 @@ static enum status on_route_throttle(struct route *route, const struct route_eve
     return STATUS_OK;
 }
 
+static enum status on_route_values(struct route *route, const struct route_event *e,
+                                   struct block *holder)
+{
+    struct delivery *d = route->peer.shard->delivery;
+
+    (void)holder;
+    if (!route->is_registered)
+        return STATUS_PROTOCOL_ORDER;
+    if (e->kind == ROUTE_VALUE_SYNC) {
+        d->work_ns += WORK_NS_AN_OPERATION;
+        return last_value_sync_line(route, e);
+    }
+    d->work_ns += WORK_NS_A_LAST_VALUE + e->message.payload.len / WORK_PAYLOAD_BYTES_A_NS;
+    return last_value_sync_value(route, e);
+}
+
 static enum status on_route_ignored(struct route *route, const struct route_event *e,
                                     struct block *holder)
 {
@@ -308,6 +325,7 @@ static route_handler *const route_handlers[] = {
     [ROUTE_PING] = on_route_ping,         [ROUTE_NO_INTEREST] = on_route_no_interest,
     [ROUTE_PONG] = on_route_pong,         [ROUTE_ERROR] = on_route_error,
     [ROUTE_THROTTLE] = on_route_throttle, [ROUTE_IGNORED] = on_route_ignored,
+    [ROUTE_VALUE] = on_route_values,      [ROUTE_VALUE_SYNC] = on_route_values,
 };
 
 /* --- input and the other functions of a peer -------------------------------------------------- */
@@ -445,6 +463,8 @@ static void route_session_refill(struct peer *p, enum refill how)
     struct route *route = route_of(p);
     size_t messages = p->outbox.pending + route->queue.pending;
 
+    if (how == REFILL_SOME)
+        last_value_sync_written(route);
     route_queue_refill(&route->queue, p, how);
     if (how == REFILL_ALL && p->outbox.pending > messages)
         route->interest_bytes = p->outbox.pending - messages;
@@ -476,6 +496,7 @@ static void route_session_free(struct peer *p)
     timers_cancel(&p->shard->timers, &route->resume.timer);
     LIST_REMOVE(route);
     route->cluster->route_count--;
+    last_value_sync_route_fini(route);
     server_info_fini(&route->info);
     free(route->interest);
     free(route->connections);

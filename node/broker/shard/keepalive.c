@@ -71,7 +71,7 @@ static bool needs_ping(const struct peer *p, uint64_t now_ns)
            p->admit_due_ns == 0 && !p->is_suspended && !p->is_in_handshake;
 }
 
-static void send_ping(struct peer *p)
+void keepalive_ping(struct peer *p)
 {
     if (p->pongs_due == 0 && (p->kind->has_waiting == NULL || !p->kind->has_waiting(p)))
         p->pinged_msgs = p->out_msgs;
@@ -86,7 +86,7 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
 
         p->ping_due_ns = (is_quiet ? now_ns : p->heard_ns) + ping_interval_ns(p);
         if (needs_confirmation(p))
-            send_ping(p); /* not one of <pings_out>: it must not close a silent peer earlier */
+            keepalive_ping(p); /* not one of <pings_out>: it must not close a silent peer earlier */
         return;
     }
     p->ping_due_ns = now_ns + ping_interval_ns(p);
@@ -94,7 +94,7 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
     p->ping_sent_ns = now_ns;
     p->pings_out++;
     check_socket_progress(p);
-    send_ping(p);
+    keepalive_ping(p);
 }
 
 /* Returns why the connection must close now, or STATUS_OK. */
@@ -230,7 +230,7 @@ static void begin_probe(struct peer *p)
 {
     check_socket_progress(p); /* progress counts from now on */
     p->probed_ns = p->shard->now_ns;
-    send_ping(p);
+    keepalive_ping(p);
     set_timer(p);
 }
 

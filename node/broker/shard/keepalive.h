@@ -39,6 +39,9 @@ void keepalive_end_handshake(struct peer *p, uint64_t now_ns);
  * seconds after the connection has started. */
 void keepalive_begin_pings(struct peer *p, uint64_t now_ns);
 
+/* Sends a PING now. It does not count towards ping_max. */
+void keepalive_ping(struct peer *p);
+
 /* Call this when PONG arrives. */
 void keepalive_pong(struct peer *p, uint64_t now_ns);
 

@@ -19,9 +19,17 @@ static struct bytes text(const char *s)
 static void describe_event(struct story *story, const struct route_event *event)
 {
     static const char *const kinds[] = {
-        [ROUTE_CONNECT] = "connect",         [ROUTE_INFO] = "info",   [ROUTE_MESSAGE] = "msg",
-        [ROUTE_INTEREST] = "interest",       [ROUTE_PING] = "ping",   [ROUTE_PONG] = "pong",
-        [ROUTE_NO_INTEREST] = "no interest", [ROUTE_ERROR] = "error", [ROUTE_THROTTLE] = "throttle",
+        [ROUTE_CONNECT] = "connect",
+        [ROUTE_INFO] = "info",
+        [ROUTE_MESSAGE] = "msg",
+        [ROUTE_INTEREST] = "interest",
+        [ROUTE_PING] = "ping",
+        [ROUTE_PONG] = "pong",
+        [ROUTE_NO_INTEREST] = "no interest",
+        [ROUTE_ERROR] = "error",
+        [ROUTE_THROTTLE] = "throttle",
+        [ROUTE_VALUE] = "value",
+        [ROUTE_VALUE_SYNC] = "sync",
         [ROUTE_IGNORED] = "ignored",
     };
     const struct event *message = &event->message;
@@ -41,7 +49,7 @@ static void describe_event(struct story *story, const struct route_event *event)
     story_add_field(story, " (", message->args, ")");
     if (message->has_headers)
         story_add(story, " %u+", message->header_len);
-    if (event->kind == ROUTE_MESSAGE)
+    if (event->kind == ROUTE_MESSAGE || event->kind == ROUTE_VALUE)
         story_add(story, " [%.*s]", BYTES_ARG(message->payload));
     cr_expect_eq(message->kind, event->kind == ROUTE_MESSAGE ? EVENT_PUBLISH : EVENT_IGNORED);
     cr_expect_eq(message->sid.len, 0);
@@ -318,6 +326,17 @@ Test(route_parser, account_has_to_rest)
     expect_events("A- acc 17\r\na-  acc  4294967295 \r\n", "throttle acc for 17 ms; BAD_ARGUMENTS");
     expect_events("A- acc x\r\n", "BAD_ARGUMENTS");
     expect_events("A- acc\r\n", "throttle acc"); /* a gateway means something else */
+}
+
+Test(route_parser, last_values_have_words_and_a_payload)
+{
+    expect_events("LVSYNC acc ALL 1:2 3\r\n", "sync acc (ALL 1:2 3)");
+    expect_events("LVAL acc foo 7 -5 0 2\r\nhi\r\n", "value acc foo (7 -5) [hi]");
+    expect_events("LVAL acc foo 7 5 1 2\r\nhi\r\n", "hvalue acc foo (7 5) 1+ [hi]");
+    expect_events("LVSYNC acc\r\n", "BAD_ARGUMENTS");
+    expect_events("LVAL acc foo 0 2\r\nhi\r\n", "BAD_ARGUMENTS");
+    expect_events("LVAL acc foo 7 5 3 2\r\nhi\r\n", "BAD_ARGUMENTS");
+    expect_leaf_events("LVSYNC acc END\r\n", "UNKNOWN_OPERATION");
 }
 
 Test(route_parser, unknown_operation_is_rejected_early)

@@ -425,7 +425,7 @@ Test(last_values, other_nodes_get_merged_values_and_deletions_by_age)
     cr_expect_eq(merge("p.d", "", 20), LAST_VALUE_MERGED);
     cr_expect_eq(merge("p.a", "4", 1), LAST_VALUE_KEPT);
     cr_expect_eq(merge("q", "5", 1), LAST_VALUE_IGNORED);
-    read_rest(last_values_open_all(account), note);
+    read_rest(last_values_open_all(account, UINT64_MAX), note);
     cr_expect_str_eq(seen, "p.c=3 p.d= p.b=2 p.a=1 ");
     cr_expect_eq(stats().values, 3);
 }
@@ -448,14 +448,12 @@ Test(last_values, other_servers_learn_of_the_subjects_and_a_reload_leaves_no_gap
     pass(0.1);
     cr_expect_str_eq(strstr(fake_route_heard(b), "\nRS"), "\nRS+ $G b\r\n");
     cr_expect_str_eq(fake_leaf_heard(leaf), "LS+ b\r\n");
-    cr_expect_eq(last_values_generation(&fixture.broker.global), 2);
     fake_route_say(b, "RMSG $G a 1\r\nx\r\n");
     fake_leaf_heard(leaf);
     configure("last_value: [ b ]");
     pass(0.1);
     cr_expect_str_eq(strstr(fake_route_heard(b), "\nRS"), "\nRS- $G a\r\n");
     cr_expect_str_eq(fake_leaf_heard(leaf), "LS- a\r\n");
-    cr_expect_eq(last_values_generation(&fixture.broker.global), 2);
 }
 
 Test(last_values, reload_drops_values_that_are_no_longer_named_or_exceed_a_new_limit)
