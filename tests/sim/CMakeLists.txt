@@ -1,6 +1,6 @@
 # Whole clusters in one process: natter-sim runs random workloads, test_* single situations.
 set(sources client.c dial.c faults.c host.c knowledge.c leaf.c lookupd.c losses.c mesh.c mutation.c network.c
-    node.c oracle.c pick.c sim.c socket.c trace.c users.c ways.c wishes.c workload.c)
+    node.c oracle.c pick.c sim.c socket.c trace.c users.c value_oracle.c value_workload.c ways.c wishes.c workload.c)
 set(figures figure.c leaf_figure.c lookupd_figure.c)
 
 add_library(natter_sim OBJECT ${sources})
@@ -18,6 +18,12 @@ foreach(part RANGE 3)
     natter_add_test(sim/fixed_${part} LABELS sim TIMEOUT 300
         COMMAND $<TARGET_FILE:natter-sim> --fixed --part ${part}/${parts})
 endforeach()
+set(parts 1)
+if(NATTER_SANITIZE)
+    set(parts 4)
+endif()
+natter_add_test(sim/last_values LABELS sim TIMEOUT 300
+    COMMAND $<TARGET_FILE:natter-sim> --last-values --fixed --part 0/${parts})
 
 # The fixed seeds must find each deliberate bug. Sanitizers would add nothing here.
 if(NOT NATTER_SANITIZE)

@@ -225,6 +225,8 @@ static size_t handle_message(struct sim_client *c, struct bytes line, struct byt
     m.payload = bytes_of(rest.data + header_len, total - header_len);
     if (c->is_of_test)
         keep_message(c, &m);
+    else if (c->receive != NULL)
+        c->receive(c, &m);
     else
         sim_oracle_receive(c, &m);
     return total + 2;

@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 struct sim;
+struct sim_received;
 
 /* The number of accounts that clients use. The first is the global account. */
 #define SIM_ACCOUNTS 3
@@ -59,6 +60,8 @@ struct sim_client {
     bool is_draining;   /* closes the connection after the next PONG */
     bool is_drained;    /* PONG has arrived */
     bool is_of_test;    /* keeps messages as text instead of asking the oracle */
+    /* takes its messages instead of the oracle; or NULL */
+    void (*receive)(struct sim_client *c, const struct sim_received *message);
     struct sim_sub *subs;
     unsigned sub_count;
     unsigned sub_cap;

@@ -5,7 +5,7 @@
 #include "tests/sim/lookupd_figure.h"
 #include "tests/sim/mutation.h"
 #include "tests/sim/sim.h"
-#include "tests/sim/workload.h"
+#include "tests/sim/value_workload.h"
 
 #include <getopt.h>
 #include <malloc.h>
@@ -13,7 +13,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define FIXED_SEEDS 240 /* the fixed set: seeds 1 to this one */
+#define FIXED_SEEDS 240      /* the fixed set: seeds 1 to this one */
+#define FIXED_VALUE_SEEDS 40 /* the same with --last-values */
 
 struct arguments {
     const char *program;
@@ -24,6 +25,8 @@ struct arguments {
     unsigned nodes;
     uint64_t subscriptions;
     bool is_traced;
+    bool is_fixed;
+    bool has_last_values;
     bool is_restart_figure;
     bool is_lookupd_figure;
     bool is_leaf_figure;
@@ -39,6 +42,7 @@ static const char usage[] =
     "  --seeds N           this many new seeds\n"
     "  --seed S            only this seed\n"
     "  --nodes N           number of nodes (default: depends on the seed)\n"
+    "  --last-values       play last values instead of ordinary messages\n"
     "  --trace             print all events as they happen\n"
     "  --mutation NAME     add a deliberate bug (natter-sim-mutated only)\n"
     "  --restart-figure    measure how long interest takes to recover after a node restarts\n"
@@ -93,7 +97,10 @@ static void apply_option(struct arguments *args, int option, const char *value)
 {
     switch (option) {
     case 'f':
-        choose_seeds(args, 1, FIXED_SEEDS);
+        args->is_fixed = true;
+        break;
+    case 'v':
+        args->has_last_values = true;
         break;
     case 'p':
         read_part(args, value);
@@ -133,19 +140,14 @@ static void apply_option(struct arguments *args, int option, const char *value)
 
 static struct arguments read_arguments(int argc, char **argv)
 {
-    static const struct option options[] = {{"fixed", no_argument, NULL, 'f'},
-                                            {"part", required_argument, NULL, 'p'},
-                                            {"seeds", required_argument, NULL, 'n'},
-                                            {"seed", required_argument, NULL, 's'},
-                                            {"nodes", required_argument, NULL, 'N'},
-                                            {"trace", no_argument, NULL, 't'},
-                                            {"mutation", required_argument, NULL, 'm'},
-                                            {"restart-figure", no_argument, NULL, 'r'},
-                                            {"lookupd-figure", no_argument, NULL, 'l'},
-                                            {"leaf-figure", no_argument, NULL, 'L'},
-                                            {"subscriptions", required_argument, NULL, 'S'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"fixed", no_argument, NULL, 'f'},          {"part", required_argument, NULL, 'p'},
+        {"seeds", required_argument, NULL, 'n'},    {"seed", required_argument, NULL, 's'},
+        {"nodes", required_argument, NULL, 'N'},    {"last-values", no_argument, NULL, 'v'},
+        {"trace", no_argument, NULL, 't'},          {"mutation", required_argument, NULL, 'm'},
+        {"restart-figure", no_argument, NULL, 'r'}, {"lookupd-figure", no_argument, NULL, 'l'},
+        {"leaf-figure", no_argument, NULL, 'L'},    {"subscriptions", required_argument, NULL, 'S'},
+        {"help", no_argument, NULL, 'h'},           {NULL, 0, NULL, 0}};
     struct arguments args = {.program = argv[0],
                              .first = fresh_seed(),
                              .count = 20,
@@ -155,6 +157,8 @@ static struct arguments read_arguments(int argc, char **argv)
 
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1)
         apply_option(&args, option, optarg);
+    if (args.is_fixed)
+        choose_seeds(&args, 1, args.has_last_values ? FIXED_VALUE_SEEDS : FIXED_SEEDS);
     if (args.nodes == 1 || args.nodes > SIM_HOSTS_MAX) {
         fprintf(stderr, "natter-sim: --nodes takes 2 to %d\n", SIM_HOSTS_MAX);
         exit(2);
@@ -183,10 +187,11 @@ static void run_seed(const struct arguments *args, uint64_t seed, struct sums *s
 
     if (args->nodes != 0)
         snprintf(nodes, sizeof nodes, " --nodes %u", args->nodes);
-    snprintf(replay, sizeof replay, "%s --seed %llu%s%s%s --trace", args->program,
-             (unsigned long long)seed, nodes, mutation_chosen() == NULL ? "" : " --mutation ",
+    snprintf(replay, sizeof replay, "%s%s --seed %llu%s%s%s --trace", args->program,
+             args->has_last_values ? " --last-values" : "", (unsigned long long)seed, nodes,
+             mutation_chosen() == NULL ? "" : " --mutation ",
              mutation_chosen() == NULL ? "" : mutation_chosen());
-    workload_run(&workload, &report);
+    (args->has_last_values ? value_workload_run : workload_run)(&workload, &report);
     sums->runs++;
     sums->nodes += report.nodes;
     sums->virtual_seconds += report.virtual_seconds;

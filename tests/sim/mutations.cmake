@@ -23,5 +23,11 @@ foreach(mutation forget-rs-minus keep-duplicate-route skip-one-hop keep-lost-int
         COMMAND ${CMAKE_CURRENT_LIST_DIR}/expect_caught
                 $<TARGET_FILE:natter-sim-mutated> ${mutation})
 endforeach()
+foreach(mutation overtake-shards overtake-queue overtake-origin trust-late-copies ignore-age ignore-delay
+        ignore-losses ignore-lost-nodes forget-deletions)
+    natter_add_test(sim/mutation_values-${mutation} LABELS sim slow TIMEOUT 300
+        COMMAND ${CMAKE_CURRENT_LIST_DIR}/expect_caught
+                $<TARGET_FILE:natter-sim-mutated> values-${mutation} --last-values)
+endforeach()
 natter_add_test(sim/mutation_none LABELS sim slow TIMEOUT 300
     COMMAND $<TARGET_FILE:natter-sim-mutated> --mutation none --fixed --part 0/12)

@@ -529,6 +529,8 @@ void sim_node_end(struct sim_node *node)
     node->turns++;
     if (!sim->options.is_unchecked || node->turns % TURNS_BETWEEN_CHECKS == 0)
         sim_node_check(node);
+    if (sim->after_turn != NULL)
+        sim->after_turn(node);
 }
 
 static void on_wake(struct deadline *deadline, uint64_t now_ns)

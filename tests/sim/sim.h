@@ -101,7 +101,8 @@ struct sim {
     struct sim_users users;
     struct sim_oracle oracle;
     struct sim_trace trace;
-    char *text; /* the last result of sim_delivered() */
+    void (*after_turn)(struct sim_node *node); /* further checks; or NULL */
+    char *text;                                /* the last result of sim_delivered() */
 };
 
 struct sim *sim_new(const struct sim_options *options);

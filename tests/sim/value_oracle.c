@@ -1,0 +1,376 @@
+#include "tests/sim/value_oracle.h"
+
+#include "node/broker/account/last_values.h"
+#include "tests/sim/pick.h"
+#include "tests/sim/sim.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PUBLISHERS_MAX 48
+#define SHARED_COUNT (VALUE_ACCOUNTS * VALUE_SHARED_SUBJECTS)
+#define SUBJECTS_MAX (SHARED_COUNT + PUBLISHERS_MAX * VALUE_OWN_SUBJECTS)
+#define SUBSCRIBERS_MAX 8
+#define ID_HEADER "\r\nId: "
+
+/* Messages are numbered from 1. */
+struct published {
+    unsigned publisher;
+    unsigned subject;
+    uint32_t previous; /* to the same subject */
+    bool is_deletion;
+};
+
+struct value_publisher {
+    struct sim_client *client;
+    uint32_t incarnation; /* of its node */
+    uint32_t kept_from;   /* its node has kept this message and the later ones */
+};
+
+struct value_subject {
+    char name[16];
+    unsigned account;
+    uint32_t last;
+    bool allows_any;
+};
+
+struct value_subscriber {
+    struct sim_client *client; /* NULL: none */
+    bool is_calm;
+    bool has_live;
+    uint32_t by_publisher[PUBLISHERS_MAX]; /* the latest message */
+    uint32_t by_subject[SUBJECTS_MAX];     /* the last one that it has received */
+    uint32_t by_shared[SHARED_COUNT][PUBLISHERS_MAX];
+};
+
+/* A node's values at the end of its last turn. */
+struct value_node {
+    uint32_t incarnation;
+    uint64_t number;
+    uint32_t values[SUBJECTS_MAX];
+    uint64_t route_cids[SUBJECTS_MAX]; /* to the publisher's node, when the value came */
+};
+
+static struct value_oracle {
+    struct sim *sim;
+    struct published *messages;
+    uint32_t count;
+    uint32_t calm_from; /* the first message of this calm time; 0: it is not calm */
+    uint64_t received;
+    unsigned publisher_count;
+    unsigned subject_count;
+    unsigned next_subscriber;
+    struct value_publisher publishers[PUBLISHERS_MAX];
+    struct value_subject subjects[SUBJECTS_MAX];
+    struct value_subscriber subscribers[SUBSCRIBERS_MAX];
+    struct value_node nodes[VALUE_NODES_MAX];
+} oracle;
+
+/* The body begins with the number. A deletion has it in a header. */
+static uint32_t number_in(struct bytes headers, struct bytes body)
+{
+    const char *at = memmem(headers.data, headers.len, ID_HEADER, strlen(ID_HEADER));
+    unsigned long number = strtoul(body.len > 0 ? body.data : at + strlen(ID_HEADER), NULL, 10);
+
+    assert(number >= 1 && number <= oracle.count);
+    return (uint32_t)number;
+}
+
+/* --- publishing ------------------------------------------------------------------------------- */
+
+static void add_subject(unsigned account)
+{
+    struct value_subject *subject = &oracle.subjects[oracle.subject_count];
+
+    snprintf(subject->name, sizeof subject->name, "v.%u", oracle.subject_count++);
+    subject->account = account;
+}
+
+struct sim_client *value_oracle_publisher(struct sim_node *node, unsigned account)
+{
+    struct value_publisher *p;
+
+    if (node == NULL || node->host.state != HOST_UP || node->is_leaving)
+        return NULL;
+    for (p = oracle.publishers; p < oracle.publishers + oracle.publisher_count; p++) {
+        if (!p->client->is_gone && p->client->socket.node == node && p->client->account == account)
+            return sim_client_is_usable(p->client) ? p->client : NULL;
+    }
+    if (oracle.publisher_count == PUBLISHERS_MAX)
+        return NULL;
+    *p = (struct value_publisher){.client = sim_client_new(oracle.sim, node->host.index),
+                                  .incarnation = node->host.incarnation};
+    sim_client_join(p->client, account, false);
+    oracle.publisher_count++;
+    for (unsigned i = 0; i < VALUE_OWN_SUBJECTS; i++)
+        add_subject(account);
+    return p->client;
+}
+
+static unsigned publisher_of(const struct sim_client *c)
+{
+    unsigned index = 0;
+
+    while (oracle.publishers[index].client != c)
+        index++;
+    return index;
+}
+
+static struct account *account_on(const struct sim_node *node, unsigned account)
+{
+    return accounts_find(&node->broker.accounts, bytes_of_str(sim_accounts[account]));
+}
+
+static bool has_option(const struct sim_node *node)
+{
+    return sim_node_runs(node) && last_values_are_kept(&node->broker.global);
+}
+
+static void publish(struct sim_client *c, unsigned index, size_t size)
+{
+    struct value_subject *subject = &oracle.subjects[index];
+    uint32_t number = ++oracle.count;
+    char headers[40];
+    int len = snprintf(headers, sizeof headers, "NATS/1.0" ID_HEADER "%u\r\n\r\n", number);
+
+    oracle.messages = realloc(oracle.messages, (number + 1) * sizeof *oracle.messages);
+    assert(oracle.messages != NULL);
+    oracle.messages[number] = (struct published){.publisher = publisher_of(c),
+                                                 .subject = index,
+                                                 .previous = subject->last,
+                                                 .is_deletion = size == 0};
+    subject->last = number;
+    subject->allows_any = false;
+    if (!has_option(c->socket.node))
+        value_oracle_forget(c->socket.node);
+    sim_log(&oracle.sim->trace, "c%u of %s publishes %u to %s, %zu bytes", c->index,
+            c->socket.node->host.name, number, subject->name, size);
+    if (size == 0)
+        sim_client_sayf(c, "HPUB %s %d %d\r\n%s\r\n", subject->name, len, len, headers);
+    else
+        sim_client_sayf(c, "PUB %s %zu\r\n%-*u\r\n", subject->name, size + 8, (int)size + 8,
+                        number);
+}
+
+void value_oracle_publish(struct sim_client *c, unsigned own_subject, size_t size)
+{
+    publish(c, SHARED_COUNT + publisher_of(c) * VALUE_OWN_SUBJECTS + own_subject, size);
+}
+
+void value_oracle_publish_shared(struct sim_client *c, unsigned shared_subject, size_t size)
+{
+    publish(c, c->account * VALUE_SHARED_SUBJECTS + shared_subject, size);
+}
+
+void value_oracle_allow_any(unsigned account, unsigned shared_subject)
+{
+    oracle.subjects[account * VALUE_SHARED_SUBJECTS + shared_subject].allows_any = true;
+}
+
+void value_oracle_forget(const struct sim_node *node)
+{
+    for (unsigned i = 0; i < oracle.publisher_count; i++) {
+        if (oracle.publishers[i].client->socket.node == node)
+            oracle.publishers[i].kept_from = oracle.count + 1;
+    }
+    memset(oracle.nodes[node->host.index].values, 0, sizeof oracle.nodes[0].values);
+}
+
+/* --- subscriptions ---------------------------------------------------------------------------- */
+
+static void check_calm(const struct value_subscriber *s, uint32_t number, bool is_stored)
+{
+    const struct published *m = &oracle.messages[number];
+    uint32_t before = s->by_subject[m->subject];
+
+    if (before != 0 && before != m->previous && m->previous >= oracle.calm_from)
+        sim_fail("c%u receives %u after %u, and has missed %u", s->client->index, number, before,
+                 m->previous);
+    if (is_stored && number >= oracle.calm_from && number < s->by_publisher[m->publisher])
+        sim_fail("c%u receives the stored message %u after %u", s->client->index, number,
+                 s->by_publisher[m->publisher]);
+}
+
+static void on_message(struct sim_client *c, const struct sim_received *received)
+{
+    struct value_subscriber *s = oracle.subscribers;
+    uint32_t number = number_in(received->headers, received->payload);
+    const struct published *m = &oracle.messages[number];
+    bool is_stored = memmem(received->headers.data, received->headers.len, "Last-Value-Age", 14);
+    uint32_t *last;
+
+    while (s < oracle.subscribers + SUBSCRIBERS_MAX && s->client != c)
+        s++;
+    if (s == oracle.subscribers + SUBSCRIBERS_MAX)
+        return;
+    oracle.received++;
+    sim_log(&oracle.sim->trace, "c%u receives %u %s", c->index, number,
+            is_stored ? "stored" : "live");
+    last = m->subject < SHARED_COUNT ? &s->by_shared[m->subject][m->publisher]
+                                     : &s->by_subject[m->subject];
+    if (!bytes_equal_str(received->subject, oracle.subjects[m->subject].name) ||
+        oracle.subjects[m->subject].account != c->account)
+        sim_fail("c%u receives %u with another subject or account", c->index, number);
+    if (is_stored && (s->has_live || m->is_deletion))
+        sim_fail("c%u receives the stored message %u after a live one, or it is a deletion",
+                 c->index, number);
+    if (number <= *last || (!is_stored && number <= s->by_publisher[m->publisher]))
+        sim_fail("c%u receives %u after %u of the same publisher", c->index, number,
+                 s->by_publisher[m->publisher]);
+    if (s->is_calm)
+        check_calm(s, number, is_stored);
+    s->has_live |= !is_stored;
+    *last = s->by_subject[m->subject] = number;
+    if (number > s->by_publisher[m->publisher])
+        s->by_publisher[m->publisher] = number;
+}
+
+void value_oracle_subscribe(struct sim_node *node, unsigned account)
+{
+    struct value_subscriber *s = &oracle.subscribers[oracle.next_subscriber++ % SUBSCRIBERS_MAX];
+
+    if (node == NULL || !has_option(node))
+        return;
+    if (s->client != NULL && !s->client->is_gone && s->client->socket.node->host.state == HOST_UP)
+        sim_client_leave(s->client);
+    *s = (struct value_subscriber){.client = sim_client_new(oracle.sim, node->host.index),
+                                   .is_calm =
+                                       oracle.calm_from != 0 && node->cluster.admission.is_ready};
+    s->client->receive = on_message;
+    sim_client_join(s->client, account, false);
+    sim_client_subscribe(s->client, "v.*", NULL);
+}
+
+void value_oracle_begin_calm(void)
+{
+    oracle.calm_from = oracle.count + 1;
+}
+
+void value_oracle_end_calm(void)
+{
+    for (struct value_subscriber *s = oracle.subscribers; s < oracle.subscribers + SUBSCRIBERS_MAX;
+         s++) {
+        for (unsigned i = 0; s->is_calm && !s->client->is_gone && i < oracle.subject_count; i++) {
+            uint32_t last = oracle.subjects[i].last;
+
+            if (oracle.subjects[i].account != s->client->account || last < oracle.calm_from)
+                continue;
+            if (s->by_subject[i] != last &&
+                (s->by_subject[i] != 0 || !oracle.messages[last].is_deletion))
+                sim_fail("c%u has not received %u", s->client->index, last);
+        }
+        s->is_calm = false;
+    }
+    oracle.calm_from = 0;
+}
+
+/* --- the nodes' values ------------------------------------------------------------------------ */
+
+static bool note_number(void *arg, const struct last_value *value)
+{
+    *(uint32_t *)arg = number_in(bytes_of(value->payload.data, value->header_len),
+                                 bytes_after(value->payload, value->header_len));
+    return true;
+}
+
+/* 0: none. */
+static uint32_t value_on(const struct sim_node *node, const struct value_subject *subject)
+{
+    struct account *account = account_on(node, subject->account);
+    uint32_t number = 0;
+
+    if (account != NULL)
+        last_values_get(account, bytes_of_str(subject->name), sim_host_now(&node->host),
+                        note_number, &number);
+    return number;
+}
+
+static bool still_runs(const struct value_publisher *p)
+{
+    return p->client->socket.node->host.incarnation == p->incarnation;
+}
+
+/* 0: none. */
+static uint64_t route_to_publisher(const struct sim_node *node, uint32_t number)
+{
+    const struct value_publisher *p = &oracle.publishers[oracle.messages[number].publisher];
+    const struct route *route = sim_node_route(node, p->client->socket.node);
+
+    return route != NULL && still_runs(p) && number >= p->kept_from ? route->peer.cid : 0;
+}
+
+/* A subscription could begin at any time. So this finds wrong orders that the few subscribers would miss. */
+static void after_turn(struct sim_node *node)
+{
+    struct value_node *seen = &oracle.nodes[node->host.index];
+    uint64_t change = last_values_number(&node->broker.global);
+
+    if (seen->incarnation != node->host.incarnation)
+        *seen = (struct value_node){.incarnation = node->host.incarnation};
+    if (seen->number == change)
+        return;
+    seen->number = change;
+    for (unsigned i = SHARED_COUNT; i < oracle.subject_count; i++) {
+        uint32_t number = value_on(node, &oracle.subjects[i]);
+        uint32_t before = seen->values[i];
+
+        if (number == 0 || number == before)
+            continue;
+        if (number < before && seen->route_cids[i] != 0 &&
+            seen->route_cids[i] == route_to_publisher(node, before))
+            sim_fail("the value of %s on %s goes back from %u to %u", oracle.subjects[i].name,
+                     node->host.name, before, number);
+        seen->values[i] = number;
+        seen->route_cids[i] = route_to_publisher(node, number);
+    }
+}
+
+static bool must_be_last(const struct value_subject *subject)
+{
+    const struct value_publisher *p = &oracle.publishers[oracle.messages[subject->last].publisher];
+
+    return !subject->allows_any && !p->client->is_gone && subject->last >= p->kept_from;
+}
+
+const char *value_oracle_flaw(struct sim *sim)
+{
+    for (const struct value_subject *subject = oracle.subjects;
+         subject < oracle.subjects + oracle.subject_count; subject++) {
+        bool is_known = subject->last == 0 || must_be_last(subject);
+        uint32_t expected =
+            subject->last == 0 || oracle.messages[subject->last].is_deletion ? 0 : subject->last;
+
+        for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count;
+             node++) {
+            if (!has_option(node))
+                continue;
+            if (is_known && value_on(node, subject) != expected)
+                return sim_flaw("the value of %s on %s is %u, expected %u", subject->name,
+                                node->host.name, value_on(node, subject), expected);
+            expected = value_on(node, subject);
+            is_known = true;
+        }
+    }
+    return NULL;
+}
+
+void value_oracle_count(uint64_t *published, uint64_t *received)
+{
+    *published += oracle.count;
+    *received += oracle.received;
+}
+
+void value_oracle_init(struct sim *sim)
+{
+    assert(sim->node_count <= VALUE_NODES_MAX);
+    oracle = (struct value_oracle){.sim = sim};
+    for (unsigned i = 0; i < SHARED_COUNT; i++)
+        add_subject(i / VALUE_SHARED_SUBJECTS);
+    sim->after_turn = after_turn;
+}
+
+void value_oracle_fini(void)
+{
+    free(oracle.messages);
+}

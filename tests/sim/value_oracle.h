@@ -1,0 +1,59 @@
+/* value_oracle: checks the last values of a simulated cluster, and what subscriptions receive of them.
+ *
+ * Each publisher has subjects of its own. A few others are shared. The oracle always checks that
+ * - a subscription receives stored messages before live ones, in its account, and no deletion among them
+ * - it receives the messages of one publisher to one subject in order, and none twice
+ * - a live message is later than all messages of its publisher that the subscription has received, also stored ones
+ * - a node's value never goes back to an earlier message while the node has a route to the publisher's node.
+ *
+ * A subscription that begins in a calm time must also receive the stored messages of a publisher in order across subjects, if they were
+ * published in that time. After the first message to a subject it misses none, and it ends with the last one.
+ *
+ * Ownership  The oracle owns its records.
+ * Threads    One. There is one oracle at a time. */
+#ifndef NATTER_TESTS_SIM_VALUE_ORACLE_H
+#define NATTER_TESTS_SIM_VALUE_ORACLE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct sim;
+struct sim_client;
+struct sim_node;
+
+#define VALUE_NODES_MAX 6
+#define VALUE_ACCOUNTS 2     /* the first of sim_accounts */
+#define VALUE_OWN_SUBJECTS 4 /* of each publisher */
+#define VALUE_SHARED_SUBJECTS 3
+
+void value_oracle_init(struct sim *sim);
+void value_oracle_fini(void);
+
+/* Returns the node's publisher in the account, and connects it if needed. NULL: it cannot publish now. */
+struct sim_client *value_oracle_publisher(struct sim_node *node, unsigned account);
+
+/* Publishes to one of its own subjects, or to a shared one. <size> 0 deletes the value. */
+void value_oracle_publish(struct sim_client *c, unsigned own_subject, size_t size);
+void value_oracle_publish_shared(struct sim_client *c, unsigned shared_subject, size_t size);
+
+/* Any message to this shared subject may win, until the next one is published. */
+void value_oracle_allow_any(unsigned account, unsigned shared_subject);
+
+/* Connects a client that subscribes to all values of the account. Only the newest few stay. */
+void value_oracle_subscribe(struct sim_node *node, unsigned account);
+
+/* The node has no option for now, so it forgets what its publishers have published. */
+void value_oracle_forget(const struct sim_node *node);
+
+/* Nothing is broken between these calls, and all nodes agree at the first. Nothing is in flight at the second. */
+void value_oracle_begin_calm(void);
+void value_oracle_end_calm(void);
+
+/* All nodes that have the option have the same values. If the last publisher's node has kept its message, that is the value. */
+const char *value_oracle_flaw(struct sim *sim);
+
+/* Adds the numbers of published and received messages. */
+void value_oracle_count(uint64_t *published, uint64_t *received);
+
+#endif

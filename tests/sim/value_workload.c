@@ -1,0 +1,339 @@
+#include "tests/sim/value_workload.h"
+
+#include "lib/base/conf.h"
+#include "node/auth/auth.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/pick.h"
+#include "tests/sim/sim.h"
+#include "tests/sim/value_oracle.h"
+
+#include <assert.h>
+
+/* In virtual seconds. */
+#define HEAL_SECONDS 40.0
+#define AGREE_SECONDS 5.0
+#define QUIET_SECONDS 120.0
+#define ROUTE_CLOSES_SECONDS 13.0
+
+#define PHASES 4
+
+/* The users of users.h. Without them, a reload would move all clients to the global account. */
+#define CONFIGURATION(option)                                                                      \
+    option "authorization { users: [ {user: \"$G\", password: x} ] }\n"                            \
+           "accounts { shop { " option "users: [ {user: shop, password: x} ] } }"
+
+struct configuration {
+    struct conf *conf;
+    struct auth *auth;
+};
+
+struct run {
+    struct sim *sim;
+    struct configuration with;
+    struct configuration without;
+    struct sim_node *plain; /* never has the option; NULL: none */
+    struct workload_report *report;
+};
+
+static struct configuration read_configuration(const char *text)
+{
+    struct conf_error error;
+    struct configuration c = {.conf = conf_read_text(bytes_of_str(text), NULL, &error)};
+
+    assert(c.conf != NULL);
+    c.auth = auth_build(
+        &(struct auth_sources){.authorization = conf_find(conf_root(c.conf), "authorization"),
+                               .no_auth_user = "$G",
+                               .accounts = conf_find(conf_root(c.conf), "accounts"),
+                               .last_value = conf_find(conf_root(c.conf), "last_value")},
+        &(struct auth_listener){0});
+    assert(c.auth != NULL);
+    return c;
+}
+
+/* --- clients and nodes ------------------------------------------------------------------------ */
+
+static size_t pick_size(struct sim *sim, size_t max)
+{
+    return sim_happens(sim, 6) ? 0 : sim_between(sim, 1, max);
+}
+
+static void publish_at(struct sim *sim, struct sim_node *node, unsigned count, size_t size_max)
+{
+    struct sim_client *c = value_oracle_publisher(node, sim_below(sim, VALUE_ACCOUNTS));
+
+    for (; c != NULL && count > 0; count--)
+        value_oracle_publish(c, sim_below(sim, VALUE_OWN_SUBJECTS), pick_size(sim, size_max));
+}
+
+static void publish_shared_at(struct sim *sim, struct sim_node *node, unsigned account,
+                              unsigned subject)
+{
+    struct sim_client *c = value_oracle_publisher(node, account);
+
+    if (c != NULL)
+        value_oracle_publish_shared(c, subject, pick_size(sim, 100));
+}
+
+static void use_cluster(struct sim *sim, size_t size_max)
+{
+    publish_at(sim, sim_pick_node(sim, HOST_UP), 1 + sim_below(sim, 3), size_max);
+    if (sim_happens(sim, 3))
+        value_oracle_subscribe(sim_pick_node(sim, HOST_UP), sim_below(sim, VALUE_ACCOUNTS));
+}
+
+/* The node forgets its values, and fetches them again. */
+static void remove_and_add_option(struct run *run, struct sim_node *node)
+{
+    if (node == NULL || node == run->plain)
+        return;
+    sim_node_reload(node, run->without.auth);
+    value_oracle_forget(node);
+    sim_run(run->sim, sim_between(run->sim, 0, 300 * SIM_MS_NS));
+    sim_node_reload(node, run->with.auth);
+}
+
+/* A node without the option does not report what it drops. A nats-server closes the route instead. */
+static void limit_routes(struct run *run)
+{
+    faults_limit_routes(run->sim, sim_happens(run->sim, 2) ? FAULTS_FEW_BYTES : FAULTS_MANY_BYTES);
+    if (run->plain != NULL)
+        run->plain->options.cluster_max_pending = FAULTS_MANY_BYTES;
+}
+
+static bool nodes_agree(struct sim *sim)
+{
+    return value_oracle_flaw(sim) == NULL;
+}
+
+static bool is_at_rest(struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        if (sim_node_runs(&sim->nodes[i]) && last_value_sync_is_busy(&sim->nodes[i].cluster))
+            return false;
+    }
+    return sim_is_quiet(sim) && sim_mesh_is_full(sim);
+}
+
+/* Nodes must also stop comparing. */
+static void wait_until_agreed(struct run *run)
+{
+    struct sim *sim = run->sim;
+    double took;
+
+    if (sim_run_until(sim, sim_mesh_is_full, HEAL_SECONDS) < 0)
+        sim_fail("after %.1f s: %s", HEAL_SECONDS, sim_mesh_flaw(sim));
+    if (sim_run_until(sim, sim_is_quiet, QUIET_SECONDS) < 0)
+        sim_fail("messages are still in flight after %.1f s", QUIET_SECONDS);
+    took = sim_run_until(sim, nodes_agree, AGREE_SECONDS);
+    if (took > run->report->healed_seconds)
+        run->report->healed_seconds = took;
+    if (sim_run_until(sim, is_at_rest, HEAL_SECONDS) < 0)
+        sim_fail("nodes still compare their values after %.1f s", HEAL_SECONDS);
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        if (sim_node_runs(&sim->nodes[i]))
+            sim_node_check(&sim->nodes[i]);
+    }
+    if (!nodes_agree(sim))
+        sim_fail("%s", value_oracle_flaw(sim));
+    if (took < 0)
+        sim_fail("the nodes have not agreed within %.1f s", AGREE_SECONDS);
+}
+
+/* --- phases ----------------------------------------------------------------------------------- */
+
+static void run_faults(struct run *run)
+{
+    struct sim *sim = run->sim;
+    unsigned count = 3 + sim_below(sim, 6);
+
+    limit_routes(run);
+    for (unsigned i = 0; i < count; i++) {
+        faults_begin_one(sim);
+        if (i < VALUE_SHARED_SUBJECTS)
+            publish_shared_at(sim, sim_pick_node(sim, HOST_UP), sim_below(sim, VALUE_ACCOUNTS), i);
+        for (unsigned k = 0; k < 6; k++) {
+            use_cluster(sim, sim_happens(sim, 4) ? 30000 : 100);
+            sim_run(sim,
+                    sim_between(sim, 0, sim_happens(sim, 6) ? 5 * SIM_SECOND_NS : 100 * SIM_MS_NS));
+        }
+    }
+    faults_end_all(sim);
+}
+
+static void slow_all_lines(struct sim *sim)
+{
+    for (unsigned from = 0; from < sim->node_count; from++) {
+        for (unsigned to = 0; to < sim->node_count; to++)
+            sim->network.bytes_a_second[from][to] = sim_between(sim, 10000, 100000);
+    }
+}
+
+static void run_partition(struct run *run)
+{
+    struct sim *sim = run->sim;
+    sim_hosts side = 1 + sim_below(sim, (1u << sim->node_count) - 2);
+    unsigned account = sim_below(sim, VALUE_ACCOUNTS);
+
+    sim_partition(sim, side, ~side);
+    sim_run_seconds(sim, ROUTE_CLOSES_SECONDS);
+    for (unsigned i = 0; i < 2 * sim->node_count; i++)
+        use_cluster(sim, 20000);
+    for (unsigned i = 0; i < 6; i++) {
+        sim_run_seconds(sim, 0.5);
+        publish_shared_at(sim, sim_pick_node(sim, HOST_UP), account,
+                          1 + sim_below(sim, VALUE_SHARED_SUBJECTS - 1));
+    }
+    for (unsigned i = 0; i < sim->node_count; i++)
+        publish_shared_at(sim, &sim->nodes[i], account, 0);
+    value_oracle_allow_any(account, 0);
+    sim_run_seconds(sim, 1);
+    if (sim_happens(sim, 2))
+        slow_all_lines(sim);
+    sim_heal(sim);
+    for (unsigned i = 0; i < 20; i++) {
+        value_oracle_subscribe(sim_pick_node(sim, HOST_UP), account);
+        sim_run(sim, sim_between(sim, 0, 600 * SIM_MS_NS));
+    }
+    faults_restore_lines(sim);
+}
+
+static void run_backlog(struct run *run)
+{
+    struct sim *sim = run->sim;
+    unsigned first = sim_below(sim, sim->node_count);
+    struct sim_node *from = &sim->nodes[first];
+    struct sim_node *to = &sim->nodes[(first + 1) % sim->node_count];
+    struct sim_node *third = &sim->nodes[(first + 2) % sim->node_count];
+
+    limit_routes(run);
+    sim->network.bytes_a_second[first][to->host.index] = sim_between(sim, 50000, 400000);
+    for (unsigned i = 0; i < 40; i++) {
+        publish_at(sim, from, 1 + sim_below(sim, 4), 30000);
+        if (sim_happens(sim, 3))
+            value_oracle_subscribe(to, sim_below(sim, VALUE_ACCOUNTS));
+        if (sim_happens(sim, 15))
+            remove_and_add_option(run, sim_happens(sim, 2) ? to : third);
+        if (sim_happens(sim, 20)) {
+            sim_node_stop(third);
+            sim_node_start(third);
+        }
+        sim_run(sim, sim_between(sim, 0, 200 * SIM_MS_NS));
+    }
+    if (sim_happens(sim, 3))
+        sim_node_crash(from);
+    faults_restore_lines(sim);
+    faults_limit_routes(sim, FAULTS_MANY_BYTES);
+}
+
+/* The messages still wait between shards, or for the route, when the request for values arrives. */
+static void run_burst(struct run *run)
+{
+    struct sim *sim = run->sim;
+    struct sim_node *node = sim_pick_node(sim, HOST_UP);
+
+    for (unsigned i = 0; i < 2; i++) {
+        remove_and_add_option(run, node);
+        sim_run(sim, sim_between(sim, sim->network.latency_ns, 3 * sim->network.latency_ns));
+        publish_at(sim, sim_pick_node(sim, HOST_UP), 250, i == 0 ? 10 : 2000);
+        wait_until_agreed(run);
+    }
+}
+
+static void run_crash(struct run *run)
+{
+    struct sim *sim = run->sim;
+    struct sim_node *node = sim_pick_node(sim, HOST_UP);
+
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        publish_at(sim, node, 3, 100);
+        sim_run(sim, sim_between(sim, 0, 2 * sim->network.latency_ns));
+        sim_cut_one_way(sim, sim_bit(node->host.index), sim_bit(i));
+    }
+    sim_node_crash(node);
+    sim_run_seconds(sim, ROUTE_CLOSES_SECONDS);
+    sim_heal(sim);
+}
+
+static void run_calm(struct run *run)
+{
+    struct sim *sim = run->sim;
+    struct sim_node *joining = &sim->nodes[1 + sim_below(sim, sim->node_count - 1)];
+    bool has_subscriber = false;
+
+    sim_node_stop(joining);
+    wait_until_agreed(run);
+    value_oracle_begin_calm();
+    for (unsigned i = 0; i < 60; i++) {
+        if (i == 10)
+            sim_node_start(joining);
+        if (i >= 10 && i < 30) /* while the nodes meet */
+            publish_at(sim, &sim->nodes[0], 2, 10);
+        else if (i < 10 || (sim_mesh_is_full(sim) && sim_is_quiet(sim)))
+            use_cluster(sim, 100);
+        if (i >= 10 && joining->cluster.admission.is_ready && !has_subscriber) {
+            value_oracle_subscribe(joining, sim_below(sim, VALUE_ACCOUNTS));
+            has_subscriber = true;
+        }
+        sim_run(sim, sim_between(sim, 0, sim->network.latency_ns * (i < 30 ? 2 : 100)));
+    }
+    wait_until_agreed(run);
+    value_oracle_end_calm();
+}
+
+/* --- a run ------------------------------------------------------------------------------------ */
+
+static struct sim *sim_new_from_seed(const struct workload *workload)
+{
+    struct random random;
+    struct sim_options options = {.seed = workload->seed,
+                                  .joining = JOIN_NAME,
+                                  .has_users = true,
+                                  .is_unchecked = true,
+                                  .is_down = true,
+                                  .is_live = workload->is_live,
+                                  .replay = workload->replay};
+
+    random_init(&random, workload->seed * 2 + 1);
+    options.nodes = 3 + random_below(&random, VALUE_NODES_MAX - 2);
+    options.lookupds = random_below(&random, 4) == 0;
+    options.latency_ns = random_below(&random, 4) == 0 ? 20 * SIM_MS_NS : 0;
+    options.window = random_below(&random, 2) == 0 ? 8 << 10 : 0;
+    return sim_new(&options);
+}
+
+void value_workload_run(const struct workload *workload, struct workload_report *report)
+{
+    static void (*const phases[])(struct run *run) = {run_faults, run_partition, run_backlog,
+                                                      run_burst,  run_crash,     run_calm};
+    struct sim *sim = sim_new_from_seed(workload);
+    struct run run = {.sim = sim,
+                      .with = read_configuration(CONFIGURATION("last_value: \"v.>\"\n")),
+                      .without = read_configuration(CONFIGURATION("")),
+                      .plain =
+                          sim_happens(sim, 3) ? &sim->nodes[sim_below(sim, sim->node_count)] : NULL,
+                      .report = report};
+
+    *report = (struct workload_report){.nodes = sim->node_count};
+    value_oracle_init(sim);
+    for (struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
+        node->options.auth = node == run.plain ? run.without.auth : run.with.auth;
+        node->shard_count = 1 + sim_below(sim, 3);
+    }
+    faults_start_all_lookupds(sim);
+    for (unsigned i = 0; i < PHASES; i++) {
+        faults_start_all_nodes(sim);
+        wait_until_agreed(&run);
+        phases[sim_below(sim, sizeof phases / sizeof phases[0])](&run);
+        wait_until_agreed(&run);
+    }
+    report->virtual_seconds = (double)sim->now_ns / 1e9;
+    report->steps = sim->steps;
+    value_oracle_count(&report->published, &report->received);
+    sim_free(sim);
+    value_oracle_fini();
+    auth_free(run.with.auth);
+    auth_free(run.without.auth);
+    conf_free(run.with.conf);
+    conf_free(run.without.conf);
+}
