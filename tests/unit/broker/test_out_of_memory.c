@@ -325,6 +325,7 @@ static void wait_and_replay(void)
     client_sends(0, "PUB l.a 1\r\n6\r\nPUB l.a 1\r\n7\r\n");
     client_reads_all(1);
     client_sends(0, "PUB p.a 1\r\n8\r\nPUB p.c 1\r\n9\r\n");
+    client_sends(0, text_of("PUB p.b 5000\r\n%s\r\n", large('x', 5000)));
     move_client(1, 0);
     pass(1.5);
     client_sends(0, "PUB p.a 1\r\n0\r\n");
