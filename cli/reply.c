@@ -333,7 +333,10 @@ const struct command command_reply = {
         "Headers, PAYLOAD and --command may contain templates. Standard input is sent as\n"
         "it is, unless you add --templates.\n"
         "\n" TEMPLATE_HELP "  {{Request}}         the payload of the request; not in headers\n"
-        "  {{0}}, {{1}} ...    in --command: the subject's tokens, like $1, $2 ...\n",
+        "  {{0}}, {{1}} ...    in --command: the subject's tokens, like $1, $2 ...\n"
+        "\n"
+        "In --command, each of the last two is one word. The sender chooses it, so do not\n"
+        "put it into text that is run as code, as by eval, sh -c, ssh or $(( )).\n",
     .examples = "  natter reply help.me 'coming'\n"
                 "  natter reply 'echo.>' --echo --queue echoes\n"
                 "  natter reply 'disk.*' --command 'df -h \"/$2\"'\n"

@@ -98,13 +98,12 @@ static void put_time(struct buffer *out, struct tm local)
                   local.tm_hour < 12 ? "AM" : "PM");
 }
 
-/* Returns the quotes that make a variable one word after the shell command <begun>. */
-static const char *choose_quotes(struct bytes begun, bool is_before)
+static bool ends_in_single_quotes(struct bytes command)
 {
     char open = '\0';
 
-    for (size_t i = 0; i < begun.len; i++) {
-        char c = begun.data[i];
+    for (size_t i = 0; i < command.len; i++) {
+        char c = command.data[i];
 
         if (c == '\\' && open != '\'')
             i++;
@@ -113,22 +112,20 @@ static const char *choose_quotes(struct bytes begun, bool is_before)
         else if (open == '\0' && (c == '\'' || c == '"'))
             open = c;
     }
-    if (open == '\'')
-        return is_before ? "'\"" : "\"'";
-    return open == '"' ? "" : "\"";
+    return open == '\'';
 }
 
-/* Appends the shell's variable for "Request", or for the number of a token. */
+/* Appends the shell's variable for "Request", or for the number of a token. ${0+"$x"} is one word inside and outside of double quotes,
+ * which "$(...)" can nest. */
 static bool put_variable(struct buffer *out, struct bytes name)
 {
-    const char *before = choose_quotes(buffer_bytes(out), true);
-    const char *after = choose_quotes(buffer_bytes(out), false);
+    const char *quote = ends_in_single_quotes(buffer_bytes(out)) ? "'" : "";
     uint64_t token;
 
     if (bytes_equal_str(name, "Request"))
-        buffer_printf(out, "%s${NATS_REQUEST_BODY}%s", before, after);
+        buffer_printf(out, "%s${0+\"${NATS_REQUEST_BODY}\"}%s", quote, quote);
     else if (bytes_to_u64(name, TOKEN_NUMBER_MAX, &token))
-        buffer_printf(out, "%s${%" PRIu64 "}%s", before, token + 1, after);
+        buffer_printf(out, "%s${0+\"${%" PRIu64 "}\"}%s", quote, token + 1, quote);
     else
         return false;
     return true;

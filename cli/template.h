@@ -41,7 +41,7 @@ struct template_values {
     uint64_t wall_ns;
     const struct bytes *request; /* for {{Request}}; NULL: there is none */
     /* The text is a command for shell_command.h. {{Request}} and the subject's tokens {{0}}, {{1}} ... become
-     * variables of the shell, so that it never runs them. */
+     * variables of the shell, so that it neither runs nor splits them. */
     bool is_command;
 };
 

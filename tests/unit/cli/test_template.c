@@ -1,3 +1,4 @@
+#include "cli/shell_command.h"
 #include "cli/template.h"
 
 #include <criterion/criterion.h>
@@ -87,9 +88,31 @@ Test(template, a_request_is_not_expanded_again)
     cr_expect_str_eq(expand("<{{Request}}|{{.Request}}>"), "<{{Count}}|{{Count}}>");
 }
 
-Test(template, commands_get_variables_in_the_right_quotes)
+/* The output of <command> for a request with spaces and a wildcard. */
+static const char *run_command(const char *command)
 {
+    static char text[200];
+    char error[SHELL_COMMAND_ERROR_SIZE];
+    struct shell_command c = {
+        .subject = "a./*", .payload = bytes_of_str("-x /*"), .timeout_ms = 60000};
+    struct buffer out;
+
     values.is_command = true;
-    cr_expect_str_eq(expand("a {{0}} \"it's {{1}}\" '{{.Request}}' \\'{{2}} {{Count}}"),
-                     "a \"${1}\" \"it's ${2}\" ''\"${NATS_REQUEST_BODY}\"'' \\'\"${3}\" 7");
+    c.command = expand(command);
+    buffer_init(&out, sizeof text - 1);
+    cr_expect(shell_command_run(&c, &out, error), "%s: %s", c.command, error);
+    snprintf(text, sizeof text, "%.*s", BYTES_ARG(buffer_bytes(&out)));
+    buffer_fini(&out);
+    return text;
+}
+
+Test(template, request_is_one_word_of_a_command_in_any_quotes)
+{
+    cr_expect_str_eq(
+        run_command("printf '<%s>' {{0}} \"it's {{1}}\" '{{.Request}}' \\'{{1}} {{2}} {{Count}}"),
+        "<a><it's /*><-x /*><'/*><><7>");
+    cr_expect_str_eq(run_command("echo \"$(printf '<%s>' {{Request}} \"{{Request}}\")\""),
+                     "<-x /*><-x /*>\n");
+    cr_expect_str_eq(run_command("echo \"`printf '<%s>' {{Request}}`\""), "<-x /*>\n");
+    cr_expect_str_eq(run_command("cat <<END\n<{{Request}}>\nEND"), "<-x /*>\n");
 }
