@@ -177,7 +177,7 @@ static const char *read_text(int fd, struct buffer *text)
     return NULL;
 }
 
-/* Keeps the file, because the option may name one with other content by mistake. */
+/* Keeps the file, because the option may name one with other content by mistake, or the clock may not be set yet. */
 static void set_aside(const char *path, size_t invalid_lines)
 {
     char damaged[SIBLING_SIZE];
@@ -185,8 +185,8 @@ static void set_aside(const char *path, size_t invalid_lines)
     snprintf(damaged, sizeof damaged, "%s.damaged", path);
     unlink(damaged);
     log_event(LOG_WARN, "incidents.damaged",
-              "file=\"%s\" lines=%zu kept_as=\"%s\" reason=\"these lines are no incidents, and "
-              "are ignored\"",
+              "file=\"%s\" lines=%zu kept_as=\"%s\" reason=\"these lines are no incidents, or are "
+              "ahead of the clock, and are ignored\"",
               path, invalid_lines, link(path, damaged) == 0 ? damaged : "");
 }
 

@@ -4,8 +4,6 @@
 
 #include <stdlib.h>
 
-#define AHEAD_MAX_NS (3600 * CLOCK_NS_A_SECOND) /* clocks differ */
-
 const char *incident_kind_name(enum incident_kind kind)
 {
     static const char *const names[INCIDENT_KINDS] = {
@@ -211,8 +209,8 @@ bool incidents_add(struct incidents *incidents, const struct incident *incident,
     struct incident *copy;
     size_t same;
 
-    if (incident->at_ns > wall_ns + AHEAD_MAX_NS || incident->at_ns + INCIDENTS_KEPT_NS < wall_ns ||
-        !make_room(incidents))
+    if (incident->at_ns > wall_ns + INCIDENTS_AHEAD_NS ||
+        incident->at_ns + INCIDENTS_KEPT_NS < wall_ns || !make_room(incidents))
         return false;
     copy = copy_incident(incident);
     if (copy == NULL)

@@ -18,9 +18,10 @@
 #define INCIDENTS_MAX 5000
 #define INCIDENTS_BYTES_MAX ((size_t)1 << 20) /* of their texts */
 #define INCIDENTS_KEPT_NS (CLOCK_NS_A_SECOND * 3600 * 24 * 7)
-#define INCIDENTS_SAME_NS (CLOCK_NS_A_SECOND * 30) /* two daemons see one incident within this */
-#define INCIDENTS_SHARES 1024                      /* accounts with the same hash count as one */
-#define INCIDENT_TEXT_MAX 255                      /* bytes; longer texts are cut */
+#define INCIDENTS_SAME_NS (CLOCK_NS_A_SECOND * 30)    /* two daemons see one incident within this */
+#define INCIDENTS_AHEAD_NS (CLOCK_NS_A_SECOND * 3600) /* clocks differ */
+#define INCIDENTS_SHARES 1024                         /* accounts with the same hash count as one */
+#define INCIDENT_TEXT_MAX 255                         /* bytes; longer texts are cut */
 
 enum incident_kind {
     INCIDENT_JOINED,

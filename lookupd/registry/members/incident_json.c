@@ -65,7 +65,8 @@ size_t incident_json_load_lines(struct registry *registry, struct bytes lines)
         json_t *object = line.len <= LINE_BYTES_MAX ? json_read(line) : NULL;
         struct incident incident;
 
-        if (incident_json_read(object, &incident))
+        if (incident_json_read(object, &incident) &&
+            incident.at_ns <= registry->wall_ns + INCIDENTS_AHEAD_NS)
             incidents_add(&registry->incidents, &incident, registry->wall_ns);
         else
             invalid++;

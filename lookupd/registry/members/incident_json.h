@@ -25,7 +25,7 @@ void incident_json_write_lines(struct buffer *out, const struct incidents *incid
                                uint64_t after);
 
 /* Adds the incidents of such lines, and shows the nodes that are lost according to them. <lines> may be any bytes. Returns the
- * number of lines that are no incident. */
+ * number of lines that are no incident, or too far ahead of the clock. */
 size_t incident_json_load_lines(struct registry *registry, struct bytes lines);
 
 #endif

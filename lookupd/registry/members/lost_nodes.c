@@ -22,11 +22,18 @@ void lost_nodes_expire(struct registry *registry)
     rearm_tombstones(registry);
 }
 
+/* The time of a step that follows <t>. lost_nodes_restore() needs them in order, also if the clock has gone back, or is behind that
+ * of the daemon that saw the loss. */
+static uint64_t time_after(const struct registry *registry, const struct tombstone *t)
+{
+    return registry->wall_ns > t->since_wall_ns ? registry->wall_ns : t->since_wall_ns;
+}
+
 static void record_step(struct registry *registry, const struct tombstone *t,
                         enum incident_kind kind, const char *user)
 {
     incident_watch_record(registry, (struct incident){.kind = kind,
-                                                      .at_ns = registry->wall_ns,
+                                                      .at_ns = time_after(registry, t),
                                                       .texts = {[INCIDENT_CLUSTER] = t->cluster,
                                                                 [INCIDENT_NODE] = t->name,
                                                                 [INCIDENT_NODE_ID] = t->id,
@@ -148,7 +155,7 @@ void lost_nodes_joined(struct registry *registry, const struct member *member)
     const struct tombstone *own = tombstones_find(&registry->tombstones, member->info.server_id);
 
     if (own != NULL && own->is_lost)
-        incident_watch_record(registry, returned);
+        record_step(registry, own, INCIDENT_RETURNED, NULL);
     tombstones_forget(&registry->tombstones, member->info.server_id);
     forget_namesakes(registry, &returned, UINT64_MAX);
     find_replaced(registry, member_cluster(member), NULL);

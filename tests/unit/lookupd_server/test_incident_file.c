@@ -79,6 +79,16 @@ Test(incident_file, torn_file_keeps_its_whole_lines_and_is_repaired)
     cr_expect_eq(size_of(path_of(".damaged")), 0);
 }
 
+Test(incident_file, start_with_a_clock_that_is_behind_keeps_a_copy)
+{
+    restart_daemon();
+    sleep_through(2 * 3600);
+    server_leaves(server_registers("a"));
+    restart_daemon(); /* at the first time again */
+    write_news();
+    cr_expect_gt(size_of(path_of(".damaged")), 0);
+}
+
 Test(incident_file, full_file_is_replaced)
 {
     restart_daemon();
