@@ -36,8 +36,10 @@ export const cluster = {
 
 export const hasSeveralClusters = () => cluster.nodes.some((node) => node.cluster !== cluster.nodes[0].cluster);
 
-// Names of nodes are unique only within a cluster.
-export const fullName = (node) => (hasSeveralClusters() && node.cluster ? `${isolate(node.name)} of cluster ${isolate(node.cluster)}` : isolate(node.name));
+// Names of nodes are unique only within a cluster. The nodes of the other one may all be gone.
+const needsCluster = (node) => [cluster.nodes, cluster.tombstones].some((list) => list.some((other) => other.cluster !== node.cluster));
+
+export const fullName = (node) => (node.cluster && needsCluster(node) ? `${isolate(node.name)} of cluster ${isolate(node.cluster)}` : isolate(node.name));
 
 // --- redrawing
 

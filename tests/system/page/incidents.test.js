@@ -67,6 +67,13 @@ test('an operator dismisses a lost node, is shown as logged in, and logs out', a
     await page.sees('guest', '.user');
 });
 
+test('a lost node is named with its cluster, also if it was the last one there', async () => {
+    const other = await cluster.node({ name: 'n1', cluster: 'farm' });
+    await until(async () => (await daemon.json('/nodes')).total === 2, 'it has joined');
+    await other.kill();
+    await page.sees(/n1\W* of cluster \W*farm\W*\s+Lost/, '.problems');
+});
+
 test('no node at all is a problem, also after the last one has left in order', async () => {
     await nodes[0].stop();
     await page.goTo('');
