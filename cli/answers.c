@@ -28,7 +28,8 @@ static enum command_status receive(struct connection *c, const struct answers_re
             continue;
         if (s != NATS_OK)
             return connection_failed(c, s, "wait for answers");
-        answer = json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg), 0, NULL);
+        answer = json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg),
+                            JSON_ALLOW_NUL, NULL);
         bytes += (size_t)natsMsg_GetDataLength(msg);
         natsMsg_Destroy(msg);
         if (json_object_set_new(answer, "rtt_ms",

@@ -240,7 +240,8 @@ static void on_message(struct watcher *w, natsMsg *msg)
 
     if (strncmp(subject, "$SYS.REQ.", strlen("$SYS.REQ.")) == 0)
         return;
-    data = json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg), 0, NULL);
+    data =
+        json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg), JSON_ALLOW_NUL, NULL);
     if (json_is_object(data))
         on_event(w, subject, data);
     json_decref(data);

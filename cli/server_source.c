@@ -75,7 +75,8 @@ static json_t *fetch(const struct server_source *s, const char *url, struct daem
     if (code != CURLE_OK)
         daemon_explain_curl_error(curl, code, failure);
     else if (http_status == 200)
-        document = json_loadb(buffer_bytes(&body).data, buffer_bytes(&body).len, 0, NULL);
+        document =
+            json_loadb(buffer_bytes(&body).data, buffer_bytes(&body).len, JSON_ALLOW_NUL, NULL);
     if (code == CURLE_OK && !json_is_object(document)) {
         json_decref(document);
         document = NULL;

@@ -29,6 +29,7 @@ struct node {
     char *id;
     char *name;
     bool is_natter;
+    bool reveals_tokens;
     bool has_answered;
     bool is_incomplete; /* some of its clients were not searched */
     uint32_t pages;
@@ -127,6 +128,7 @@ static void on_page(void *arg, uint32_t tag, struct bytes json)
     struct node *node = &clients->nodes[tag];
     struct client_page page;
 
+    clients->rows.hides_users = node->reveals_tokens;
     if (!client_rows_take(&clients->rows, json, node->name, node->id, &page))
         return;
     if (clients->rows.cid != 0) {
@@ -157,6 +159,7 @@ static bool add_node(struct clients *clients, const struct member *m)
     node->id = strdup(m->info.server_id);
     node->name = strdup(member_name(m));
     node->is_natter = member_is_natter(m);
+    node->reveals_tokens = member_reveals_tokens(m);
     clients->node_count++;
     return node->id != NULL && node->name != NULL;
 }

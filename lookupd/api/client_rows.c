@@ -219,8 +219,10 @@ bool client_rows_take(struct client_rows *rows, struct bytes json, const char *n
     bool is_page = json_is_object(data);
 
     for (size_t i = 0; i < count; i++) {
-        const json_t *connection = json_array_get(connections, i);
+        json_t *connection = json_array_get(connections, i);
 
+        if (rows->hides_users)
+            json_object_del(connection, "authorized_user");
         if (matches(rows, connection))
             add_connection(rows, connection, node, node_id);
     }

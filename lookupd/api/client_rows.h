@@ -44,8 +44,9 @@ struct client_rows {
     uint32_t max;
     struct client_row *rows;
     uint32_t count;
-    uint64_t found;  /* clients that match <search> */
-    bool has_failed; /* memory ran out */
+    uint64_t found;   /* clients that match <search> */
+    bool hides_users; /* of the next page, which may have tokens in their place */
+    bool has_failed;  /* memory ran out */
 };
 
 /* False if memory runs out. */

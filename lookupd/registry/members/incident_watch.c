@@ -81,7 +81,7 @@ static void record_client(const struct member *member, const json_t *row)
 
     incident.texts[INCIDENT_REASON] = json_read_text(row, "reason");
     incident.texts[INCIDENT_CLIENT] = json_read_text(row, "name");
-    if (member_is_natter(member)) /* old nats-servers have a token there */
+    if (!member_reveals_tokens(member))
         incident.texts[INCIDENT_USER] = json_read_text(row, "authorized_user");
     incident.texts[INCIDENT_ACCOUNT] = account[0] == '\0' ? REGISTRY_GLOBAL_ACCOUNT : account;
     incident.texts[INCIDENT_IP] = json_read_text(row, "ip");

@@ -188,6 +188,11 @@ bool member_is_natter(const struct member *member)
     return strstr(text_or_empty(member->info.version), "natter") != NULL;
 }
 
+bool member_reveals_tokens(const struct member *member)
+{
+    return !member_is_natter(member) && strverscmp(text_or_empty(member->info.version), "2.12") < 0;
+}
+
 bool member_may_meet(const struct member *a, const struct member *b)
 {
     return (a->has_generated_cluster && b->has_generated_cluster) ||

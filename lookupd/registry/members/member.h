@@ -116,6 +116,9 @@ const char *member_cluster(const struct member *member);
 /* Whether the version in INFO is that of a natter node, not of nats-server. */
 bool member_is_natter(const struct member *member);
 
+/* Whether "authorized_user" in its answers may be the secret token of a client, as with older nats-servers. */
+bool member_reveals_tokens(const struct member *member);
+
 /* Whether two nodes belong to the same cluster: the names are equal, or both were generated. */
 bool member_may_meet(const struct member *a, const struct member *b);
 

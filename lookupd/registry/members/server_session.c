@@ -426,12 +426,36 @@ static struct parser_limits limits_of(const struct server_session *session)
     return limits;
 }
 
-static enum status next_operation(const struct server_session *session, struct bytes *in,
+static void skip_input(struct server_session *session, struct bytes *in)
+{
+    size_t len = session->skipped < in->len ? session->skipped : in->len;
+
+    session->skipped -= len;
+    *in = bytes_after(*in, len);
+}
+
+/* Skips a message that is too large. A nats-server sends answers of any size, and its clients decide how many subscriptions they list. */
+static enum status next_operation(struct server_session *session, struct bytes *in,
                                   struct route_event *event)
 {
     struct parser_limits limits = limits_of(session);
+    struct bytes operation;
+    enum status st;
 
-    return route_parser_next(&limits, in, event);
+    skip_input(session, in);
+    if (session->skipped > 0)
+        return STATUS_MORE;
+    operation = *in;
+    st = route_parser_next(&limits, in, event);
+    if (st != STATUS_PAYLOAD_TOO_LARGE || session->member == NULL)
+        return st;
+    limits.payload_max = SERVER_SESSION_SKIPPED_MAX;
+    session->skipped = route_parser_need(&limits, operation);
+    if (session->skipped <= SERVER_SESSION_ANSWER_MAX)
+        return st;
+    *in = operation;
+    event->kind = ROUTE_IGNORED;
+    return STATUS_OK;
 }
 
 size_t server_session_input(struct server_session *session, struct bytes in)

@@ -27,6 +27,7 @@
 #define SERVER_SESSION_PAYLOAD_MAX ((size_t)1 << 20) /* as announced in INFO */
 /* Answers to our requests may be longer: those of natter nodes have up to 8 MiB. */
 #define SERVER_SESSION_ANSWER_MAX ((size_t)9 << 20)
+#define SERVER_SESSION_SKIPPED_MAX ((size_t)64 << 20) /* a larger message closes the session */
 
 /* Time to answer a PING when another connection claims the same ID or name. */
 #define SERVER_SESSION_PROBE_NS (UINT64_C(2) * 1000 * 1000 * 1000)
@@ -56,6 +57,7 @@ struct server_session {
     uint64_t probed_ns; /* when it was asked to prove that it is alive; 0: not asked */
     uint64_t gossip_due_ns;
     bool is_in_input;
+    size_t skipped;     /* bytes of a too large message that are still to come */
     struct timer timer; /* the earliest deadline that follows from the times above */
 
     /* Called when <out> or <is_closing> changes outside of server_session_input(). It must not call the

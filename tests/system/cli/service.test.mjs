@@ -120,3 +120,10 @@ test('service and micro list, describe and ping services without a lookup daemon
     assert.equal((await own.run(['micro', 'info', 'shipping'])).status, 6)
     await own.stop()
 })
+
+test('an answer with a NUL in a text is still read', async () => {
+    const own = await Broker.start()
+    await own.listen(['reply', '$SRV.INFO', '{"name":"odd","id":"1","description":"a\\u0000b"}'])
+    assert.match((await own.run(['service', 'list'])).stdout, /^odd /m)
+    await own.stop()
+})

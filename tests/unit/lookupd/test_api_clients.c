@@ -196,7 +196,7 @@ Test(api_clients, parameters_must_fit_together)
 
 Test(api_clients, shows_what_the_node_reports)
 {
-    struct server *a = server_registers("a");
+    struct server *a = natter_registers("a");
 
     ask("/clients");
     answers_daemon(
@@ -213,6 +213,34 @@ Test(api_clients, shows_what_the_node_reports)
         "\"name\":\"app\",\"node\":\"name-a\",\"node_id\":\"a\",\"out_bytes\":4,\"out_msgs\":2,"
         "\"pending_bytes\":1048577,\"port\":51234,\"rtt_ms\":0.40600000000000003,\"slow\":true,"
         "\"subscriptions\":5,\"user\":\"ann\",\"version\":\"1.31\"}");
+}
+
+Test(api_clients, token_that_an_old_nats_server_reports_is_neither_shown_nor_found)
+{
+    struct server *a = server_registers("a");
+    const char *row = "{\"cid\":7,\"authorized_user\":\"s3cret\"}";
+
+    ask("/clients");
+    answers_daemon(a, hears(a), answer_with(1, row));
+    cr_expect_str_eq(later_part("/clients", "clients.0.user"), "\"\"");
+    ask("/clients?search=s3");
+    answers_daemon(a, hears(a), answer_with(1, row));
+    cr_expect_str_eq(later_part("/clients?search=s3", "total"), "0");
+}
+
+Test(api_clients, too_large_answer_does_not_disconnect_the_node)
+{
+    static const char piece[64 << 10];
+    struct server *a = server_registers("a");
+
+    says(a, "RMSG $SYS $SYS._INBOX.x %zu\r\n", SERVER_SESSION_ANSWER_MAX + sizeof piece);
+    for (size_t sent = 0; sent <= SERVER_SESSION_ANSWER_MAX && !is_closed(a); sent += sizeof piece)
+        says_bytes(a, bytes_of(piece, sizeof piece));
+    cr_assert_not(is_closed(a));
+    says(a, "\r\nPING\r\n");
+    cr_expect_str_eq(hears(a), "PONG\r\n");
+    says(a, "RMSG $SYS $SYS._INBOX.x %zu\r\n", SERVER_SESSION_SKIPPED_MAX + 1);
+    cr_expect(is_closed(a));
 }
 
 Test(api_clients, shows_the_rule_of_a_slow_subscriber)

@@ -120,6 +120,16 @@ Test(lost_nodes, survive_a_restart_unless_they_are_back_or_dismissed)
     expect_part("/nodes", "tombstones", "[]");
 }
 
+Test(lost_nodes, stay_dismissed_if_the_clock_has_gone_back)
+{
+    server_leaves(server_registers("a"));
+    fixture.wall_ns -= 600 * CLOCK_NS_A_SECOND;
+    sleep_through(1);
+    expect_part("POST /nodes/a/dismiss", "id", "\"a\"");
+    restart_daemon();
+    expect_part("/nodes", "tombstones", "[]");
+}
+
 Test(lost_nodes, are_not_pushed_out_by_nodes_that_leave_in_order)
 {
     struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = "left"};
@@ -187,7 +197,7 @@ Test(incidents, drains_are_listed_with_their_user_the_latest_first)
 }
 
 #define CLOSED_CLIENTS                                                                             \
-    "{\"data\":{\"connections\":[{\"cid\":9,\"reason\":\"Client Closed\"},"                        \
+    "{\"data\":{\"connections\":[{\"cid\":9,\"name\":\"\\u0000\",\"reason\":\"Client Closed\"},"   \
     "{\"cid\":8,\"reason\":\"Parse "                                                               \
     "Error\"},{\"cid\":7,\"name\":\"mail\\ner\",\"account\":\"SHOP\","                             \
     "\"reason\":\"Slow Consumer (Write Deadline)\",\"stop\":\"2026-11-30T22:55:20.5Z\"}]}}"

@@ -298,7 +298,7 @@ Test(server_session, too_large_message_closes_the_connection)
 {
     struct server *a = server_registers("a");
 
-    says(a, "RMSG $G orders.paid 9437185\r\n");
+    says(a, "RMSG $G orders.paid 67108865\r\n");
     cr_expect(is_closed(a));
 }
 
