@@ -274,6 +274,7 @@ Test(real_time, lack_of_memory_closes_only_the_client_for_which_most_waits)
     struct wire greedy, modest;
     char line[32];
 
+    setenv("NATTER_SHARDS", "1", 1); /* each shard chooses among its own connections */
     start("max_memory: 64mb, max_pending: 1gb, write_deadline: 100s\n"
           "slow_subscribers: [ { subject: p.1, drop: oldest } ]");
     if (!node_has_steady_memory()) {
