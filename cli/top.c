@@ -283,7 +283,10 @@ static void print_summary(const struct top *t)
         printf(", %zu client%s", client_count, REPORT_PLURAL(client_count));
     if (top_rows_count_rates(t->rows) > 0)
         printf("  %s", rates);
-    fputs("\n\n", stdout);
+    /* The sum above counts a message once, but each server that it passes has it in its row. */
+    printf("\n%s\n", t->view == SERVERS && count > 1
+                         ? "IN and OUT below include traffic between servers"
+                         : "");
 }
 
 /* Returns the rows that are shown, in their order. */
@@ -604,6 +607,9 @@ const struct command command_top = {
                "Keys: left and right change the order, r reverses it, up and down scroll,\n"
                "space pauses, q quits. s shows servers, c clients, t subjects, p publishers,\n"
                "n messages without subscribers.\n"
+               "\n"
+               "IN and OUT of a server include its routes and leaf nodes. The sum in the first\n"
+               "line counts only what clients send and receive.\n"
                "\n"
                "SLOW RULE is a client's rule of slow_subscribers, if it has one. WAITING data\n"
                "can still be replaced or dropped by it; DROPPED counts such messages.\n"

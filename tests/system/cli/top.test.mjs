@@ -75,7 +75,7 @@ test('for a single server, top shows its clients', async () => {
 
 test('on a terminal, keys change the table, and q gives the terminal back', async () => {
     const top = new Live('--http', `${one.http},${two.http}`)
-    await top.says('stdout', /2 servers, 3 clients [^]*SERVER [^]*by out-msgs/)
+    await top.says('stdout', /2 servers, 3 clients [^]*include traffic between servers[^]*SERVER [^]*by out-msgs/)
     await top.press('\x1b[C', /by in-msgs/)
     await top.press('r', /by in-msgs reversed/)
     await top.press('c', /3 clients [^]*CID +NAME [^]*by out-msgs/)
