@@ -1,9 +1,8 @@
 // accounts: the account whose subjects and services are shown. The address contains it: #/subjects?account=SHOP
 
-import { get } from './api.js';
 import { whole } from './format.js';
 import { addressOf, selectField } from './parts.js';
-import { watched } from './poll.js';
+import { watchedEvery } from './poll.js';
 
 export const GLOBAL_ACCOUNT = '$G';
 const POLL_MS = 10_000;
@@ -14,7 +13,7 @@ const COUNTS = {
     services: (account) => account.service_instances,
 };
 
-const watch = watched((path) => get(path), { pauseMs: () => POLL_MS });
+const watch = watchedEvery(POLL_MS);
 const readAccounts = () => watch('accounts?limit=1000');
 
 // The accounts with subscriptions.

@@ -5,6 +5,7 @@
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { chooseSpan, SAMPLES, SPANS } from './history.js';
+import { segments } from './parts.js';
 
 const HEIGHT = 100;
 const LAST = SAMPLES - 1;
@@ -30,8 +31,7 @@ export function timeAxis({ span, end }, events) {
     return { span, ticks, marks, chosen, msOf: (index) => end - (LAST - index) * span.stepMs };
 }
 
-export const spanButtons = ({ span }) => h('div', { class: 'spans', role: 'group', 'aria-label': 'Time in the charts' },
-    SPANS.map((one) => h('button', { type: 'button', 'aria-pressed': String(one === span), onclick: () => chooseSpan(one) }, one.name)));
+export const spanButtons = ({ span }) => segments({ label: 'Time in the charts', value: span, options: SPANS.map((one) => [one, one.name]), onchange: chooseSpan });
 
 // --- values
 

@@ -4,8 +4,8 @@ import { get } from './api.js';
 import { cluster, fullName } from './cluster.js';
 import { h } from './dom.js';
 import { ago, compareNames, duration, milliseconds, plural, short, size, whole } from './format.js';
-import { addressOf, facts, icon, linkTo, linkToNode, note, state } from './parts.js';
-import { watched } from './poll.js';
+import { addressOf, backLink, facts, icon, linkTo, linkToNode, note, state } from './parts.js';
+import { watched, watchedEvery } from './poll.js';
 import { sortBy, sorted, table } from './table.js';
 
 const POLL_MS = 2000;
@@ -54,7 +54,7 @@ async function read(path, round, last) {
 }
 
 const watch = watched(read, { pauseMs: (round) => (round === 0 ? POLL_MS / 2 : POLL_MS) });
-const watchTraffic = watched((path) => get(path), { pauseMs: () => TRAFFIC_POLL_MS });
+const watchTraffic = watchedEvery(TRAFFIC_POLL_MS);
 
 function watchClient(name) {
     const [node, cid] = name.split('/');
@@ -85,7 +85,8 @@ const whyClosed = (client) => h('p', { class: `card closed-reason error ${isCutO
     h('span', {}, h('strong', {}, `Closed ${ago(client.closed)}: ${client.reason}. `), REASONS.find(([pattern]) => pattern.test(client.reason))?.[1]));
 
 const bdi = (text) => (text ? h('bdi', {}, text) : null);
-const moment = (time) => time && `${new Date(time).toLocaleString()} (${ago(time)})`;
+const dateAndTime = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
+const moment = (time) => time && `${dateAndTime.format(new Date(time))} (${ago(time)})`;
 
 const about = (client) => h('section', { class: 'card' }, h('h2', {}, 'Connection'), facts([
     ['Node', linkToNode(client.node_id, nodeOf(client))],
@@ -124,13 +125,14 @@ export function view(name) {
     const { answer, problem, warning } = watchClient(name);
     const client = answer?.client;
     return [
-        h('a', { class: 'back', href: '#/clients' }, icon('back'), 'All clients'),
-        h('div', { class: 'heading' }, h('h1', {}, bdi(titleOf(name))), client && stateOf(client)),
+        backLink('#/clients', 'All clients'),
+        h('div', { class: 'heading' }, h('h1', {}, bdi(titleOf(name))), client && stateOf(client),
+            client && h('p', {}, 'on ', bdi(nodeOf(client)))),
         warning,
         !client ? note(answer === null ? problem ?? 'Asking the node…' : 'The node does not know this client. It remembers only the clients that were closed last (max_closed_clients).') : [
             client.closed && whyClosed(client),
             tiles(client),
-            h('div', { class: 'columns even' }, about(client), h('div', { class: 'stack' }, withoutSubscribers(client), subscriptions(client))),
+            h('div', { class: 'columns' }, about(client), h('div', { class: 'stack' }, withoutSubscribers(client), subscriptions(client))),
         ],
     ];
 }

@@ -3,13 +3,12 @@
 // The address has the filters: #/clients?node=ID&account=SHOP&state=closed&subject=orders.paid&sort=sent
 
 import { GLOBAL_ACCOUNT, knownAccounts } from './accounts.js';
-import { get } from './api.js';
 import * as client from './client.js';
 import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, compareNames, milliseconds, plural, short, size, whole } from './format.js';
-import { addressOf, icon, linkTo, linkToClient, linkToNode, note, searchField, selectField } from './parts.js';
-import { watched } from './poll.js';
+import { addressOf, cardLinks, caution, linkTo, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
+import { watchedEvery } from './poll.js';
 import { table } from './table.js';
 
 export const title = 'Clients';
@@ -18,6 +17,7 @@ export const { titleOf } = client;
 const LIMIT = 50;
 const CARD_LIMIT = 10;
 const OFFSET_MAX = 4000; // the daemon's limit
+const NAMES_MAX = 5; // of nodes that did not answer
 const POLL_MS = 3000;
 const STATES = [['', 'Open'], ['closed', 'Closed'], ['all', 'All']];
 const SORTS = [['pending', 'Most waiting data'], ['sent', 'Most messages sent'], ['msgs', 'Most messages received'], ['subs', 'Most subscriptions'],
@@ -32,8 +32,8 @@ export function leave() {
     offset = 0;
 }
 
-const watch = watched((path) => get(path), { pauseMs: () => POLL_MS, isSmooth: true });
-const watchNode = watched((path) => get(path), { pauseMs: () => POLL_MS });
+const watch = watchedEvery(POLL_MS, { isSmooth: true });
+const watchNode = watchedEvery(POLL_MS);
 
 const sub = (text) => h('span', { class: 'sub' }, h('bdi', {}, text));
 
@@ -59,20 +59,20 @@ function clientTable(rows, ...hidden) {
     return table({ label: 'Clients', columns: columns.filter(({ key }) => !hidden.includes(key)), rows, sorting: {}, keyOf: (c) => `${c.node_id} ${c.cid}` });
 }
 
-const caution = (text) => h('p', { class: 'error caution' }, icon('warning'), text);
+const some = (names) => names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${whole(names.length - NAMES_MAX)} more` : '');
 
 export const missingNodes = (answer) => [
-    answer.missing_nodes.length > 0 && caution(`No answer in time from ${answer.missing_nodes.join(', ')}: clients there are missing.`),
-    answer.incomplete_nodes.length > 0 && caution(`${answer.incomplete_nodes.join(', ')}: too many clients to search them all.`),
+    answer.missing_nodes.length > 0 && caution(`No answer in time from ${some(answer.missing_nodes)}: clients there are missing.`),
+    answer.incomplete_nodes.length > 0 && caution(`${some(answer.incomplete_nodes)}: too many clients to search them all.`),
 ];
 
 // --- the clients of one node, for its page
 
 export function clientsCard(node) {
     const { answer, problem, warning } = watchNode(`clients?${new URLSearchParams({ node, limit: CARD_LIMIT })}`);
-    const link = (text, state) => h('a', { href: addressOf('clients', '', { node, state }) }, text);
+    const link = (text, state) => [text, addressOf('clients', '', { node, state })];
     return h('section', { key: 'clients', class: 'card node-clients' },
-        h('h2', {}, 'Clients', h('span', { class: 'links' }, link(answer?.total > CARD_LIMIT ? `All ${whole(answer.total)} clients` : 'All clients'), link('Closed clients', 'closed'))),
+        h('h2', {}, 'Clients', cardLinks(link(answer?.total > CARD_LIMIT ? `All ${whole(answer.total)} clients` : 'All clients'), link('Closed clients', 'closed'))),
         warning,
         answer === null ? note(problem ?? 'Asking the node…') : [missingNodes(answer),
             answer.clients.length > 0 ? clientTable(answer.clients, 'node') : answer.missing_nodes.length === 0 && note('No client is connected.')]);
@@ -99,19 +99,13 @@ function filterFields(filters, rows) {
         field('state', 'State', STATES),
         field('node', 'Node', [['', 'All'], ...cluster.nodes.map((node) => [node.id, fullName(node)])]),
         field('account', 'Account', [['', 'All'], ...accounts.map((name) => [name, name])]),
-        field('sort', 'First', sortsOf(filters.state), sortOf(filters)),
+        field('sort', 'Sort by', sortsOf(filters.state), sortOf(filters)),
         filters.subject !== '' && h('p', { class: 'muted' }, 'Only those that receive ', linkTo('subjects', filters.subject, { account: filters.account }), ' · ',
             h('a', { href: addressOf('clients', '', { ...filters, subject: '' }) }, 'Show all')));
 }
 
-function pages({ total, clients, offset: first }) {
-    if (total <= LIMIT && first === 0) return null;
-    const turn = (to) => { offset = to; redraw(); };
-    return h('nav', { key: 'pages', class: 'pages', 'aria-label': 'Pages of clients' },
-        h('button', { type: 'button', disabled: offset === 0, onclick: () => turn(Math.max(0, offset - LIMIT)) }, 'Previous'),
-        h('span', {}, clients.length === 0 ? 'No more' : `${whole(first + 1)}–${whole(first + clients.length)} of ${whole(total)}`),
-        h('button', { type: 'button', disabled: offset + LIMIT >= total || offset + LIMIT > OFFSET_MAX, onclick: () => turn(offset + LIMIT) }, 'Next'));
-}
+const pages = (answer) => pager({ label: 'Pages of clients', offset: answer.offset, count: answer.clients.length, limit: LIMIT, total: answer.total,
+    offsetMax: OFFSET_MAX, onturn: (to) => { offset = to; redraw(); } });
 
 function list(query) {
     if (String(query) !== shownQuery) offset = 0;

@@ -2,9 +2,9 @@
 
 import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
-import { ago, plural, whole } from './format.js';
+import { ago, plural } from './format.js';
 import { readEvents } from './incidents.js';
-import { icon, linkToClient, linkToNode, note, searchField, selectField } from './parts.js';
+import { cardLinks, errorLine, icon, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
 import { poll } from './poll.js';
 
 export const title = 'Events';
@@ -39,7 +39,7 @@ export function latestEvents(nodeId) {
     const all = cluster.events.filter((event) => nodeId === undefined || event.node.id === nodeId);
     let clients = Math.max(LATEST_CLIENTS, LATEST - all.filter((event) => event.client === null).length);
     const shown = all.filter((event) => event.client === null || clients-- > 0).slice(0, LATEST);
-    return h('section', { class: 'card latest' }, h('h2', {}, 'Latest events', h('a', { href: '#/events' }, 'All events', icon('right'))),
+    return h('section', { key: 'latest', class: 'card latest' }, h('h2', {}, 'Latest events', cardLinks(['All events', '#/events'])),
         shown.length === 0 ? note('Nothing has happened yet.')
             : h('ol', {}, shown.map((event) => h('li', { key: event.key, class: `event ${event.severity}` }, icon(event.severity), sentence(event),
                 h('time', { datetime: event.at, title: new Date(event.at).toString() }, ago(event.at))))));
@@ -73,23 +73,19 @@ const row = (event) => h('li', { key: event.key, class: `event ${event.severity}
 const days = () => [...Map.groupBy(list.events, (event) => day.format(new Date(event.at)))].map(([name, events]) =>
     h('section', { key: name, class: 'card' }, h('h2', {}, name), h('ol', {}, events.map(row))));
 
-const pages = () => (list.total > PAGE || query.offset > 0) && h('div', { class: 'pages' },
-    h('button', { type: 'button', disabled: query.offset === 0, onclick: () => ask({ offset: query.offset - PAGE }) }, 'Newer'),
-    `${whole(query.offset + 1)} to ${whole(Math.min(query.offset + PAGE, list.total))}`,
-    h('button', { type: 'button', disabled: query.offset + PAGE >= list.total, onclick: () => ask({ offset: query.offset + PAGE }) }, 'Older'));
-
 function content() {
     if (list === null) return problem === null && note('Reading the events…');
     if (list.total === 0) return note(query.kind || query.since || query.search ? 'No event matches.' : 'Nothing has happened yet.');
-    return [days(), pages()];
+    return [days(), pager({ label: 'Pages of events', offset: query.offset, count: list.events.length, limit: PAGE, total: list.total, onturn: (offset) => ask({ offset }) })];
 }
 
 export const view = () => [
     h('div', { class: 'heading' }, h('h1', {}, 'Events'), h('p', {}, list !== null && plural(list.total, 'event')),
-        selectField({ label: 'Show', value: query.kind, options: KINDS, onchange: (kind) => ask({ kind }) }),
-        selectField({ label: 'Time', value: query.since, options: TIMES, onchange: (since) => ask({ since }) }),
         searchField({ label: 'Search events', placeholder: 'Node, client, account, reason', value: query.search, oninput: (search) => ask({ search }, TYPING_MS) })),
-    problem !== null && h('p', { class: 'error', role: 'alert' }, icon('critical'), problem),
+    h('div', { class: 'filters' },
+        selectField({ label: 'Show', value: query.kind, options: KINDS, onchange: (kind) => ask({ kind }) }),
+        selectField({ label: 'Time', value: query.since, options: TIMES, onchange: (since) => ask({ since }) })),
+    problem !== null && errorLine(problem),
     content(),
     h('p', { key: 'about', class: 'about' }, `Times are in your time zone, ${timeOfDay.resolvedOptions().timeZone}.`, cluster.incidents?.saved === false
         && [' This lookup daemon does not save events: see its option ', h('code', {}, 'incidents_file'), '.']),

@@ -32,14 +32,14 @@ export function charts(node, lead) {
             chartCard({ time, title: 'Data', unit: '/s', series: ofClients('bytes'), format: size, base: 1024 }),
             chartCard({ time, title: 'Between nodes', unit: '/s', series: ofRoutes, format: short, note: 'messages over routes' }),
             chartCard({ time, title: 'Clients', series: [series('connections')], format: short }),
-            chartCard({ time, title: 'Processor', series: [series('cpu')], format: processor, note: '100% is one core' }),
+            chartCard({ time, title: 'CPU', series: [series('cpu')], format: processor, note: '100% is one core' }),
             chartCard({ time, title: 'Memory', series: [series('mem')], format: size, base: 1024 })),
     ];
 }
 
 const MEASURES = [
     ['by messages', clientMessages, (value) => `${short(value)}/s`],
-    ['by processor', (node) => node.load?.cpu, percent],
+    ['by CPU', (node) => node.load?.cpu, percent],
     ['by clients', (node) => node.load?.connections, whole],
 ];
 
@@ -48,5 +48,5 @@ export function busiest() {
         const node = cluster.nodes.reduce((best, one) => (read(one) > (best === null ? 0 : read(best)) ? one : best), null);
         return h('span', {}, `${name} `, node === null ? '–' : [linkToNode(node.id, fullName(node)), ` ${format(read(node))}`]);
     });
-    return cluster.nodes.length > 1 && h('p', { class: 'busiest' }, h('strong', {}, 'Busiest node'), items);
+    return cluster.nodes.length > 1 && cluster.nodes.some((node) => node.load !== null) && h('p', { class: 'busiest' }, h('strong', {}, 'Busiest node'), items);
 }

@@ -4,8 +4,8 @@ import { explain, post } from './api.js';
 import { cluster, fullName, redraw, refresh } from './cluster.js';
 import { h } from './dom.js';
 import { latestEvents } from './events.js';
-import { ago } from './format.js';
-import { announce, confirm, icon, linkToNode } from './parts.js';
+import { announce, confirm, note, state } from './parts.js';
+import { problemList } from './problems.js';
 
 const REASONS = { left: 'It left in order.', closed: 'It disconnected without notice.', silent: 'It stopped answering.', tombstoned: 'An operator had hidden it.' };
 
@@ -30,28 +30,22 @@ async function dismiss(gone) {
 export function dismissButton(id) {
     const gone = cluster.tombstones.find((node) => node.id === id);
     return gone?.lost === true && [
-        h('button', { type: 'button', class: 'dismiss', 'aria-label': `Dismiss ${fullName(gone)}`, onclick: () => dismiss(gone) }, 'Dismiss…'),
+        h('button', { type: 'button', class: 'small', 'aria-label': `Dismiss ${fullName(gone)}`, onclick: () => dismiss(gone) }, 'Dismiss…'),
         failure?.id === id && h('span', { class: 'error', role: 'alert' }, failure.text)];
 }
 
-function line(gone, name) {
-    const severity = gone.missing ? 'critical' : 'info';
-    return h('li', { key: gone.id, class: severity }, icon(severity), name && h('strong', {}, name),
-        h('span', { class: 'text' }, gone.lost && 'Lost. ', REASONS[gone.reason] ?? gone.reason, gone.lost && !gone.missing && ' The cluster has as many nodes as before.'),
-        h('time', { datetime: gone.since }, ago(gone.since)), dismissButton(gone.id));
-}
+const problemOf = (gone) => ({ severity: gone.missing ? 'critical' : 'info', since: gone.since, action: dismissButton(gone.id),
+    text: [gone.lost && 'Lost.', REASONS[gone.reason] ?? gone.reason, gone.lost && !gone.missing && 'The cluster has as many nodes as before.'].filter(Boolean).join(' ') });
 
 // For the list of nodes: those that the cluster lacks, or all others.
-export function goneNodes(isMissing) {
-    const nodes = cluster.tombstones.filter((gone) => gone.missing === isMissing);
-    return nodes.length > 0 && h('section', { key: `gone ${isMissing}`, class: 'problems', 'aria-label': isMissing ? 'Lost nodes' : 'Former nodes' },
-        h('ul', {}, nodes.map((gone) => line(gone, linkToNode(gone.id, fullName(gone))))));
-}
+export const goneNodes = (isMissing) => problemList(isMissing ? 'Lost nodes' : 'Former nodes',
+    cluster.tombstones.filter((gone) => gone.missing === isMissing).map((gone) => ({ ...problemOf(gone), node: { id: gone.id, name: fullName(gone) } })));
 
-// For the page of a node that is not registered. <name> is its id or name.
-export function formerNode(name) {
+// The page of a node that is not registered. <name> is its id or name.
+export function formerNode(name, title) {
     const gone = cluster.tombstones.find((node) => node.id === name || node.name === name);
     const id = gone?.id ?? name;
-    return [gone === undefined ? h('p', { class: 'empty' }, 'No such node is registered.') : h('div', { class: 'problems' }, h('ul', {}, line(gone, null))),
+    return [h('div', { class: 'heading' }, h('h1', {}, title), gone?.lost && state('lost'), gone?.zone && h('p', {}, 'zone ', h('bdi', {}, gone.zone))),
+        gone === undefined ? note('No such node is registered.') : problemList('Problems', [problemOf(gone)]),
         cluster.events.some((event) => event.node.id === id) && latestEvents(id)];
 }

@@ -6,7 +6,7 @@ import { explain, get, open, post } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { plural, size, whole } from './format.js';
-import { addressOf, icon, note } from './parts.js';
+import { addressOf, errorLine, icon, note } from './parts.js';
 
 const SHOWN_MAX = 200;
 const TIMEOUT_S = 5; // for a reply
@@ -109,7 +109,7 @@ function listenPanel(subject, account) {
     const isOn = mine !== null && !mine.isOver;
     return h('section', { class: 'card listen' },
         h('h2', {}, 'Listen', h('button', { type: 'button', onclick: () => (isOn ? (stopListening(), redraw()) : listen(subject)) }, isOn ? 'Stop' : 'Start')),
-        mine?.error && h('p', { class: 'error', role: 'alert' }, icon('critical'), mine.error),
+        mine?.error && errorLine(mine.error),
         isOn && mine.account !== undefined && mine.account !== account && otherAccount(mine, account),
         isOn && mine.count === 0 && note(mine.node ? `Waiting for messages at ${mine.node}…` : 'Connecting to a node…'),
         mine?.count > 0 && h('p', { class: 'muted' }, plural(mine.count, 'message'), mine.dropped > 0 && `, and at least ${whole(mine.dropped)} more that came too fast to show`),

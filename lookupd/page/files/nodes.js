@@ -4,11 +4,13 @@ import { explain, get, post } from './api.js';
 import { clientsCard } from './clients.js';
 import { cluster, fullName, hasSeveralClusters, problemsOf, redraw, refresh } from './cluster.js';
 import { h } from './dom.js';
+import { latestEvents } from './events.js';
 import { busiest, charts } from './figures.js';
 import { ago, duration, isolate, percent, plural, short, size, version, whole } from './format.js';
 import { leafnodeCard } from './leafnodes.js';
 import { formerNode, goneNodes } from './lost.js';
-import { announce, confirm, facts, icon, linkToNode, note, searchField, state } from './parts.js';
+import { announce, backLink, confirm, errorLine, facts, icon, linkToNode, note, searchField, state } from './parts.js';
+import { clientsOf, problemList } from './problems.js';
 import { routeCard } from './routes.js';
 import { sortBy, sorted, table } from './table.js';
 
@@ -32,7 +34,7 @@ function condition(node) {
 }
 
 const columns = [
-    { key: 'name', title: 'Name', value: (node) => node.name, show: (node) => [linkToNode(node.id, node.name), problemsOf(node).slice(0, 1).map(({ text }) => h('span', { class: 'sub' }, text))] },
+    { key: 'name', title: 'Name', value: (node) => node.name, show: (node) => [linkToNode(node.id, node.name), problemsOf(node).slice(0, 1).map(({ text }) => h('span', { class: 'sub problem' }, text))] },
     { key: 'state', title: 'State', value: (node) => `${problemsOf(node)[0]?.severity ?? 'well'} ${node.state}`, show: condition },
     { key: 'zone', title: 'Zone', isLess: true, value: (node) => node.zone, show: (node) => h('bdi', {}, node.zone || '–') },
     { key: 'clients', title: 'Clients', isNumber: true, value: (node) => node.load?.connections, show: (node) => whole(node.load?.connections) },
@@ -159,10 +161,8 @@ export function titleOf(name) {
 
 function one(name) {
     const [node, ...others] = named(cluster.nodes, name);
-    const back = h('a', { class: 'back', href: '#/nodes' }, icon('back'), 'All nodes');
-    if (node === undefined) {
-        return [back, h('div', { class: 'heading' }, h('h1', {}, titleOf(name))), formerNode(name)];
-    }
+    const back = backLink('#/nodes', 'All nodes');
+    if (node === undefined) return [back, formerNode(name, titleOf(name))];
     if (others.length > 0) {
         return [back, h('div', { class: 'heading' }, h('h1', {}, name)), note('Several nodes have this name. Choose one:'),
             table({ label: 'Nodes with this name', columns: shownColumns(), rows: [node, ...others], sorting: {}, keyOf: (other) => other.id })];
@@ -175,14 +175,13 @@ function one(name) {
             // A disabled button would lose the focus.
             h('button', { type: 'button', class: 'action', 'aria-disabled': mine?.isRunning ? 'true' : null, onclick: () => change(node, isUp ? 'drain' : 'undrain') },
                 mine?.isRunning ? 'Waiting…' : isUp ? 'Drain…' : 'Undrain…')),
-        mine?.error && h('p', { class: 'error', role: 'alert' }, icon('critical'), mine.error),
-        problemsOf(node).length > 0 && h('section', { key: 'problems', class: 'problems', 'aria-label': 'Problems' }, h('ul', {}, problemsOf(node).map(({ severity, text }) =>
-            h('li', { class: severity }, icon(severity), h('span', { class: 'text' }, text))))),
-        charts(node),
+        mine?.error && errorLine(mine.error),
+        problemList('Problems', problemsOf(node).map((problem) => ({ ...problem, node: null, more: clientsOf(problem) }))),
+        charts(node, h('p', { class: 'busiest' }, [node.zone && `zone ${isolate(node.zone)}`, `version ${version(node.version)}`, uptime(node) !== null && `up for ${duration(uptime(node))}`].filter(Boolean).join(' · '))),
         clientsCard(node.id),
         routeCard(node.id),
         leafnodeCard(node.id),
-        h('div', { key: 'facts', class: 'columns even' },
+        h('div', { key: 'facts', class: 'columns' },
             h('section', { class: 'card' }, h('h2', {}, 'Node'), facts([
                 ['Version', `${node.kind} ${version(node.version)}`], ['Cluster', isolate(node.cluster)], ['Zone', isolate(node.zone)],
                 ['For clients', node.client_urls.join(', ')], ['For WebSocket clients', node.ws_urls.join(', ')], ['For other nodes', node.route_url],
@@ -190,6 +189,7 @@ function one(name) {
                 ['Subscriptions', whole(node.load?.subscriptions)], ['Subjects', whole(node.subjects)],
                 ['Slow consumers', whole(node.load?.slow_consumers)], ['Id', h('code', {}, node.id)]])),
             configuration(node)),
+        latestEvents(node.id),
     ];
 }
 

@@ -1,6 +1,7 @@
 // parts: pieces that several views use.
 
 import { h, update } from './dom.js';
+import { whole } from './format.js';
 
 const ICONS = {
     ok: 'M8 1.500a6.5 6.5 0 1 0 0 13 6.5 6.5 0 0 0 0-13zM4.8 8.200l2.2 2.2 4.2-4.6',
@@ -22,6 +23,7 @@ export const icon = (name) => h('svg', { class: 'icon', viewBox: '0 0 16 16', 'a
 const STATES = {
     up: ['ok', 'up'], ok: ['ok', 'ok'], draining: ['draining', 'draining'], tombstoned: ['silent', 'hidden'],
     silent: ['silent', 'silent'], new: ['info', 'new'], slow: ['warning', 'slow'], down: ['critical', 'down'], unknown: ['info', 'unknown'],
+    lost: ['critical', 'lost'],
 };
 
 export function state(name) {
@@ -42,6 +44,25 @@ export const linkToClient = (nodeId, cid, name) => h('a', { href: `${addressOf('
 export const linkToNode = (id, name) => h('a', { href: addressOf('nodes', id) }, h('bdi', {}, name));
 
 export const note = (text, ...more) => h('p', { class: 'empty' }, text, more);
+
+export const caution = (...text) => h('p', { class: 'error caution' }, icon('warning'), h('span', {}, text));
+
+export const errorLine = (text) => h('p', { class: 'error', role: 'alert' }, icon('critical'), text);
+
+export const backLink = (href, text, more = '') => h('a', { class: `back ${more}`, href }, icon('back'), text);
+
+// For the heading of a card. <links> are [text, address].
+export const cardLinks = (...links) => h('span', { class: 'links' }, links.map(([text, href]) => h('a', { href }, text, icon('right'))));
+
+// A choice between a few <options>, which are [value, text].
+export const segments = ({ label, value, options, onchange }) => h('span', { class: 'segments', role: 'group', 'aria-label': label },
+    options.map(([key, text]) => h('button', { type: 'button', 'aria-pressed': String(key === value), onclick: () => onchange(key) }, text)));
+
+// Turns the pages of a list that shows <count> rows from <offset> on. False if there is only one.
+export const pager = ({ label, offset, count, limit, total, offsetMax = Infinity, onturn }) => (total > limit || offset > 0) && h('nav', { key: 'pages', class: 'pages', 'aria-label': label },
+    h('button', { type: 'button', disabled: offset === 0, onclick: () => onturn(Math.max(0, offset - limit)) }, 'Previous'),
+    h('span', {}, count === 0 ? 'No more' : `${whole(offset + 1)}–${whole(offset + count)} of ${whole(total)}`),
+    h('button', { type: 'button', disabled: offset + limit >= total || offset + limit > offsetMax, onclick: () => onturn(offset + limit) }, 'Next'));
 
 export function searchField({ label, value, oninput, onenter, placeholder = label }) {
     return h('label', { key: 'search', class: 'search' }, icon('search'), h('span', { class: 'for-readers' }, label),

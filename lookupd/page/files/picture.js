@@ -52,7 +52,7 @@ const stateOf = ({ state }) => ({ gone: 'lost', tombstoned: 'hidden' })[state] ?
 function describe(node) {
     if (node.state === 'gone') return `${isolate(node.name)} is lost`;
     return [`${isolate(node.name)}${node.zone ? ` in zone ${isolate(node.zone)}` : ''}: ${node.state}`, node.rates && `${short(node.rates.in_client_msgs)} messages a second from clients, ${short(node.rates.out_client_msgs)} to them`,
-        node.load && `${plural(node.load.connections, 'client')}, processor ${percent(node.load.cpu)}`, node.problem].filter(Boolean).join(', ');
+        node.load && `${plural(node.load.connections, 'client')}, CPU ${percent(node.load.cpu)}`, node.problem].filter(Boolean).join(', ');
 }
 
 function pointAt(key) {
@@ -298,8 +298,8 @@ export function clusterPicture() {
     const chosen = nodes.find((node) => node.id === pointed);
     const isNamed = nodes.length <= NAMED_MAX;
     const [picture, aboutLine] = isRing ? ringPicture(zones, nodes, radius) : [width > 0 && nodeMap(zones, isNamed)];
-    const legend = isRing ? 'In the circle: messages a second from and to its clients. Around it: processor load.'
-        : `${isNamed ? 'Messages a second from and to clients. The bar is the processor load.' : 'The fuller the colour, the higher the processor load.'} Open a node for its routes.`;
+    const legend = isRing ? 'In the circle: messages a second from and to its clients. Around it: CPU load.'
+        : `${isNamed ? 'Messages a second from and to clients. The bar is the CPU load.' : 'The fuller the colour, the higher the CPU load.'} Open a node for its routes.`;
     return h('div', { class: 'picture', ref: (element) => observer.observe(element) }, picture,
         h('p', { key: 'caption', class: 'legend caption' }, chosen ? describe(chosen) : aboutLine ?? legend));
 }

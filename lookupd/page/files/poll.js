@@ -8,7 +8,7 @@
 // <round> counts from 0 after each start(). <problem> is a text that explains why there is no answer, or null. Answers that arrive
 // after stop() or another start() are dropped. A read that sends several requests gets isWanted() as second argument, to end early.
 
-import { explain } from './api.js';
+import { explain, get } from './api.js';
 import { cluster, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { duration } from './format.js';
@@ -98,3 +98,6 @@ export function watched(read, { pauseMs, isSmooth = false }) {
         return { ...state, warning: state.answer !== null && state.problem !== null && polling.warning() };
     };
 }
+
+// The usual case: the key is a path of the API, which is read every <ms>.
+export const watchedEvery = (ms, options) => watched((path) => get(path), { pauseMs: () => ms, ...options });

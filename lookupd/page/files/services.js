@@ -4,14 +4,15 @@ import { accountField, accountOf } from './accounts.js';
 import { get } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
-import { ago, milliseconds, plural, whole } from './format.js';
-import { addressOf, icon, linkTo, linkToNode, note, searchField, state } from './parts.js';
+import { ago, milliseconds, percent, plural, whole } from './format.js';
+import { addressOf, backLink, icon, linkTo, linkToNode, note, searchField, state } from './parts.js';
 import { watched } from './poll.js';
 import { sortBy, sorted, table } from './table.js';
 
 export const title = 'Services';
 
 const POLL_MS = 5000;
+const ERRORS_SHARE = 0.1; // of all requests since the start
 
 let account = null; // in the address
 let search = '';
@@ -26,8 +27,13 @@ const read = (path) => (account === null ? { answer: null, problem: null } : wat
 
 // --- the list
 
-function health({ instances, silent }) {
-    if (silent === 0) return state('ok');
+// A service that answers with many errors is not "ok".
+const failing = ({ requests, errors }) => errors > requests * ERRORS_SHARE
+    && h('span', { class: 'state warning' }, icon('warning'), `${percent(Math.min(100, errors / requests * 100))} errors`);
+
+function health(service) {
+    const { instances, silent } = service;
+    if (silent === 0) return failing(service) || state('ok');
     return h('span', { class: 'state silent' }, icon('silent'), silent === instances ? 'silent' : `${silent} of ${instances} silent`);
 }
 
@@ -47,7 +53,7 @@ const columns = [
     { key: 'instances', title: 'Instances', isNumber: true, value: (s) => s.instances, show: (s) => whole(s.instances) },
     { key: 'nodes', title: 'Nodes', isNumber: true, isLess: true, isOnPhone: true, value: (s) => s.nodes, show: (s) => whole(s.nodes) },
     ...statistics,
-    { key: 'since', title: 'Since', isLess: true, isOnPhone: true, value: (s) => s.since, show: (s) => ago(s.since) },
+    { key: 'since', title: 'Seen first', isLess: true, isOnPhone: true, value: (s) => s.since, show: (s) => ago(s.since) },
 ];
 
 function list(route) {
@@ -75,8 +81,8 @@ const endpointColumns = [
 
 function instanceCard(instance) {
     return h('section', { key: instance.id, class: 'card instance' },
-        h('h2', {}, h('code', {}, h('bdi', {}, instance.id)), state(instance.status), instance.version && h('span', { class: 'muted' }, 'version ', h('bdi', {}, instance.version)),
-            h('span', { class: 'muted' }, 'on ', linkToNode(instance.node.id, instance.node.name), `, since ${ago(instance.since)}`)),
+        h('h2', {}, h('code', {}, h('bdi', {}, instance.id)), (instance.status === 'ok' && failing(instance)) || state(instance.status), instance.version && h('span', { class: 'muted' }, 'version ', h('bdi', {}, instance.version)),
+            h('span', { class: 'muted' }, 'on ', linkToNode(instance.node.id, instance.node.name), `, seen first ${ago(instance.since)}`)),
         instance.status === 'silent' && h('p', { class: 'error caution' }, icon('silent'), 'It is subscribed, but did not answer when the lookup daemon asked for its statistics.'),
         instance.last_error && h('p', { class: 'error' }, icon('warning'), h('span', {}, 'Last error: ', h('bdi', {}, instance.last_error))),
         instance.endpoints?.length > 0 && table({ label: `Endpoints of ${instance.id}`, columns: endpointColumns, rows: instance.endpoints, sorting: {},
@@ -87,7 +93,7 @@ function one(route) {
     const { answer, problem, warning } = read(`services/${encodeURIComponent(route.name)}`);
     const instances = answer?.instances ?? null;
     return [
-        h('a', { class: 'back', href: addressOf('services', '', { account }) }, icon('back'), 'All services'),
+        backLink(addressOf('services', '', { account }), 'All services'),
         h('div', { class: 'heading' }, h('h1', {}, h('bdi', {}, route.name)), h('p', {}, instances !== null && plural(instances.length, 'instance')), accountField(route, account)),
         warning,
         instances === null ? note(problem ?? 'Reading its instances…') : instances.length === 0 ? note('This service is not running in this account.') : instances.map(instanceCard),

@@ -8,8 +8,8 @@ import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { plural, whole } from './format.js';
 import { stopListening, messagePanels } from './messages.js';
-import { addressOf, icon, note, searchField } from './parts.js';
-import { poll, watched } from './poll.js';
+import { addressOf, backLink, icon, note, searchField } from './parts.js';
+import { poll, watchedEvery } from './poll.js';
 import { subscribersCard } from './subscribers.js';
 
 export const title = 'Subjects';
@@ -233,7 +233,7 @@ const OFFERS_MAX = 5;
 
 const typedSubject = () => (/^[^\s.]+(\.[^\s.]+)*$/.test(search.trim()) ? search.trim() : null);
 const accountsPath = (subject) => `accounts?${new URLSearchParams({ subject })}`;
-const watchAccounts = watched((path) => get(path), { pauseMs: () => POLL_MS, isSmooth: true });
+const watchAccounts = watchedEvery(POLL_MS, { isSmooth: true });
 
 // The accounts in which somebody receives it, the present one first.
 const receiving = (answer) => (answer?.accounts ?? []).map(({ name }) => name).sort((a, b) => (b === account) - (a === account));
@@ -259,7 +259,7 @@ function offers() {
 function details(subject) {
     if (subject === '' || account === null) return h('section', { class: 'card details' }, note('Choose a subject to see its subscribers, to listen, and to publish.'));
     return h('section', { class: 'details' },
-        h('a', { class: 'back only-narrow', href: addressOf('subjects', '', { account }) }, icon('back'), 'All subjects'),
+        backLink(addressOf('subjects', '', { account }), 'All subjects', 'only-narrow'),
         subscribersCard(subject, account),
         messagePanels(subject, account));
 }
@@ -287,7 +287,7 @@ export function view(route) {
             searchField({ label: 'Search subjects', placeholder: 'Search, or type a subject', value: search, oninput: onSearch, onenter: openTyped })),
         total !== null && polling.warning(),
         total > SUBJECTS_MAX && h('p', { class: 'muted' }, `The first ${whole(SUBJECTS_MAX)} are shown. Type how a subject begins to find others.`),
-        h('div', { key: 'columns', class: `columns even ${name === '' ? 'no-choice' : 'has-choice'}` },
+        h('div', { key: 'columns', class: `columns ${name === '' ? 'no-choice' : 'has-choice'}` },
             h('section', { class: 'card list' }, account !== null && offers(), total === null ? note(error ?? 'Reading the subjects…')
                 : count === 0 ? note(search === '' ? 'Nobody subscribes to anything in this account.' : 'No subscription in this account matches this search.') : treeBox(name)),
             details(name)),

@@ -4,8 +4,8 @@ import { get } from './api.js';
 import { missingNodes } from './clients.js';
 import { h } from './dom.js';
 import { compareNames, plural, whole } from './format.js';
-import { addressOf, linkToClient, linkToNode, note } from './parts.js';
-import { watched } from './poll.js';
+import { addressOf, cardLinks, caution, linkToClient, linkToNode, note } from './parts.js';
+import { watched, watchedEvery } from './poll.js';
 
 const POLL_MS = 3000;
 const CLIENTS_POLL_MS = 5000;
@@ -17,8 +17,8 @@ const lookUp = (path) => get(path).catch((problem) => { if (problem.message === 
 
 // The daemon knows the subscriptions of nodes. For the clients it has to ask the nodes, which may take longer.
 const watchNodes = watched(lookUp, { pauseMs: () => POLL_MS });
-const watchClients = watched((path) => get(path), { pauseMs: () => CLIENTS_POLL_MS });
-const watchAccounts = watched((path) => get(path), { pauseMs: () => CLIENTS_POLL_MS });
+const watchClients = watchedEvery(CLIENTS_POLL_MS);
+const watchAccounts = watchedEvery(CLIENTS_POLL_MS);
 
 function names(clients, subject, queue) {
     const found = clients.filter((client) => client.subscriptions_list.some((one) => one.subject === subject && one.queue === queue))
@@ -29,7 +29,7 @@ function names(clients, subject, queue) {
 
 const subscribers = ({ subject, plain, queues }, clients) => [
     plain && h('li', { key: 'plain' }, 'subscribers', names(clients, subject, '')),
-    queues.map(({ name, members }) => h('li', { key: `queue ${name}` }, 'queue group ', h('bdi', {}, name), members > 1 && ` × ${whole(members)}`, names(clients, subject, name))),
+    queues.map(({ name, members }) => h('li', { key: `queue ${name}` }, 'queue group ', h('bdi', {}, name), members > 1 && `\u00a0×\u00a0${whole(members)}`, names(clients, subject, name))),
 ];
 
 const nodeItem = (node, clients) => h('li', { key: node.id },
@@ -51,9 +51,9 @@ export function subscribersCard(subject, account) {
     const byNode = Map.groupBy(clients.answer?.clients ?? [], (client) => client.node_id);
     return h('div', { class: 'card subscribers' },
         h('h2', { class: 'subject' }, h('bdi', {}, subject),
-            clients.answer?.total > 0 && h('span', { class: 'links' }, h('a', { href: addressOf('clients', '', { account, subject }) }, plural(clients.answer.total, 'client')))),
+            clients.answer?.total > 0 && cardLinks([plural(clients.answer.total, 'client'), addressOf('clients', '', { account, subject })])),
         warning || clients.warning,
-        clients.answer !== null ? missingNodes(clients.answer) : clients.problem !== null && h('p', { class: 'error caution' }, `The names of the clients are missing. ${clients.problem}`),
+        clients.answer !== null ? missingNodes(clients.answer) : clients.problem !== null && caution(`The names of the clients are missing. ${clients.problem}`),
         answer === null ? note(problem ?? 'Asking the lookup daemon…') : answer.nodes.length === 0 ? nobody(subject, account)
             : h('ul', { class: 'interest', 'aria-label': 'Nodes with subscribers' },
                 answer.nodes.toSorted((a, b) => compareNames(a.name, b.name)).map((node) => nodeItem(node, byNode.get(node.id) ?? []))));

@@ -6,7 +6,7 @@ import { nodeOf } from './client.js';
 import { cluster, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { plural, short, size } from './format.js';
-import { linkTo, linkToClient, linkToNode, note, selectField } from './parts.js';
+import { linkTo, linkToClient, linkToNode, note, segments } from './parts.js';
 import { watched } from './poll.js';
 import { table } from './table.js';
 
@@ -20,8 +20,8 @@ const watch = watched((path) => get(path), { pauseMs: () => Math.max(POLL_MS, cl
 
 const accountOf = (row) => row.account !== GLOBAL_ACCOUNT && row.account;
 
-const cell = (link, ...details) => [h('span', { class: 'main' }, link),
-    h('span', { class: 'sub' }, details.filter(Boolean).map((text, i) => [i > 0 && ' · ', h('bdi', {}, text)]))];
+const cell = (link, ...details) => h('span', { class: 'talker' }, h('span', { class: 'main' }, link),
+    h('span', { class: 'sub' }, details.filter(Boolean).map((text, i) => [i > 0 && ' · ', h('bdi', {}, text)])));
 
 // Nodes cut long subjects.
 const subject = (row) => cell(row.subject.endsWith('...') ? h('bdi', {}, row.subject) : linkTo('subjects', row.subject, { account: row.account }),
@@ -30,27 +30,22 @@ const subject = (row) => cell(row.subject.endsWith('...') ? h('bdi', {}, row.sub
 const sender = (row) => (row.kind === 'Client' ? cell(linkToClient(row.node_id, row.cid, row.name), accountOf(row), `on ${nodeOf(row)}`)
     : cell(linkToNode(row.node_id, row.name || row.ip), 'leaf node', accountOf(row), `on ${nodeOf(row)}`));
 
-function list(label, title, show, rows) {
-    const rate = (row) => row[`${sort}_rate`];
-    const top = Math.max(...rows.map(rate)) || 1;
-    const figure = (key, format) => (row) => (key !== sort ? format(row[`${key}_rate`]) : h('span', { class: 'meter' },
-        h('span', { class: 'bar', 'aria-hidden': 'true' }, h('span', { style: { width: `${rate(row) / top * 100}%` } })), format(rate(row))));
-    const columns = [{ key: 'name', title, show }, { key: 'msgs', title: 'Messages/s', isNumber: true, show: figure('msgs', short) },
-        { key: 'bytes', title: 'Data/s', isNumber: true, show: figure('bytes', size) }];
-    return h('div', {}, h('h3', { class: 'only-narrow' }, label),
-        table({ label, columns, rows, sorting: {}, keyOf: (row) => `${row.account} ${row.subject} ${row.node_id} ${row.cid}` }));
-}
+const FIGURES = [{ key: 'msgs', title: 'Messages/s', isNumber: true, show: (row) => short(row.msgs_rate) },
+    { key: 'bytes', title: 'Data/s', isNumber: true, show: (row) => size(row.bytes_rate) }];
+
+const list = (label, title, show, rows) => table({ label, columns: [{ key: 'name', title, show }, ...FIGURES], rows, sorting: {},
+    keyOf: (row) => `${row.account} ${row.subject} ${row.node_id} ${row.cid}` });
 
 export function talkersCard() {
     if (cluster.nodes.length === 0) return null;
     const { answer, problem, warning } = watch(`traffic?recent=true&limit=${LIMIT}&sort=${sort}`);
     const missing = answer === null ? 0 : answer.missing_nodes.length + answer.disabled_nodes;
     return h('section', { key: 'talkers', class: 'card talkers' },
-        h('h2', {}, 'Top talkers', h('span', { class: 'muted' }, 'published in the last seconds'),
-            selectField({ label: 'By', value: sort, options: [['msgs', 'Messages'], ['bytes', 'Data']], onchange: (key) => { sort = key; redraw(); } })),
+        h('h2', {}, 'Top talkers',
+            segments({ label: 'Order of the top talkers', value: sort, options: [['msgs', 'Messages'], ['bytes', 'Data']], onchange: (key) => { sort = key; redraw(); } })),
         warning,
         answer === null ? note(problem ?? 'Asking the nodes…')
-            : answer.subjects.length === 0 ? note(missing < cluster.nodes.length ? 'Nobody publishes.' : 'No node reports its traffic.')
+            : answer.subjects.length === 0 ? note(missing < cluster.nodes.length ? 'Nobody has published in the last seconds.' : 'No node reports its traffic.')
                 : h('div', { class: 'sides' }, list('Top subjects', 'Subject', subject, answer.subjects), list('Top clients', 'Client', sender, answer.clients)),
         missing > 0 && h('p', { class: 'legend' }, `Without ${plural(missing, 'node')}: nats-servers, nodes with no_traffic_stats, or nodes that did not answer.`));
 }

@@ -65,6 +65,16 @@ test('services start with an account that has some, and the search field stays i
     await page.sees(/Last error: .*out of stock/, '.instance');
 });
 
+test('service with many errors is not shown as ok', async () => {
+    await page.evaluate(() => {
+        const { fetch } = window;
+        const answer = JSON.stringify({ services: [{ name: 'pay', instances: 1, silent: 0, nodes: 1, requests: 30, errors: 20 }] });
+        window.fetch = async (url, options) => (String(url).includes('/services?account=FAILING') ? new Response(answer) : fetch(url, options));
+    });
+    await page.goTo('services?account=FAILING');
+    await page.sees(/pay\s+67% errors/, 'tbody');
+});
+
 test('request shows the reply with its headers, errors of services, and that nobody responds', async () => {
     await page.goTo('subjects/stock.level?account=STORE');
     await logInAtNodes('store');
@@ -140,7 +150,7 @@ test('failed request keeps the rows, and says that they are old', async () => {
         const { fetch } = window;
         window.fetch = async (url, options) => (String(url).includes('/clients?') ? new Response('{"message":"TOO_MANY_REQUESTS"}', { status: 503 }) : fetch(url, options));
     });
-    await choose('First', 'Oldest connection');
+    await choose('Sort by', 'Oldest connection');
     await page.sees(/These figures are \d+ s old\. The lookup daemon is waiting/, '.old');
     await page.sees('flood', 'tbody');
 });

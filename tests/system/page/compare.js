@@ -48,7 +48,7 @@ const ofCharts = (nodes) => ({
     ...nodes.length > 1 ? { 'Between nodes': rateOf(nodes, 'routes', 'in_msgs') }
         : { 'Between nodes in': rateOf(nodes, 'routes', 'in_msgs'), 'Between nodes out': rateOf(nodes, 'routes', 'out_msgs') },
     Clients: exactly(sum(nodes, ({ varz }) => varz.connections)),
-    Processor: processorOf(nodes),
+    CPU: processorOf(nodes),
     Memory: about(sum(nodes, ({ varz }) => varz.mem)),
 });
 
@@ -79,7 +79,7 @@ const ofPicture = (node) => ({ [`${node.name} circle`]: bothWays(node, 'connecti
 
 const ofBusiest = (nodes) => ({
     'by messages': about(Math.max(...nodes.map((node) => bothWays(node, 'connections').value))),
-    'by processor': about(Math.max(...nodes.map(({ varz }) => varz.cpu)), 1),
+    'by CPU': about(Math.max(...nodes.map(({ varz }) => varz.cpu)), 1),
     'by clients': exactly(Math.max(...nodes.map(({ varz }) => varz.connections))),
 });
 

@@ -67,6 +67,20 @@ test('problems of every kind are shown, with the text of the daemon', async () =
     await page.sees(/eu-1-a\s+It reports no load\.[^]*eu-1-b\s+It is new\./, '.problems');
 });
 
+test('nodes with the same problem share a line, and the top talkers stay on the screen', async () => {
+    const page = await browser.look(daemon);
+    await page.evaluate(() => {
+        const problems = Array.from({ length: 30 }, (_, i) => ({ severity: 'warning', kind: 'no_load', node: `n${i}`, node_id: `n${i}`, text: 'It reports no load.' }));
+        const { fetch } = window;
+        window.fetch = async (url, options) => (String(url).endsWith('/problems') ? new Response(JSON.stringify({ problems })) : fetch(url, options));
+    });
+    await page.sees(/30 nodes\s+It reports no load\. n0, n1, n2, n3 and 26 more/, '.problems');
+    await has(page, 2, '.talkers table');
+    assert.ok(await page.evaluate(() => document.querySelector('.talkers').getBoundingClientRect().bottom < innerHeight));
+    await page.press('Show each');
+    await has(page, 31, '.problems li');
+});
+
 test('node with a problem does not look healthy', async () => {
     const page = await browser.look(daemon, 'nodes');
     await page.evaluate((id) => {

@@ -15,8 +15,8 @@ const { startScene } = require('./scene');
 const FOLDER = path.join(__dirname, '../../../docs/images');
 
 const PICTURES = [
-    { name: 'overview', view: '', width: 1420, height: 1160 },
-    { name: 'overview-dark', view: '', width: 1420, height: 1160, theme: 'dark' },
+    { name: 'overview', view: '', width: 1420, height: 1240 },
+    { name: 'overview-dark', view: '', width: 1420, height: 1240, theme: 'dark' },
     { name: 'subjects', view: 'subjects/orders.%3E', width: 1420, height: 880, prepare: listen },
     { name: 'services', view: 'services', width: 1420, height: 300, prepare: (page) => page.sees(/\d,\d{3}/, 'tbody') },
 ];
