@@ -4,6 +4,7 @@
 
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
+import { timeOfDay } from './format.js';
 import { chooseSpan, SAMPLES, SPANS } from './history.js';
 import { segments } from './parts.js';
 
@@ -17,7 +18,6 @@ window.addEventListener('hashchange', () => { pointed = null; }); // a chart tha
 
 // --- time
 
-const clock = (ms, length) => new Date(ms).toTimeString().slice(0, length);
 const left = (index) => ({ left: `${(index / LAST * 100).toFixed(2)}%` });
 
 // <history> is from historyOf(), and <events> are { at, text, isBad }. Returns what the charts of a view have in common.
@@ -62,7 +62,7 @@ function lineOf(values, top, isArea) {
 // --- the chosen moment
 
 function eventsAt({ marks }, index) {
-    const texts = (marks.get(index) ?? []).map(({ at, text }) => `${clock(at, 8)} ${text}`);
+    const texts = (marks.get(index) ?? []).map(({ at, text }) => `${timeOfDay(at)} ${text}`);
     return texts.length > LISTED_MAX ? [...texts.slice(0, LISTED_MAX - 1), `and ${texts.length - LISTED_MAX + 1} more`] : texts;
 }
 
@@ -96,7 +96,7 @@ export function chartCard({ title, unit = '', series, format, note, time, base =
     const top = roundUp(Math.max(...series.flatMap(({ values }) => values), 0), base);
     const isEmpty = series.every(({ values }) => values.every((value) => value === null));
     const index = time.chosen();
-    const moment = index === null ? null : clock(time.msOf(index), 8);
+    const moment = index === null ? null : timeOfDay(time.msOf(index));
     const valueOf = ({ values, now }) => format(index === null ? now : values[index]);
     const events = eventsAt(time, index);
     const spoken = [moment ?? 'now', ...series.map((one) => `${valueOf(one)}${unit} ${one.name ?? ''}`.trim()), ...events].join(', ');
@@ -112,6 +112,6 @@ export function chartCard({ title, unit = '', series, format, note, time, base =
                 series.map(({ values }, i) => h('path', { class: `line series-${i + 1}`, d: lineOf(values, top, false) })),
                 index !== null && h('path', { class: 'pointer', d: `M${index} 0V${HEIGHT}` })),
             [...time.marks].map(([at, marked]) => h('span', { class: marked.some(({ isBad }) => isBad) ? 'mark bad' : 'mark', style: left(at) }))),
-        h('div', { class: 'x-axis', 'aria-hidden': 'true' }, time.ticks.map((tick) => h('span', { class: tick.isMinor ? 'minor' : null, style: left(tick.index) }, clock(tick.ms, 5)))),
+        h('div', { class: 'x-axis', 'aria-hidden': 'true' }, time.ticks.map((tick) => h('span', { class: tick.isMinor ? 'minor' : null, style: left(tick.index) }, timeOfDay(tick.ms).slice(0, 5)))),
         pointed?.title === title && events.length > 0 && h('ul', { class: 'marked' }, events.map((text) => h('li', {}, text))));
 }

@@ -2,7 +2,7 @@
 
 import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
-import { ago, plural } from './format.js';
+import { ago, plural, timeOfDay } from './format.js';
 import { readEvents } from './incidents.js';
 import { cardLinks, errorLine, icon, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
 import { poll } from './poll.js';
@@ -21,7 +21,6 @@ const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['
 
 // --- one event
 
-const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
 
 function sentence({ node, client, what }) {
@@ -67,7 +66,7 @@ function ask(changes, delayMs) {
 }
 
 const row = (event) => h('li', { key: event.key, class: `event ${event.severity}` },
-    h('time', { class: 'clock', datetime: event.at, title: event.at }, timeOfDay.format(new Date(event.at))), icon(event.severity),
+    h('time', { class: 'clock', datetime: event.at, title: event.at }, timeOfDay(event.at)), icon(event.severity),
     h('span', { class: 'text' }, sentence(event), event.client !== null && details(event.client)), h('span', { class: 'ago' }, ago(event.at)));
 
 const days = () => [...Map.groupBy(list.events, (event) => day.format(new Date(event.at)))].map(([name, events]) =>
@@ -87,6 +86,6 @@ export const view = () => [
         selectField({ label: 'Time', value: query.since, options: TIMES, onchange: (since) => ask({ since }) })),
     problem !== null && errorLine(problem),
     content(),
-    h('p', { key: 'about', class: 'about' }, `Times are in your time zone, ${timeOfDay.resolvedOptions().timeZone}.`, cluster.incidents?.saved === false
+    h('p', { key: 'about', class: 'about' }, `Times are in your time zone, ${day.resolvedOptions().timeZone}.`, cluster.incidents?.saved === false
         && [' This lookup daemon does not save events: see its option ', h('code', {}, 'incidents_file'), '.']),
 ];

@@ -73,3 +73,6 @@ export function shorten(text, length) {
 }
 
 export const plural = (count, one, many = `${one}s`) => `${whole(count)} ${count === 1 ? one : many}`;
+
+// "22:05:09", in the time zone of the browser.
+export const timeOfDay = (time) => new Date(time).toTimeString().slice(0, 8);

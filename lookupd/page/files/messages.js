@@ -5,7 +5,7 @@ import { GLOBAL_ACCOUNT } from './accounts.js';
 import { explain, get, open, post } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
-import { plural, size, whole } from './format.js';
+import { plural, size, timeOfDay, whole } from './format.js';
 import { addressOf, errorLine, icon, note } from './parts.js';
 
 const SHOWN_MAX = 200;
@@ -95,7 +95,7 @@ const payload = (message) => (message.payload === '' ? h('em', {}, 'empty') : me
 
 function messageRow(message) {
     return h('li', { key: message.number },
-        h('div', {}, h('strong', {}, h('bdi', {}, message.subject)), h('span', { class: 'muted' }, `${message.at.toLocaleTimeString()} · ${size(message.size)}${message.reply ? ' · expects a reply' : ''}`)),
+        h('div', {}, h('strong', {}, h('bdi', {}, message.subject)), h('span', { class: 'muted' }, `${timeOfDay(message.at)} · ${size(message.size)}${message.reply ? ' · expects a reply' : ''}`)),
         message.headers?.length > 0 && h('div', { class: 'headers muted' }, message.headers.map(([name, value]) => h('div', {}, h('bdi', {}, name), ': ', h('bdi', {}, value)))),
         h('pre', {}, payload(message), message.truncated && '…'));
 }
