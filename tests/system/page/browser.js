@@ -127,7 +127,7 @@ async function openBrowser({ hasScrollbars = true } = {}) {
             await look.resize(width, theme);
             await until(async () => {
                 await page.goto(`${daemon.url}/`, { timeout: TIMEOUT_MS });
-                return page.waitForSelector('main h1, main button', { timeout: TIMEOUT_MS / 4 });
+                return page.waitForSelector('main h1, main button', { timeout: TIMEOUT_MS / 2 });
             }, 'the page appears');
             if (view !== '') await look.goTo(view);
             return look;

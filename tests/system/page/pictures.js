@@ -15,11 +15,18 @@ const { startScene } = require('./scene');
 const FOLDER = path.join(__dirname, '../../../docs/images');
 
 const PICTURES = [
-    { name: 'overview', view: '', width: 1420, height: 1240 },
-    { name: 'overview-dark', view: '', width: 1420, height: 1240, theme: 'dark' },
+    { name: 'overview', view: '', width: 1420, height: 1204, prepare: showTraffic },
+    { name: 'overview-dark', view: '', width: 1420, height: 1204, theme: 'dark', prepare: showTraffic },
     { name: 'subjects', view: 'subjects/orders.%3E', width: 1420, height: 880, prepare: listen },
     { name: 'services', view: 'services', width: 1420, height: 300, prepare: (page) => page.sees(/\d,\d{3}/, 'tbody') },
 ];
+
+// The widths of the lines need two answers of the nodes.
+async function showTraffic(page) {
+    await page.sees('is draining', '.problems');
+    await page.sees(/leaf node · \d/, '.picture');
+    await page.page.waitForSelector('.link.route:not([stroke-width="1.0"])');
+}
 
 async function listen(page) {
     await page.press('Start');
