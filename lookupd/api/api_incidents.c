@@ -101,7 +101,7 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
         [INCIDENT_RETURNED] = "is back",
         [INCIDENT_REPLACED] = "was replaced: the cluster has as many nodes as before",
         [INCIDENT_DISMISSED] = "was dismissed",
-        [INCIDENT_DRAINED] = "was drained",
+        [INCIDENT_DRAINED] = "began to drain",
         [INCIDENT_UNDRAINED] = "was undrained",
         [INCIDENT_CUT_OFF] = "was cut off",
     };
@@ -111,10 +111,10 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
     if (incident->kind == INCIDENT_LOST)
         reason = strcmp(reason, "silent") == 0 ? "it stopped answering"
                                                : "it disconnected without notice";
-    if (by[0] != '\0')
+    if (incident->kind == INCIDENT_DRAINED) /* also by a signal, when it stops */
+        snprintf(out, WORDS_SIZE, "%s%s%s", words[incident->kind], by[0] ? ", asked by " : "", by);
+    else if (by[0] != '\0')
         snprintf(out, WORDS_SIZE, "%s by %s", words[incident->kind], by);
-    else if (incident->kind == INCIDENT_DRAINED) /* also by a signal, when it stops */
-        snprintf(out, WORDS_SIZE, "began to drain");
     else
         snprintf(out, WORDS_SIZE, "%s%s%s", words[incident->kind], reason[0] ? ": " : "", reason);
 }

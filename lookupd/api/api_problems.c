@@ -116,19 +116,21 @@ static void check_state(struct problems *problems, const struct member *m)
                      m->state_since_wall_ns != 0 ? m->state_since_wall_ns : m->since_wall_ns);
 
     if (member_state(problems->registry, m) == MEMBER_DRAINING)
-        add_problem(problems, &problem, "The node is draining: it gets no new clients.");
+        add_problem(problems, &problem, "The node is draining: no new clients are sent to it.");
 }
 
 static void check_load(struct problems *problems, const struct member *m)
 {
     const struct problem problem = node_problem(m, "no_load", m->since_wall_ns);
+    char text[SUBJECTS_ACCOUNT_MAX + 192];
 
-    if (member_lacks_load(m)) {
-        add_problem(
-            problems, &problem,
-            "The node does not report its load. Set system_account of this lookup daemon to "
-            "the same value as on the node.");
-    }
+    if (!member_lacks_load(m))
+        return;
+    snprintf(text, sizeof text,
+             "Clients, routes and load of the node are unknown. This lookup daemon has "
+             "system_account \"%s\": set it to the same value as on the node.",
+             problems->registry->options->system_account);
+    add_problem(problems, &problem, text);
 }
 
 /* Finds the node's slow consumers among the incidents. Returns their number. */

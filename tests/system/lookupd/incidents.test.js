@@ -23,7 +23,7 @@ test('incidents survive a restart, and a daemon that was down learns them from a
     await until(async () => (await first.tombstones()).length === 1, 'b is lost');
     await cutOffSlowConsumer(a, 'mailer');
     await first.post('/nodes/a/drain');
-    const story = ['a joined', 'b joined', 'b was lost: it disconnected without notice', 'mailer was cut off: Slow Consumer (Pending Bytes)', 'a was drained by admin'];
+    const story = ['a joined', 'b joined', 'b was lost: it disconnected without notice', 'mailer was cut off: Slow Consumer (Pending Bytes)', 'a began to drain, asked by admin'];
     await until(async () => (await storyOf(first)).includes(story[4]), 'a is drained');
     await first.stop();
     await (await first.start()).isUp();

@@ -129,6 +129,9 @@ Test(api_problems, node_with_another_system_account)
     expect_answer("/problems", 200, "{\"problems\":[]}");
     pass(1);
     expect_part("/problems", "problems.0.kind", "\"no_load\"");
+    expect_part("/problems", "problems.0.text",
+                "\"Clients, routes and load of the node are unknown. This lookup daemon has "
+                "system_account \\\"$SYS\\\": set it to the same value as on the node.\"");
     expect_part("/problems", "problems.0.since", "\"2026-11-30T22:55:26.123Z\"");
     pass(60);
     cr_expect(member_of(a)->has_no_load);

@@ -181,7 +181,8 @@ Test(incidents, drains_are_listed_with_their_user_the_latest_first)
         pass(1);
     }
     expect_part("/incidents", "incidents.0.text", "\"was undrained by ann\"");
-    expect_part("/incidents?limit=1&offset=1", "incidents.0.text", "\"was drained by ann\"");
+    expect_part("/incidents?limit=1&offset=1", "incidents.0.text",
+                "\"began to drain, asked by ann\"");
     restart_daemon();
     expect_part("/incidents", "total", "4");
     expect_part("/incidents?kind=drained,node.lost", "total", "2");
