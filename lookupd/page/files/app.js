@@ -116,6 +116,7 @@ function onKey(event) {
     if (field === null) return;
     event.preventDefault();
     field.focus();
+    field.select();
 }
 
 onChange(draw);

@@ -117,7 +117,7 @@ function withoutSubscribers(client) {
     const { answer } = watchTraffic(`traffic?${new URLSearchParams({ node: client.node_id, account: client.account, limit: 400 })}`);
     const rows = (answer?.no_subscribers ?? []).filter((row) => row.cid === client.cid || (row.name !== '' && row.name === client.name && row.ip === client.ip));
     const columns = [subjectColumn(client.account), { key: 'msgs', title: 'Messages', isNumber: true, show: (row) => short(row.msgs) }];
-    return rows.length > 0 && h('section', { class: 'card unheard' }, h('h2', {}, 'Sent, but nobody subscribes', h('span', { class: 'muted' }, `in the last ${duration(answer.seconds)}`)),
+    return rows.length > 0 && h('section', { class: 'card unheard' }, h('h2', {}, 'Sent, but nobody subscribes', h('span', { class: 'muted' }, `in the last ${whole(answer.seconds)} s`)),
         table({ label: 'Messages without subscribers', columns: columns.map(({ value, ...column }) => column), rows: rows.slice(0, 20), sorting: {}, keyOf: (row) => `${row.cid} ${row.subject}` }));
 }
 

@@ -22,6 +22,7 @@ const POLL_MS = 3000;
 const STATES = [['', 'Open'], ['closed', 'Closed'], ['all', 'All']];
 const SORTS = [['pending', 'Most waiting data'], ['sent', 'Most messages sent'], ['msgs', 'Most messages received'], ['subs', 'Most subscriptions'],
     ['connected', 'Oldest connection']];
+const SORTED_COLUMNS = { pending: 'pending', sent: 'in', msgs: 'out', subs: 'subs', connected: 'since', closed: 'reason' };
 
 let search = '';
 let offset = 0;
@@ -53,16 +54,22 @@ const columns = [
     { key: 'since', title: 'Connected', isLess: true, show: (c) => ago(c.connected) },
 ];
 
-function clientTable(rows, ...hidden) {
+// With <filters>, a click on a heading chooses the order.
+function clientTable(rows, { hidden = [], filters }) {
     hidden.push(...(rows.some((c) => c.closed) ? ['rtt', 'library'] : ['reason']));
     hidden.push(...(rows.some((c) => c.slow_rule) ? ['rtt', 'library'] : ['rule']));
-    return table({ label: 'Clients', columns: columns.filter(({ key }) => !hidden.includes(key)), rows, sorting: {}, keyOf: (c) => `${c.node_id} ${c.cid}` });
+    const shown = columns.filter(({ key }) => !hidden.includes(key)).map((column) => {
+        const [sort] = (filters && sortsOf(filters.state).find(([key]) => SORTED_COLUMNS[key] === column.key)) ?? [];
+        return { ...column, onchoose: sort && (() => { location.hash = addressOf('clients', '', { ...filters, sort }); }) };
+    });
+    const sorting = filters ? { key: SORTED_COLUMNS[sortOf(filters)], isDown: true } : {};
+    return table({ label: 'Clients', columns: shown, rows, sorting, keyOf: (c) => `${c.node_id} ${c.cid}` });
 }
 
 const some = (names) => names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${whole(names.length - NAMES_MAX)} more` : '');
 
 export const missingNodes = (answer) => [
-    answer.missing_nodes.length > 0 && caution(`No answer in time from ${some(answer.missing_nodes)}: clients there are missing.`),
+    answer.missing_nodes.length > 0 && caution(`No answer in time from ${some(answer.missing_nodes.toSorted(compareNames))}: clients there are missing.`),
     answer.incomplete_nodes.length > 0 && caution(`${some(answer.incomplete_nodes)}: too many clients to search them all.`),
 ];
 
@@ -75,7 +82,9 @@ export function clientsCard(node) {
         h('h2', {}, 'Clients', cardLinks(link(answer?.total > CARD_LIMIT ? `All ${whole(answer.total)} clients` : 'All clients'), link('Closed clients', 'closed'))),
         warning,
         answer === null ? note(problem ?? 'Asking the node…') : [missingNodes(answer),
-            answer.clients.length > 0 ? clientTable(answer.clients, 'node') : answer.missing_nodes.length === 0 && note('No client is connected.')]);
+            answer.clients.length > 0 ? clientTable(answer.clients, { hidden: ['node'] }) : answer.missing_nodes.length === 0 && note('No client is connected.'),
+            answer.total > answer.clients.length && h('p', { class: 'legend' },
+                h('a', { href: addressOf('clients', '', { node }) }, `and ${whole(answer.total - answer.clients.length)} more`))]);
 }
 
 // --- the list
@@ -112,14 +121,16 @@ function list(query) {
     shownQuery = String(query);
     const filters = readFilters(query);
     const { answer, problem, warning } = watch(`clients?${new URLSearchParams({ ...filters, sort: sortOf(filters), search, limit: LIMIT, offset })}`);
-    const none = search !== '' ? 'No client matches this search.' : shownQuery !== '' ? 'No client matches these filters.' : 'No client is connected.';
+    const isPartial = answer?.missing_nodes.length > 0;
+    const count = answer && (!isPartial ? plural(answer.total, 'client') : answer.total > 0 ? `at least ${plural(answer.total, 'client')}` : 'number unknown');
+    const none = isPartial ? 'It is unknown which clients these nodes have.' : search !== '' ? 'No client matches this search.' : shownQuery !== '' ? 'No client matches these filters.' : 'No client is connected.';
     return [
-        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Clients'), h('p', {}, answer && plural(answer.total, 'client')),
+        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Clients'), h('p', {}, count),
             searchField({ label: 'Search clients', placeholder: 'Name, user or address', value: search, oninput: (text) => { search = text; offset = 0; redraw(); } })),
         filterFields(filters, answer?.clients ?? []),
         warning,
         answer === null ? note(problem ?? 'Asking the nodes…')
-            : [missingNodes(answer), answer.clients.length === 0 ? note(none) : clientTable(answer.clients), pages(answer)],
+            : [missingNodes(answer), answer.clients.length === 0 ? note(none) : clientTable(answer.clients, { filters }), pages(answer)],
     ];
 }
 

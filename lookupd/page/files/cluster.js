@@ -9,7 +9,7 @@
 // When the daemon does not answer, the page keeps what it has, says so, and tries again every second.
 
 import { get, onPost } from './api.js';
-import { compareNames, isolate } from './format.js';
+import { compareNames, isolate, plural, whole } from './format.js';
 import { readLatestEvents } from './incidents.js';
 
 const POLL_MS = 2000;
@@ -88,6 +88,12 @@ export const clientMessages = ({ rates }) => rates && rates.in_client_msgs + rat
 
 // The problems of a node, the worst first. That it drains is its state.
 export const problemsOf = (node) => cluster.problems.filter((problem) => problem.node_id === node.id && problem.kind !== 'node_draining');
+
+// "4 nodes", or "4 of 5 nodes" while one is lost.
+export function nodeCount() {
+    const lost = cluster.tombstones.filter(({ missing }) => missing).length;
+    return `${lost > 0 ? `${whole(cluster.nodes.length)} of ` : ''}${plural(cluster.nodes.length + lost, 'node')}`;
+}
 
 export function sumOf(read) {
     let sum = null;

@@ -57,7 +57,11 @@ const polling = poll(() => readEvents(query), (answer, text) => {
 });
 
 export const enter = () => polling.start();
-export const leave = polling.stop;
+
+export function leave() {
+    polling.stop();
+    if (query.search !== '') [query.search, query.offset, list] = ['', 0, null];
+}
 
 function ask(changes, delayMs) {
     Object.assign(query, { offset: 0 }, changes);

@@ -20,7 +20,7 @@ const field = (label, value, oninput, properties = {}) => h('label', { class: 'f
 const isRefusedLogin = (error) => error.message === 'REFUSED_BY_NODE' && /^Authorization/i.test(error.text);
 
 function explainVisit(error) {
-    if (isRefusedLogin(error)) return `The node refuses the login (${error.text}). Enter a user of the nodes under “Credentials”.`;
+    if (isRefusedLogin(error)) return `The node refuses the login (${error.text}). Enter a client’s user and password under “Credentials”.`;
     if (error.message === 'NO_RESPONDERS') return 'No responders: nobody subscribes to this subject in the account of your credentials.';
     if (error.message === 'NO_REPLY') return `Timeout: no reply within ${TIMEOUT_S} s, although somebody subscribes to this subject.`;
     return explain(error);
@@ -173,7 +173,7 @@ function publishPanel(subject) {
 const credentialsPanel = (account) => h('details', { class: 'card credentials', open: account !== GLOBAL_ACCOUNT },
     h('summary', {}, 'Credentials', h('bdi', { class: 'muted' }, credentials.user || (credentials.token ? 'token' : 'none'))),
     h('form', { onsubmit: (event) => event.preventDefault() },
-        h('p', { class: 'muted' }, 'A user of the nodes, to listen and send with. This page forgets it when it is closed.'),
+        h('p', { class: 'muted' }, 'To listen and send, log in as a client would. This page forgets the login when it is closed.'),
         h('div', { class: 'fields' },
             field('User', credentials.user, (value) => { credentials.user = value; redraw(); }),
             field('Password', credentials.password, (value) => { credentials.password = value; }, { type: 'password' }),

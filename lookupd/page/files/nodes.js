@@ -1,15 +1,16 @@
 // nodes: all nodes in a table, and a page for each, where an operator can drain it.
 
-import { explain, get, post } from './api.js';
+import { explain, get } from './api.js';
 import { clientsCard } from './clients.js';
-import { cluster, fullName, hasSeveralClusters, problemsOf, redraw, refresh } from './cluster.js';
+import { cluster, fullName, hasSeveralClusters, nodeCount, problemsOf, redraw } from './cluster.js';
 import { h } from './dom.js';
+import { drainButton, drainError, drainState } from './drain.js';
 import { latestEvents } from './events.js';
 import { busiest, charts } from './figures.js';
 import { ago, duration, isolate, percent, plural, short, size, version, whole } from './format.js';
 import { leafnodeCard } from './leafnodes.js';
 import { formerNode, goneNodes } from './lost.js';
-import { announce, backLink, confirm, errorLine, facts, icon, linkToNode, note, searchField, state } from './parts.js';
+import { backLink, facts, icon, linkToNode, note, searchField, state } from './parts.js';
 import { clientsOf, problemList } from './problems.js';
 import { routeCard } from './routes.js';
 import { sortBy, sorted, table } from './table.js';
@@ -21,6 +22,10 @@ export const title = 'Nodes';
 let search = '';
 const sorting = sortBy('name');
 
+export function leave() {
+    search = '';
+}
+
 const uptime = (node) => (node.load?.started ? (Date.now() - Date.parse(node.load.started)) / 1000 : null);
 
 const perSecond = (rate) => (rate === null || rate === undefined ? '–' : `${short(rate)}/s`);
@@ -29,6 +34,7 @@ const routeMessages = ({ rates }) => rates && rates.in_route_msgs + rates.out_ro
 // A node with a problem is not simply "up".
 function condition(node) {
     const [problem] = problemsOf(node);
+    if (node.state === 'draining') return drainState(node);
     if (problem === undefined) return state(node.state);
     return h('span', { class: `state ${problem.severity}` }, icon(problem.severity), node.state === 'up' ? 'problem' : `${node.state}, problem`);
 }
@@ -47,6 +53,7 @@ const columns = [
     { key: 'slow', title: 'Slow', isNumber: true, isLess: true, value: (node) => node.load?.slow_consumers, show: (node) => whole(node.load?.slow_consumers) },
     { key: 'version', title: 'Version', isLess: true, value: (node) => node.version, show: (node) => `${node.kind === 'nats-server' ? 'nats-server ' : ''}${version(node.version)}` },
     { key: 'uptime', title: 'Uptime', isNumber: true, isLess: true, isOnPhone: true, value: uptime, show: (node) => duration(uptime(node)) },
+    { key: 'action', title: 'Action', show: (node) => drainButton(node, true) },
 ];
 
 function meter(cpu) {
@@ -66,40 +73,15 @@ function list() {
     const shown = shownColumns();
     return [
         h('div', { class: 'heading' }, h('h1', {}, 'Nodes'),
-            h('p', {}, rows.length === cluster.nodes.length ? plural(rows.length, 'node') : `${rows.length} of ${plural(cluster.nodes.length, 'node')}`),
+            h('p', {}, rows.length === cluster.nodes.length ? nodeCount() : `${rows.length} of ${plural(cluster.nodes.length, 'node')}`),
             searchField({ label: 'Search nodes', placeholder: 'Name, zone, state, address', value: search, oninput: (text) => { search = text; redraw(); } })),
         goneNodes(true),
+        drainError(cluster.nodes),
         busiest(),
         rows.length === 0 ? note(cluster.nodes.length === 0 ? 'No node is registered.' : 'No node matches this search.')
             : table({ label: 'Nodes', columns: shown, rows: sorted(rows, shown, sorting), sorting, keyOf: (node) => node.id }),
         goneNodes(false),
     ];
-}
-
-// --- drain and undrain
-
-let action = null; // { id, isRunning, error }
-
-async function change(node, name) {
-    if (action?.id === node.id && action.isRunning) return;
-    const clients = node.load === null ? 'Its clients' : `Its ${plural(node.load.connections, 'client')}`;
-    const isAgreed = await confirm(name === 'drain'
-        ? { title: `Drain ${fullName(node)}?`, action: 'Drain',
-            text: `No new clients will be sent to this node. ${clients} will move to other nodes, a few each second; those that cannot will stay.` }
-        : { title: `Undrain ${fullName(node)}?`, action: 'Undrain', text: 'New clients will be sent to this node again.' });
-    if (!isAgreed) return;
-    action = { id: node.id, isRunning: true };
-    redraw();
-    try {
-        await post(`nodes/${encodeURIComponent(node.id)}/${name}`);
-        action = null;
-        announce(name === 'drain' ? `${node.name} is draining.` : `${node.name} accepts new clients.`);
-        await refresh();
-    } catch (error) {
-        action = { id: node.id, error: explain(error) };
-        announce(action.error);
-    }
-    redraw();
 }
 
 // --- the configuration
@@ -167,15 +149,10 @@ function one(name) {
         return [back, h('div', { class: 'heading' }, h('h1', {}, name)), note('Several nodes have this name. Choose one:'),
             table({ label: 'Nodes with this name', columns: shownColumns(), rows: [node, ...others], sorting: {}, keyOf: (other) => other.id })];
     }
-    const isUp = node.state === 'up';
-    const mine = action?.id === node.id ? action : null;
     return [
         back,
-        h('div', { class: 'heading' }, h('h1', {}, fullName(node)), condition(node),
-            // A disabled button would lose the focus.
-            h('button', { type: 'button', class: 'action', 'aria-disabled': mine?.isRunning ? 'true' : null, onclick: () => change(node, isUp ? 'drain' : 'undrain') },
-                mine?.isRunning ? 'Waiting…' : isUp ? 'Drain…' : 'Undrain…')),
-        mine?.error && errorLine(mine.error),
+        h('div', { class: 'heading' }, h('h1', {}, fullName(node)), condition(node), drainButton(node)),
+        drainError([node]),
         problemList('Problems', problemsOf(node).map((problem) => ({ ...problem, node: null, more: clientsOf(problem) }))),
         charts(node, h('p', { class: 'busiest' }, [node.zone && `zone ${isolate(node.zone)}`, `version ${version(node.version)}`, uptime(node) !== null && `up for ${duration(uptime(node))}`].filter(Boolean).join(' · '))),
         clientsCard(node.id),

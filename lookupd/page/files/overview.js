@@ -1,8 +1,10 @@
 // overview: problems first, then the charts and the picture of the cluster, and beside them the top talkers and what has happened.
 
-import { cluster, fullName } from './cluster.js';
+import { cluster, fullName, nodeCount } from './cluster.js';
 import { h } from './dom.js';
+import { drainProblem } from './drain.js';
 import { latestEvents } from './events.js';
+import { serviceProblems } from './failing.js';
 import { busiest, charts } from './figures.js';
 import { plural, version } from './format.js';
 import { leafnodeCard } from './leafnodes.js';
@@ -16,18 +18,18 @@ export const title = 'Overview';
 
 function problems() {
     if (cluster.problems.length === 0 && cluster.nodes.length === 0) return null; // the next answer has the problem
-    if (cluster.problems.length === 0) return h('p', { class: 'all-well' }, icon('ok'), 'No problems');
+    const ofServices = serviceProblems();
+    if (cluster.problems.length + ofServices.length === 0) return h('p', { class: 'all-well' }, icon('ok'), 'No problems');
     const nameOf = (id, name) => fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
-    return problemList('Problems', cluster.problems.map((problem) => ({ ...problem, more: clientsOf(problem),
-        node: problem.node && { id: problem.node_id, name: nameOf(problem.node_id, problem.node) }, action: problem.kind === 'node_lost' && dismissButton(problem.node_id) })));
+    return problemList('Problems', cluster.problems.map((problem) => ({ ...problem, more: clientsOf(problem), ...drainProblem(problem),
+        node: problem.node && { id: problem.node_id, name: nameOf(problem.node_id, problem.node) }, action: problem.kind === 'node_lost' && dismissButton(problem.node_id) })).concat(ofServices));
 }
 
 function summary() {
     const clusters = new Set(cluster.nodes.map((node) => node.cluster));
     const zones = new Set(cluster.nodes.map((node) => node.zone).filter(Boolean));
     const versions = [...new Set(cluster.nodes.map((node) => version(node.version)))];
-    const lost = cluster.tombstones.filter(({ missing }) => missing).length;
-    return [plural(cluster.nodes.length, 'node'), lost > 0 && `${lost} lost`, zones.size > 0 && plural(zones.size, 'zone'),
+    return [nodeCount(), zones.size > 0 && plural(zones.size, 'zone'),
         clusters.size > 1 && plural(clusters.size, 'cluster'),
         versions.length === 1 ? `version ${versions[0]}` : versions.length > 1 && `${versions.length} versions`].filter(Boolean).join(' · ');
 }

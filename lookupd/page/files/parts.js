@@ -80,11 +80,11 @@ export const facts = (pairs, more = '') => h('dl', { class: `facts ${more}` }, p
     .map(([name, value]) => h('div', { key: name }, h('dt', {}, name), h('dd', {}, value))));
 
 // Asks before something happens. Resolves to whether the person has agreed.
-export function confirm({ title, text, action }) {
+export function confirm({ title, text, warning, action }) {
     return new Promise((resolve) => {
         const dialog = document.createElement('dialog');
         dialog.setAttribute('aria-labelledby', 'dialog-title');
-        update(dialog, h('h2', { id: 'dialog-title' }, title), h('p', {}, text), h('div', { class: 'buttons' },
+        update(dialog, h('h2', { id: 'dialog-title' }, title), h('p', {}, text), warning && caution(warning), h('div', { class: 'buttons' },
             h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'),
             h('button', { type: 'button', class: 'primary', onclick: () => dialog.close('yes') }, action)));
         dialog.onclose = () => { dialog.remove(); resolve(dialog.returnValue === 'yes'); };

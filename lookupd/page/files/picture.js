@@ -10,8 +10,8 @@ import { h } from './dom.js';
 import { compareNames, isolate, percent, plural, short, shorten } from './format.js';
 import { allPeers } from './leafnodes.js';
 import { combine, describeLink, HEALTH_TEXTS, healthOf, messagesOf } from './links.js';
-import { addressOf } from './parts.js';
-import { allRoutes } from './routes.js';
+import { addressOf, caution } from './parts.js';
+import { allRoutes, unknownRoutes } from './routes.js';
 
 const SPACING = 80; // pixels of the ring that a node needs
 const NEIGHBOURS = 128; // pixels between two nodes of a zone, if there is room
@@ -266,7 +266,7 @@ function ringPicture(zones, nodes, radius) {
     const lines = [...routeLines(nodes), ...peers.flatMap(peerLines)].sort((a, b) => isWell(b) - isWell(a) || compareNames(a.key, b.key));
     const scale = scaleOf(lines);
     const chosen = lines.find(({ key }) => key === pointed);
-    const picture = h('svg', { width: f(width), height: f(bottom - top), viewBox: `${f(-width / 2)} ${f(top)} ${f(width)} ${f(bottom - top)}`, role: 'group', 'aria-label': 'Nodes and their routes' },
+    const picture = h('svg', { key: 'ring', width: f(width), height: f(bottom - top), viewBox: `${f(-width / 2)} ${f(top)} ${f(width)} ${f(bottom - top)}`, role: 'group', 'aria-label': 'Nodes and their routes' },
         zones.length > 1 && zones.map((zone) => band(zone, radius)),
         lines.map((one) => line(one, scale)),
         nodes.map((node) => ringNode(node, radius)),
@@ -300,6 +300,7 @@ export function clusterPicture() {
     const [picture, aboutLine] = isRing ? ringPicture(zones, nodes, radius) : [width > 0 && nodeMap(zones, isNamed)];
     const legend = isRing ? 'In the circle: messages a second from and to its clients. Around it: CPU load.'
         : `${isNamed ? 'Messages a second from and to clients. The bar is the CPU load.' : 'The fuller the colour, the higher the CPU load.'} Open a node for its routes.`;
-    return h('div', { class: 'picture', ref: (element) => observer.observe(element) }, picture,
+    const unknown = isRing && unknownRoutes();
+    return h('div', { class: 'picture', ref: (element) => observer.observe(element) }, unknown && caution(unknown), picture,
         h('p', { key: 'caption', class: 'legend caption' }, chosen ? describe(chosen) : aboutLine ?? legend));
 }

@@ -1,14 +1,14 @@
 // problems: the list of problems, as the overview, the list of nodes and the page of a node show it.
 //
 // A problem is { severity, text, since?, node?: { id, name }, more?, action? }. <more> follows the text, and <action> is a button.
-// Many nodes with the same problem share one line, so that the rest of the view stays on the screen.
+// Nodes with the same problem share one line, so that the rest of the view stays on the screen.
 
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, compareNames, plural, whole } from './format.js';
 import { icon, linkToClient, linkToNode } from './parts.js';
 
-const GROUP_MIN = 3; // nodes
+const GROUP_MIN = 2; // nodes; one more if that hides their buttons
 const NAMES_MAX = 4; // in the line of a group
 
 const opened = new Set(); // groups that show each node
@@ -19,10 +19,11 @@ const line = (key, { severity, text, since, more, action }, title) => h('li', { 
     h('span', { class: 'text' }, text, more), since && h('time', { datetime: since }, ago(since)), action);
 
 function lines([key, problems]) {
+    problems.sort((a, b) => compareNames(a.node?.name ?? '', b.node?.name ?? ''));
     const each = () => problems.map((problem, i) => line(`${key} ${problem.node?.id ?? i}`, problem, problem.node && linkToNode(problem.node.id, problem.node.name)));
-    if (problems.length < GROUP_MIN || problems.some(({ node, more }) => !node || more?.length > 0)) return each();
+    if (problems.length < GROUP_MIN + (problems[0].action ? 1 : 0) || problems.some(({ node, more }) => !node || more?.length > 0)) return each();
     const isOpen = opened.has(key);
-    const nodes = problems.map(({ node }) => node).sort((a, b) => compareNames(a.name, b.name));
+    const nodes = problems.map(({ node }) => node);
     const more = [nodes.slice(0, NAMES_MAX).map(({ id, name }, i) => [i === 0 ? ' ' : ', ', linkToNode(id, name)]),
         nodes.length > NAMES_MAX && ` and ${whole(nodes.length - NAMES_MAX)} more`];
     const action = h('button', { type: 'button', class: 'small', 'aria-expanded': String(isOpen),

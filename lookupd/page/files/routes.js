@@ -20,6 +20,15 @@ export function allRoutes() {
     return [...pairs].map(([key, ends]) => ({ ...combine(ends), key, rates: ends.find(({ rates }) => rates !== null)?.rates ?? null }));
 }
 
+// Null, or a sentence: without it, a picture that lacks lines looks like a split cluster.
+export function unknownRoutes() {
+    const { answer, problem } = watch();
+    const missing = answer?.missing_nodes.length ?? 0;
+    if (answer === null ? problem === null : missing < 2) return null; // the other end reports the routes of a single node
+    return answer === null || missing >= cluster.nodes.length ? 'The routes are unknown, so none is drawn. This does not mean that the cluster is split.'
+        : `The routes between ${whole(missing)} nodes that did not answer are unknown, and not drawn.`;
+}
+
 const sorting = sortBy('pending', true);
 
 function nameOf(row) {

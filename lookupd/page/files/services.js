@@ -4,7 +4,8 @@ import { accountField, accountOf } from './accounts.js';
 import { get } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
-import { ago, milliseconds, percent, plural, whole } from './format.js';
+import { addFailures, failingState } from './failing.js';
+import { ago, milliseconds, plural, whole } from './format.js';
 import { addressOf, backLink, icon, linkTo, linkToNode, note, searchField, state } from './parts.js';
 import { watched } from './poll.js';
 import { sortBy, sorted, table } from './table.js';
@@ -12,28 +13,30 @@ import { sortBy, sorted, table } from './table.js';
 export const title = 'Services';
 
 const POLL_MS = 5000;
-const ERRORS_SHARE = 0.1; // of all requests since the start
 
 let account = null; // in the address
 let search = '';
 const sorting = sortBy('name');
 
+export function leave() {
+    search = '';
+}
+
 // Shows what the daemon knows, then lets it ask the services for their statistics again and again, which takes up to two seconds.
-const watch = watched((path, round) => get(round > 0 ? `${path}&refresh=1` : path)
-    .catch((problem) => { if (problem.message === 'SERVICE_NOT_FOUND') return { instances: [] }; throw problem; }),
-{ pauseMs: (round) => (round > 0 ? POLL_MS : 0) });
+const watch = watched(async (path, round) => {
+    const answer = await get(round > 0 ? `${path}&refresh=1` : path)
+        .catch((problem) => { if (problem.message === 'SERVICE_NOT_FOUND') return { instances: [] }; throw problem; });
+    addFailures(new URLSearchParams(path.split('?')[1]).get('account'), answer.services ?? answer.instances, round > 0);
+    return answer;
+}, { pauseMs: (round) => (round > 0 ? POLL_MS : 0) });
 
 const read = (path) => (account === null ? { answer: null, problem: null } : watch(`${path}?${new URLSearchParams({ account, limit: 1000 })}`));
 
 // --- the list
 
-// A service that answers with many errors is not "ok".
-const failing = ({ requests, errors }) => errors > requests * ERRORS_SHARE
-    && h('span', { class: 'state warning' }, icon('warning'), `${percent(Math.min(100, errors / requests * 100))} errors`);
-
 function health(service) {
     const { instances, silent } = service;
-    if (silent === 0) return failing(service) || state('ok');
+    if (silent === 0) return failingState(service) || state('ok');
     return h('span', { class: 'state silent' }, icon('silent'), silent === instances ? 'silent' : `${silent} of ${instances} silent`);
 }
 
@@ -49,7 +52,7 @@ const statistics = [
 
 const columns = [
     { key: 'name', title: 'Service', value: (s) => s.name, show: (s) => linkTo('services', s.name, { account }) },
-    { key: 'state', title: 'State', value: (s) => -s.silent, show: health },
+    { key: 'state', title: 'State', value: (s) => -s.silent - (s.failure ? 0.5 : 0), show: health },
     { key: 'instances', title: 'Instances', isNumber: true, value: (s) => s.instances, show: (s) => whole(s.instances) },
     { key: 'nodes', title: 'Nodes', isNumber: true, isLess: true, isOnPhone: true, value: (s) => s.nodes, show: (s) => whole(s.nodes) },
     ...statistics,
@@ -81,7 +84,7 @@ const endpointColumns = [
 
 function instanceCard(instance) {
     return h('section', { key: instance.id, class: 'card instance' },
-        h('h2', {}, h('code', {}, h('bdi', {}, instance.id)), (instance.status === 'ok' && failing(instance)) || state(instance.status), instance.version && h('span', { class: 'muted' }, 'version ', h('bdi', {}, instance.version)),
+        h('h2', {}, h('code', {}, h('bdi', {}, instance.id)), (instance.status === 'ok' && failingState(instance)) || state(instance.status), instance.version && h('span', { class: 'muted' }, 'version ', h('bdi', {}, instance.version)),
             h('span', { class: 'muted' }, 'on ', linkToNode(instance.node.id, instance.node.name), `, seen first ${ago(instance.since)}`)),
         instance.status === 'silent' && h('p', { class: 'error caution' }, icon('silent'), 'It is subscribed, but did not answer when the lookup daemon asked for its statistics.'),
         instance.last_error && h('p', { class: 'error' }, icon('warning'), h('span', {}, 'Last error: ', h('bdi', {}, instance.last_error))),

@@ -67,6 +67,7 @@ function showAccount(name) {
 }
 
 export function leave() {
+    search = '';
     showAccount(null);
     stopListening();
 }

@@ -4,7 +4,8 @@
 //     table({ label: 'Nodes', columns, rows, sorting, keyOf: (node) => node.id })
 //
 // A column is { key, title, show(row), value(row)?, isNumber?, isLess?, isOnPhone? }. Without value() it cannot be sorted. isLess
-// columns disappear on narrow screens; on a phone, where rows are cards, isOnPhone brings them back.
+// columns disappear on narrow screens; on a phone, where rows are cards, isOnPhone brings them back. A column that the daemon sorts
+// has onchoose() instead of value().
 
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
@@ -34,10 +35,10 @@ export function table({ label, columns, rows, sorting, keyOf, onsort = redraw })
     };
     const heading = (column) => {
         const isSorted = sorting.key === column.key;
-        const turn = () => sort(column, isSorted ? !sorting.isDown : column.isNumber === true);
+        const turn = column.onchoose ?? (() => sort(column, isSorted ? !sorting.isDown : column.isNumber === true));
         return h('th', { key: column.key, role: 'columnheader', scope: 'col', class: classOf(column),
             'aria-sort': !isSorted ? null : sorting.isDown ? 'descending' : 'ascending' },
-        column.value === undefined ? column.title : h('button', { type: 'button', onclick: turn }, column.title,
+        (column.value ?? column.onchoose) === undefined ? column.title : h('button', { type: 'button', onclick: turn }, column.title,
             h('span', { class: 'arrow', 'aria-hidden': 'true' }, !isSorted ? '' : sorting.isDown ? '↓' : '↑')));
     };
     const sortable = columns.filter((column) => column.value !== undefined);

@@ -5,7 +5,7 @@ import { get } from './api.js';
 import { nodeOf } from './client.js';
 import { cluster, redraw } from './cluster.js';
 import { h } from './dom.js';
-import { plural, short, size } from './format.js';
+import { plural, short, size, whole } from './format.js';
 import { linkTo, linkToClient, linkToNode, note, segments } from './parts.js';
 import { watched } from './poll.js';
 import { table } from './table.js';
@@ -41,7 +41,7 @@ export function talkersCard() {
     const { answer, problem, warning } = watch(`traffic?recent=true&limit=${LIMIT}&sort=${sort}`);
     const missing = answer === null ? 0 : answer.missing_nodes.length + answer.disabled_nodes;
     return h('section', { key: 'talkers', class: 'card talkers' },
-        h('h2', {}, 'Top talkers',
+        h('h2', {}, 'Top talkers', answer?.seconds > 0 && h('span', { class: 'muted' }, `last ${whole(answer.seconds)} s`),
             segments({ label: 'Order of the top talkers', value: sort, options: [['msgs', 'Messages'], ['bytes', 'Data']], onchange: (key) => { sort = key; redraw(); } })),
         warning,
         answer === null ? note(problem ?? 'Asking the nodes…')

@@ -46,6 +46,7 @@ async function logInAtNodes(user) {
 test('overview names the client that floods, and leads to its page', async () => {
     await page.sees(/Subject.*\s+clicks\.home\s+WEB · no subscribers/, '.talkers');
     await page.sees(/Client.*\s+flood\s+WEB · on b/, '.talkers');
+    await page.sees(/A service is failing: stock in STORE, 1 error in 1 request since its start/, '.problems');
     await page.press('flood', 'link');
     await page.sees(/Sent\s+[1-9][\d.]*k?\s+messages\/s/, '.tiles');
     await page.sees('clicks.home', '.unheard');
@@ -72,7 +73,16 @@ test('service with many errors is not shown as ok', async () => {
         window.fetch = async (url, options) => (String(url).includes('/services?account=FAILING') ? new Response(answer) : fetch(url, options));
     });
     await page.goTo('services?account=FAILING');
-    await page.sees(/pay\s+67% errors/, 'tbody');
+    await page.sees(/pay\s+failing: 67% errors/, 'tbody');
+    const verdicts = await page.evaluate(async () => {
+        const { addFailures } = await import('./failing.js');
+        return [[1000, 0], [1030, 20], [30, 20], [130, 20]].map(([requests, errors]) => { // begins to fail, restarts, recovers
+            const service = { name: 'ship', requests, errors };
+            addFailures('FAILING', [service], true);
+            return service.failure?.errors ?? 'ok';
+        });
+    });
+    assert.deepEqual(verdicts, ['ok', 20, 20, 'ok']);
 });
 
 test('request shows the reply with its headers, errors of services, and that nobody responds', async () => {
@@ -99,6 +109,8 @@ test('typed subject opens in the account that receives it, with the names of its
     assert.equal(await address(), '#/subjects/orders.eu.paid?account=SHOP');
     await page.press('audit', 'link');
     await page.sees('orders.eu.>', '.subscriptions');
+    await page.goTo('subjects?account=SHOP');
+    assert.equal(await page.evaluate(() => document.querySelector('[data-search]').value), '');
 });
 
 test('listener in another account gets a hint, and stops when another subject is chosen', async () => {
@@ -123,6 +135,9 @@ test('node lists its clients, and filters stay in the address', async () => {
     await page.sees('1 client', '.heading');
     await page.sees('audit', 'tbody');
     assert.match(await address(), /^#\/clients\?node=\w+&account=SHOP$/);
+    await page.press('Sent');
+    await page.sees('Sent', 'th[aria-sort]');
+    assert.match(await address(), /&account=SHOP&sort=sent$/);
 });
 
 test('page of a closed client says why it was closed', async () => {
@@ -141,6 +156,18 @@ test('list and page of a client show its rule of slow_subscribers', async () => 
     await page.sees(/rates\.>: keep latest, every 1s\s+[12] dropped/, 'tbody');
     await page.press('audit', 'link');
     await page.sees(/Dropped by a slow rule\s+[12]\s+messages\s+rates\.>: keep latest/, '.tiles');
+});
+
+test('clients and routes of nodes that do not answer are unknown, not absent', async () => {
+    await page.evaluate(() => {
+        const { fetch } = window;
+        const answer = JSON.stringify({ clients: [], routes: [], total: 0, offset: 0, missing_nodes: ['b', 'a'], incomplete_nodes: [] });
+        window.fetch = async (url, options) => (/account=SILENT|\/routes\?/.test(url) ? new Response(answer) : fetch(url, options));
+    });
+    await page.goTo('clients?account=SILENT');
+    await page.sees(/number unknown[^]*from a, b[^]*It is unknown which clients/, 'main');
+    await page.goTo('');
+    await page.sees('The routes are unknown', '.picture');
 });
 
 test('failed request keeps the rows, and says that they are old', async () => {

@@ -34,6 +34,7 @@ after(async () => {
 
 test('the overview names the lost node and the client, and links to it', async () => {
     await page.sees(/n2\s+The node disconnected without notice[^]*n1\s+Slow consumers .* Latest: mailer/, '.problems');
+    await page.sees('1 of 2 nodes', '.heading');
     await page.sees(/mailer on n1 was cut off: Slow Consumer[^]*n2 was lost/, '.latest');
     const { incidents: [{ node_id: id, cid }] } = await daemon.json('/incidents?kind=client');
     assert.equal(await page.evaluate(() => document.querySelector('.problems .text a').hash), `#/clients/${id}/${cid}`);

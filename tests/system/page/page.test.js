@@ -121,17 +121,18 @@ test('address may contain the login', async () => {
 test('node is drained only after a confirmation', async () => {
     const page = await browser.look(daemon, 'nodes/eu-2-d');
     await page.press('Drain…');
-    await page.sees(/Its \d+ clients will move/, 'dialog');
+    await page.sees(/Its \d+ clients will move.* 4 nodes will still take clients/, 'dialog');
     await page.keys('Escape');
     await page.seesNot('Drain eu-2-d?');
     assert.equal(await stateOf('eu-2-d'), 'up');
 
-    await page.press('Drain…');
+    await page.goTo('nodes');
+    await page.press('Drain eu-2-d');
     await page.press('Drain');
-    await page.sees('draining', '.heading');
+    await page.sees(/draining, \d+ clients? left|empty: safe to stop/, 'tbody');
     assert.equal(await stateOf('eu-2-d'), 'draining');
     await page.goTo('');
-    await page.sees(/eu-2-d\s+The node is draining/, '.problems');
+    await page.sees(/eu-2-d\s+The node is (draining, \d+ clients? left|empty)/, '.problems');
 
     await page.goTo('nodes/eu-2-d');
     await page.page.focus('.heading .action');
@@ -264,11 +265,12 @@ test('right node is drained if two clusters have one of the same name', async ()
     await page.sees('twin of cluster west', '.heading');
     await page.press('Drain…');
     await page.sees('Drain twin of cluster west?', 'dialog');
+    await page.sees('No other node of this cluster takes clients.', 'dialog .caution');
     await page.press('Drain');
-    await page.sees('draining', '.heading');
+    await page.sees('empty: safe to stop', '.heading');
     assert.deepEqual((await both.nodes()).map((node) => `${node.cluster} ${node.state}`).sort(), ['east up', 'west draining']);
     await page.goTo('');
-    await page.sees(/twin of cluster west\s+The node is draining/, '.problems');
+    await page.sees(/twin of cluster west\s+The node is empty: safe to stop/, '.problems');
     await Promise.all(nodes.map((node) => node.kill()));
 });
 

@@ -1,0 +1,70 @@
+// drain: the button that drains or undrains a node, and how far a drain has come.
+
+import { explain, post } from './api.js';
+import { cluster, fullName, redraw, refresh } from './cluster.js';
+import { h } from './dom.js';
+import { plural } from './format.js';
+import { addressOf, announce, confirm, errorLine, icon } from './parts.js';
+
+// --- progress
+
+const clientsLeft = (node) => h('a', { href: addressOf('clients', '', { node: node.id }) }, `${plural(node.load.connections, 'client')} left`);
+
+export const drainState = (node) => h('span', { class: 'state draining drain' }, icon('draining'),
+    h('span', {}, node.load === null ? 'draining' : node.load.connections === 0 ? 'empty: safe to stop' : ['draining, ', clientsLeft(node)]));
+
+// What the page knows beyond the problem "node_draining" of the API.
+export function drainProblem({ kind, node_id: id }) {
+    const node = kind === 'node_draining' && cluster.nodes.find((one) => one.id === id);
+    if (!node?.load) return null;
+    return node.load.connections === 0 ? { text: 'The node is empty: safe to stop.' }
+        : { text: 'The node is draining,', more: [' ', clientsLeft(node), '. Clients that know only its address can still connect, and stay.'] };
+}
+
+// --- the action
+
+let action = null; // { id, isRunning, error }
+
+function drainQuestion(node) {
+    const peers = cluster.nodes.filter((other) => other.cluster === node.cluster && other.id !== node.id);
+    const left = peers.filter((other) => other.state === 'up' && !cluster.problems.some(({ kind, node_id: id }) => kind === 'not_ready' && id === other.id)).length;
+    const isFew = left < 2 || left * 2 < peers.length + 1;
+    const rest = left === 0 ? 'No other node of this cluster takes clients.' : `${isFew ? 'Only ' : ''}${plural(left, 'node')} will still take clients.`;
+    const clients = node.load === null ? 'Its clients' : `Its ${plural(node.load.connections, 'client')}`;
+    return { title: `Drain ${fullName(node)}?`, action: 'Drain', warning: isFew && rest,
+        text: `The cluster will send no new clients to this node. ${clients} will move to other nodes, a few each second. `
+            + `Clients that know only its address can still connect, and stay. ${isFew ? '' : rest}` };
+}
+
+async function change(node, name) {
+    if (action?.id === node.id && action.isRunning) return;
+    const isAgreed = await confirm(name === 'drain' ? drainQuestion(node)
+        : { title: `Undrain ${fullName(node)}?`, action: 'Undrain', text: 'New clients will be sent to this node again.' });
+    if (!isAgreed) return;
+    action = { id: node.id, isRunning: true };
+    redraw();
+    try {
+        await post(`nodes/${encodeURIComponent(node.id)}/${name}`);
+        action = null;
+        announce(name === 'drain' ? `${node.name} is draining.` : `${node.name} accepts new clients.`);
+        await refresh();
+    } catch (error) {
+        action = { id: node.id, error: explain(error) };
+        announce(action.error);
+    }
+    redraw();
+}
+
+// A disabled button would lose the focus.
+export function drainButton(node, isInRow = false) {
+    const isRunning = action?.id === node.id && action.isRunning;
+    const verb = node.state === 'up' ? 'Drain' : 'Undrain';
+    return h('button', { type: 'button', class: isInRow ? 'small' : 'action', 'aria-label': isInRow && !isRunning && `${verb} ${fullName(node)}`,
+        'aria-disabled': isRunning ? 'true' : null, onclick: () => change(node, verb.toLowerCase()) }, isRunning ? 'Waiting…' : `${verb}…`);
+}
+
+// Why the last action has failed, if it was for one of <nodes>.
+export function drainError(nodes) {
+    const node = action?.error && nodes.find(({ id }) => id === action.id);
+    return node && errorLine(nodes.length > 1 ? `${fullName(node)}: ${action.error}` : action.error);
+}
