@@ -117,8 +117,8 @@ __attribute__((noinline)) static void deliver_traced(struct shard *shard, struct
 }
 
 /* Returns the first member from <i> on that can receive the batch. */
-static uint32_t next_accepting_member(const struct delivery *d, const struct plan_group *g,
-                                      uint32_t i)
+static inline uint32_t next_accepting_member(const struct delivery *d, const struct plan_group *g,
+                                             uint32_t i)
 {
     while (i < g->member_count && !accepts(d, d->plan->members[g->member_at + i]))
         i++;
@@ -164,16 +164,6 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
         reached++;
     }
     batch_drop_pieces(&d->batch);
-    return reached;
-}
-
-static inline uint32_t deliver_groups(struct shard *shard)
-{
-    const struct plan *p = shard->delivery->plan;
-    uint32_t reached = 0;
-
-    for (uint32_t i = 0; i < p->group_count; i++)
-        reached += deliver_group(shard, &p->groups[i]);
     return reached;
 }
 
@@ -275,20 +265,21 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
     return reached;
 }
 
-/* Delivers to the plain subscriptions of a plan with <is_special>. Not inlined, to keep deliver_batch() small. */
-__attribute__((noinline)) static uint32_t deliver_special(struct shard *shard)
+/* Handles a plan with <is_special>: stores the batch, and delivers it to the plain subscriptions if it may have to wait there. Returns the
+ * number of receivers, and sets *is_delivered in that case. Not inlined, to keep deliver_batch() small. */
+__attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, bool *is_delivered)
 {
     struct delivery *d = shard->delivery;
     const struct plan *p = d->plan;
-    bool may_wait = p->may_wait || may_be_replayed(shard);
     uint32_t reached = p->is_stored;
     uint32_t count = d->batch.count;
     struct block *payloads[BATCH_MAX];
 
+    *is_delivered = p->may_wait || may_be_replayed(shard);
     if (p->is_stored && d->scope != DELIVER_TO_PLAIN)
         store_batch(shard);
-    if (!may_wait)
-        return reached + deliver_groups(shard);
+    if (!*is_delivered)
+        return reached;
     for (uint32_t i = 0; i < count; i++)
         payloads[i] = NULL;
     for (uint32_t i = 0; i < p->group_count; i++)
@@ -298,6 +289,23 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard)
             block_unref(payloads[i]);
     }
     d->work_ns += p->member_count * WORK_NS_A_DELIVERY;
+    return reached;
+}
+
+/* Delivers to the plain subscriptions on this shard. Returns the number of receivers. */
+static uint32_t deliver_plain(struct shard *shard, const struct plan *p)
+{
+    uint32_t reached = 0;
+
+    if (p->is_special) {
+        bool is_delivered;
+
+        reached = deliver_special(shard, &is_delivered);
+        if (is_delivered)
+            return reached;
+    }
+    for (uint32_t i = 0; i < p->group_count; i++)
+        reached += deliver_group(shard, &p->groups[i]);
     return reached;
 }
 
@@ -662,7 +670,7 @@ uint32_t deliver_batch(struct shard *shard)
         return queue_reroute_all(shard);
     d->assignment_count = 0;
     if (!is_for_queue)
-        reached = p->is_special ? deliver_special(shard) : deliver_groups(shard);
+        reached = deliver_plain(shard, p);
     if (goes_to_shards && !is_for_queue && p->plain_shards != 0)
         asked += send_to_plain_shards(shard);
     if (delivery_names_queues(d->scope))

@@ -185,16 +185,12 @@ static bool find_imported_name(struct builder *builder, const struct stream_impo
     return true;
 }
 
-/* Notes whether messages may have to wait at a plain subscription on this shard, and by which rule. */
-static void note_waiting(struct builder *builder, struct plan_match *match)
+/* Notes whether messages have to wait at a plain subscription, and by which rule. */
+static void find_rule(struct builder *builder, struct plan_match *match)
 {
     const struct client *c = client_of(match->sub->peer);
-    const struct slow_rules *rules;
+    const struct slow_rules *rules = client_slow_rules(c);
 
-    if (match->shard != builder->cache->own_shard || !c->may_wait ||
-        !subscription_is_plain(match->sub))
-        return;
-    rules = client_slow_rules(c);
     if (match->name.len > 0) {
         match->rule = slow_rules_find(rules, plan_subject_for(builder->plan, match->name));
     } else {
@@ -206,6 +202,16 @@ static void note_waiting(struct builder *builder, struct plan_match *match)
     builder->plan->may_wait |= match->rule != NULL || waiting_is_held(c, match->sub);
     builder->depends_on_subject = builder->depends_on_subject || builder->plan->may_wait ||
                                   slow_rules_overlap(rules, subscription_pattern(match->sub));
+}
+
+/* Other shards decide that for their own clients. */
+static inline void note_waiting(struct builder *builder, struct plan_match *match)
+{
+    const struct client *c = (const struct client *)match->sub->peer;
+
+    if (match->shard == builder->cache->own_shard && c->may_wait &&
+        subscription_is_plain(match->sub))
+        find_rule(builder, match);
 }
 
 /* Adds a client in another account that imports the subject as a stream. */
