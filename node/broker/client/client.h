@@ -33,21 +33,21 @@ struct client {
     uint8_t port_kind;       /* enum port_kind: the port it connected to */
     struct tls_offer tls;
     bool verbose;
-    bool pedantic;
     bool is_checked;         /* check every single publish: see client_set_checked() */
     bool has_dropping_limit; /* has a rate limit that drops messages */
     bool no_responders;
-    bool info_is_due;           /* see client_send_due_info() */
-    bool has_urls;              /* has received connect_urls in INFO */
-    bool must_move;             /* INFO asks it to use another server */
+    bool may_wait;              /* it has rules of slow_subscribers, or <waiting> */
     bool is_counted_by_address; /* see address_limits.h */
-    bool has_failed_login;
-    bool has_credentials;        /* has sent some, needed or not */
-    bool is_admitted;            /* may send operations other than CONNECT */
-    bool is_logged_in;           /* its CONNECT was accepted */
-    bool has_new_login;          /* it has sent CONNECT: see system_account/client_events.h */
-    bool is_recorded;            /* among the closed clients, for monitoring */
-    bool may_wait;               /* it has rules of slow_subscribers, or <waiting> */
+    bool pedantic : 1;
+    bool info_is_due : 1; /* see client_send_due_info() */
+    bool has_urls : 1;    /* has received connect_urls in INFO */
+    bool must_move : 1;   /* INFO asks it to use another server */
+    bool has_failed_login : 1;
+    bool has_credentials : 1;    /* has sent some, needed or not */
+    bool is_admitted : 1;        /* may send operations other than CONNECT */
+    bool is_logged_in : 1;       /* its CONNECT was accepted */
+    bool has_new_login : 1;      /* it has sent CONNECT: see system_account/client_events.h */
+    bool is_recorded : 1;        /* among the closed clients, for monitoring */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */

@@ -128,10 +128,11 @@ struct peer {
 
     /* used for every published message */
     struct parser_limits limits;
-    bool is_suspended;       /* see peer_suspend() */
-    bool has_delaying_limit; /* any message may have to wait: see client_rate_limit.h */
-    bool is_in_handshake;    /* TLS or WebSocket: no NATS operations yet */
-    bool has_ponged;         /* was sent its first PONG */
+    bool is_suspended;        /* see peer_suspend() */
+    bool has_delaying_limit;  /* any message may have to wait: see client_rate_limit.h */
+    bool is_in_handshake : 1; /* TLS or WebSocket: no NATS operations yet */
+    bool has_ponged : 1;      /* was sent its first PONG */
+    bool has_slow_rule : 1;   /* may be slow, by a rule: see waiting.h */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;
@@ -168,8 +169,6 @@ struct peer {
     uint32_t pongs_due;         /* all PINGs that are still unanswered */
     uint32_t flushed_in;        /* PONGs until keepalive_is_flushed() */
     uint16_t port;
-    bool
-        has_slow_rule; /* it has received messages under a rule, so it may be slow: see waiting.h */
     char ip[PEER_IP_MAX];
     uint64_t network;        /* identifies the address or its network: see address_limits.h */
     const char *tls_version; /* constant names from the TLS library; NULL: no TLS */
