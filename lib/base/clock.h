@@ -16,6 +16,9 @@
 uint64_t clock_now_ns(void);  /* monotonic, from an arbitrary start */
 uint64_t clock_wall_ns(void); /* since 1970-01-01 UTC */
 
+/* The processor time that this thread has used. It takes a system call. */
+uint64_t clock_thread_ns(void);
+
 /* Writes a wall-clock time as RFC 3339 in UTC with milliseconds: "2026-11-30T22:55:26.123Z", and a NUL. */
 #define CLOCK_TEXT_SIZE sizeof "2026-11-30T22:55:26.123Z"
 void clock_write(uint64_t wall_ns, char out[CLOCK_TEXT_SIZE]);

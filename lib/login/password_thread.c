@@ -46,15 +46,6 @@ static struct password_check *wait_for_check(struct password_thread *thread)
     return check;
 }
 
-/* The processor time that this thread has used. */
-static uint64_t used_ns(void)
-{
-    struct timespec used;
-
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)used.tv_nsec;
-}
-
 /* Returns early when the thread is stopping. */
 static void rest(struct password_thread *thread, uint64_t ns)
 {
@@ -93,9 +84,9 @@ static void *check_passwords(void *arg)
     struct password_check *check;
 
     while ((check = wait_for_check(thread)) != NULL) {
-        uint64_t before_ns = used_ns();
+        uint64_t before_ns = clock_thread_ns();
         bool is_right = password_fits_hash(check->hash, check->given);
-        uint64_t spent_ns = used_ns() - before_ns;
+        uint64_t spent_ns = clock_thread_ns() - before_ns;
         struct fair_item *same = is_right ? remember(thread, &check->digest) : NULL;
 
         finish(check, is_right ? PASSWORD_RIGHT : PASSWORD_WRONG);

@@ -15,6 +15,8 @@
 enum {
     PAIR_LATENCY_MAX_MS = 2000, /* on a busy machine */
     SETTLE_DEADLINE_MS = 20000,
+    /* The node returns memory after ten seconds, and a second later for each millisecond that this took last time. */
+    TRIM_DEADLINE_MS = 90000,
     FILES_SLACK = 8,           /* the node opens some when it first wakes another shard */
     KEPT_KIB_MAX = 24 * 1024,  /* the node may keep this much after the first attack */
     LEAKED_KIB_MAX = 4 * 1024, /* the same attack again may add this much */
@@ -80,7 +82,7 @@ static int64_t wait_for_memory(int64_t wanted_kib)
 {
     int64_t kib = node_resident_kib(node);
 
-    for (int64_t end = now_ms() + NODE_DEADLINE_MS; kib > wanted_kib && now_ms() < end;) {
+    for (int64_t end = now_ms() + TRIM_DEADLINE_MS; kib > wanted_kib && now_ms() < end;) {
         sleep_ms(20);
         kib = node_resident_kib(node);
     }

@@ -119,19 +119,19 @@ static void run_posted_commands(struct ev_loop *loop, ev_async *watcher, int eve
 static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct worker *worker = timer->data;
-    uint64_t begin_ns = clock_now_ns();
+    uint64_t used_ns = clock_thread_ns(); /* waiting for a processor must not delay the next trim */
 
     (void)loop;
     (void)events;
     block_pool_trim(&worker->shard.blocks);
-    if (!pressure_begin_trim(&worker->pressure, begin_ns)) {
+    if (!pressure_begin_trim(&worker->pressure, clock_now_ns())) {
         /* another worker has just done it, perhaps too early for this one */
         worker_trim_soon(worker);
         return;
     }
     malloc_trim(0);
     pressure_end_trim(&worker->pressure);
-    worker->trim_seconds = (double)(clock_now_ns() - begin_ns) / 1e9;
+    worker->trim_seconds = (double)(clock_thread_ns() - used_ns) / 1e9;
 }
 
 static void trim_after(struct worker *worker, double seconds)
