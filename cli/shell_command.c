@@ -217,6 +217,7 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
     int status;
     int code;
 
+    signal(SIGPIPE, SIG_IGN); /* see send_payload() */
     if (!start(&child, c)) {
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "cannot start the command: %s", strerror(errno));
         return false;

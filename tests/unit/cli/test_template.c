@@ -116,3 +116,19 @@ Test(template, request_is_one_word_of_a_command_in_any_quotes)
     cr_expect_str_eq(run_command("echo \"`printf '<%s>' {{Request}}`\""), "<-x /*>\n");
     cr_expect_str_eq(run_command("cat <<END\n<{{Request}}>\nEND"), "<-x /*>\n");
 }
+
+/* The payload does not fit into the pipe, so the command closes that before all is written. */
+Test(template, command_need_not_read_its_input)
+{
+    static char payload[1 << 20];
+    char error[SHELL_COMMAND_ERROR_SIZE];
+    struct shell_command c = {.command = "exec <&-; echo done",
+                              .subject = "a",
+                              .payload = bytes_of(payload, sizeof payload),
+                              .timeout_ms = 60000};
+    struct buffer out;
+
+    buffer_init(&out, 100);
+    cr_expect(shell_command_run(&c, &out, error), "%s", error);
+    buffer_fini(&out);
+}
