@@ -1,6 +1,9 @@
 // natter sub: prints messages as they arrive, and its exit status tells whether all requested ones arrived.
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { Broker, endAll, runOnTerminal } from './natter.mjs'
 
@@ -225,7 +228,12 @@ test('a signal loses no messages while the output is read slowly', async () => {
     }
 })
 
-test('lost messages are reported at once, and their number at the end', async () => {
+test('lost messages are reported at once, and their number at the end', async (t) => {
+    // The command must lose them, not the server. So that holds all of them, however slowly the command reads.
+    const folder = mkdtempSync(join(tmpdir(), 'natter-sub-'))
+    writeFileSync(join(folder, 'node.conf'), 'max_pending: 512MB\nwrite_deadline: "60s"\n')
+    const broker = await Broker.start(undefined, ['-c', join(folder, 'node.conf')])
+    t.after(() => broker.stop().finally(() => rmSync(folder, { recursive: true })))
     const sub = await broker.listen(['sub', 'much', '--raw'])
     sub.pauseOutput()
     sub.child.stdout.removeAllListeners('data')
