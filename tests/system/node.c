@@ -41,7 +41,9 @@ bool node_has_steady_memory(void)
 #ifdef NATTER_SANITIZED
     return false;
 #else
-    return !node_is_reference();
+    const char *sanitized = getenv("NATTER_SANITIZED");
+
+    return !node_is_reference() && (sanitized == NULL || strcmp(sanitized, "1") != 0);
 #endif
 }
 

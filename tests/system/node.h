@@ -87,7 +87,7 @@ int node_log_count(struct node *node, const char *text);
 void node_print_log(struct node *node);
 
 /* False: memory figures mean nothing. Sanitizers use memory of their own, and find leaks themselves; nats-server has a
- * garbage collector. */
+ * garbage collector. Set NATTER_SANITIZED=1 if only the node is built with a sanitizer. */
 bool node_has_steady_memory(void);
 
 /* Resident memory, and number of open files. */
