@@ -72,12 +72,12 @@ Test(replay, new_subscription_gets_the_last_values_in_their_order_and_then_live_
     begin(PRICES);
     say(feed, "PUB p.a 1\r\n1\r\nPUB p.b re 1\r\n2\r\nPUB q 1\r\n3\r\nPUB p.a 1\r\n4\r\n"
               "PUB p.c 1\r\n5\r\nPUB p.c 0\r\n\r\n");
+    say(reader, "PING\r\n"); /* an INFO follows the first PONG */
+    heard(reader);
     say(reader, "SUB > 1\r\nPING\r\n");
     publish("p.a", "6");
-    cr_expect(strncmp(heard(reader), STORED("p.b", "2") STORED("p.a", "4") "PONG\r\n",
-                      strlen(STORED("p.b", "2") STORED("p.a", "4") "PONG\r\n")) == 0);
-    publish("p.a", "7");
-    cr_expect_str_eq(heard(reader), LIVE("p.a", "7"));
+    cr_expect_str_eq(heard(reader),
+                     STORED("p.b", "2") STORED("p.a", "4") "PONG\r\n" LIVE("p.a", "6"));
 }
 
 Test(replay, stored_message_keeps_its_headers_and_tells_its_age)
