@@ -13,7 +13,7 @@ const clientsLeft = (node) => h('a', { href: addressOf('clients', '', { node: no
 export const drainState = (node) => h('span', { class: 'state draining drain' }, icon('draining'),
     h('span', {}, node.load === null ? 'draining' : node.load.connections === 0 ? 'empty: safe to stop' : ['draining, ', clientsLeft(node)]));
 
-// What the page knows beyond the problem "node_draining" of the API.
+// Describes the problem "node_draining" with the number of clients that are left, which the API does not include.
 export function drainProblem({ kind, node_id: id }) {
     const node = kind === 'node_draining' && cluster.nodes.find((one) => one.id === id);
     if (!node?.load) return null;

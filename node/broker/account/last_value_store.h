@@ -5,7 +5,7 @@
  *     values        by age: for reading, expiry and eviction
  *     deletions     the same
  *
- * Those who go through entries in several steps remember a key, not an entry. So entries can be freed at any time.
+ * Cursors and sweeps remember a key, not an entry. So entries can be freed at any time.
  *
  * Threads    Everything needs the lock of struct last_values, except the atomics. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LAST_VALUE_STORE_H

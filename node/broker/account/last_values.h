@@ -44,7 +44,7 @@ static inline bool last_value_is_deletion(const struct last_value *value)
     return value->payload.len == value->header_len;
 }
 
-/* What the stores of all accounts share. Part of struct accounts. */
+/* State that the stores of all accounts share. Part of struct accounts. */
 struct last_values {
     struct account_lock *lock; /* not that of the accounts; NULL with one shard */
     struct peer *peer;         /* of the node's own subscriptions */

@@ -11,7 +11,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* What malloc() and the table of subjects need for each message, about. */
+/* Estimated memory of malloc() and the table of subjects for each message. */
 #define OVERHEAD_BYTES 32
 
 /* A message that was sent keeps at most this much room for the next one of its subject. */

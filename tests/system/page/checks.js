@@ -17,7 +17,7 @@ const overlappingLabels = (page) => page.evaluate(() => {
     return parts.filter((a) => a.text !== '' && parts.some((b) => a.node !== b.node && overlap(a.box, b.box))).map(({ text }) => text);
 });
 
-// What axe-core finds in the light and the dark theme. Leaves the page in the light one.
+// Returns the findings of axe-core in the light and the dark theme. Leaves the page in the light one.
 async function accessibilityFaults(page) {
     const { width, height } = page.page.viewport();
     const faults = [];

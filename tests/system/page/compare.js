@@ -20,7 +20,7 @@ function numberOf(text) {
 
 const milliseconds = (text) => parseFloat(text) * (text.endsWith('ms') ? 1 : /[µu]s$/.test(text) ? 1e-3 : text.endsWith('ns') ? 1e-6 : 1e3);
 
-// What is expected: a value, and how far the page may be from it. The lookup daemon and the nodes exchange a few messages, too.
+// An expectation has a value, and how far the page may be from it. The lookup daemon and the nodes exchange a few messages, too.
 const exactly = (value) => ({ value, slack: 0 });
 const about = (value, more = 0) => ({ value, slack: value * 0.1 + more });
 
