@@ -22,7 +22,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
             COMMAND ${quick} --only neighbour-1 ${small_node})
         natter_add_test(bench/neighbour_across LABELS bench TIMEOUT 300
             COMMAND ${quick} --only "across-neighbour*")
-        # Between nodes that have so little memory, attacks can delay messages by seconds (docs/roadmap.md).
+        # Between nodes that have so little memory, attacks can delay messages by seconds
+        # (docs/internals/known-problems.md).
         natter_add_test(bench/neighbour_across_small_nodes LABELS bench TIMEOUT 300
             COMMAND ${quick} --only-crashes --only across-neighbour-1 ${small_node})
         natter_add_test(bench/failures LABELS bench
