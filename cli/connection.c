@@ -258,7 +258,8 @@ static natsStatus make_options(natsOptions **out, const struct server_list *serv
 
     if (s == NATS_OK)
         s = natsOptions_SetServers(options, (const char **)servers->urls, servers->count);
-    /* Lookup daemons reject clients, but name a node. libnats would not always try the node if there are several daemons. */
+    /* Lookup daemons reject clients, but name a node. libnats would not always try the node if there are several
+     * daemons. */
     if (s == NATS_OK)
         s = natsOptions_SetNoRandomize(options, true);
     if (s == NATS_OK)

@@ -58,9 +58,9 @@ const char *connection_urls(const struct command_common *common);
 enum command_status connection_open(struct connection *c, const struct command_common *common,
                                     const struct connection_purpose *purpose);
 
-/* Ends a subscription, which may be NULL. libnats 3.4 can still be adding a message to it on its own thread, so it is freed
- * later: by the next call, when messages have arrived on a newer subscription, or by connection_close(). Do not use it
- * afterwards. */
+/* Ends a subscription, which may be NULL. libnats 3.4 can still be adding a message to it on its own thread, so it is
+ * freed later: by the next call, when messages have arrived on a newer subscription, or by connection_close(). Do not
+ * use it afterwards. */
 void connection_unsubscribe(struct connection *c, natsSubscription *sub);
 
 /* Keeps a subscription until connection_close(). At most CONNECTION_KEPT_MAX. */

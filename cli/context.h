@@ -55,7 +55,8 @@ bool context_exists(const char *name);
 bool context_save(const char *name, const json_t *context);
 bool context_remove(const char *name);
 
-/* The path of its file. The caller frees it. NULL if the name is invalid or memory runs out, after reporting the error. */
+/* The path of its file. The caller frees it. NULL if the name is invalid or memory runs out, after reporting the
+ * error. */
 char *context_path(const char *name);
 
 /* A copy for printing, without passwords, tokens, and the users in URLs. Its member "secrets" names

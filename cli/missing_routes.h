@@ -1,4 +1,5 @@
-/* missing_routes: says why servers lack routes, and what to do. natter-nodes report the addresses that they cannot reach.
+/* missing_routes: says why servers lack routes, and what to do. natter-nodes report the addresses that they cannot
+ * reach.
  *
  * Threads   The main thread. */
 #ifndef NATTER_CLI_MISSING_ROUTES_H
@@ -7,8 +8,8 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* <answers>: to ROUTEZ, from server_source_ask(). Prints nothing if no route is missing. Returns false on failure, after reporting the
- * error. */
+/* <answers>: to ROUTEZ, from server_source_ask(). Prints nothing if no route is missing. Returns false on failure,
+ * after reporting the error. */
 bool missing_routes_print(const json_t *answers);
 
 #endif

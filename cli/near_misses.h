@@ -1,7 +1,8 @@
 /* near_misses: looks for the subscriber that a message without subscribers was meant for.
  *
- * Asks all servers for the clients of the user's own account. Prints subscriptions with similar subjects, and clients that a server has
- * disconnected. If none of them explains it, it also prints the servers that answered, and what to try next.
+ * Asks all servers for the clients of the user's own account. Prints subscriptions with similar subjects, and clients
+ * that a server has disconnected. If none of them explains it, it also prints the servers that answered, and what to
+ * try next.
  *
  * Threads   The main thread.
  * Limits    Waits NEAR_MISSES_WAIT_MS at most. Sees the first 1024 clients of each server. */

@@ -85,8 +85,8 @@ static size_t choose_line_max(const struct publisher *p)
     return max > 0 && max < PAYLOAD_BYTES_MAX ? (size_t)max : PAYLOAD_BYTES_MAX;
 }
 
-/* Reads a line into <line>, without its line break, but at most <max> + 1 bytes: that is already too long. Returns false at
- * the end of standard input. */
+/* Reads a line into <line>, without its line break, but at most <max> + 1 bytes: that is already too long. Returns
+ * false at the end of standard input. */
 static bool read_line(char *line, size_t max, size_t *len)
 {
     *len = 0;

@@ -198,8 +198,8 @@ static enum command_status start_service(struct responder *r)
     return s == NATS_OK ? COMMAND_DONE : connection_failed(&r->connection, s, "start the service");
 }
 
-/* Waits until the server has received all replies. After a signal the server may be gone, as after "kill $(jobs -p)": then
- * nobody waits for them. */
+/* Waits until the server has received all replies. After a signal the server may be gone, as after "kill $(jobs -p)":
+ * then nobody waits for them. */
 static enum command_status confirm_replies(struct responder *r)
 {
     if (!interrupt_received())

@@ -110,7 +110,8 @@ static bool is_finished(struct request *r, uint64_t left_ms)
     return r->reply_count >= r->in_time_count;
 }
 
-/* Whether <msg> is the status that ends the answers to a request for last values. If so, reports it and sets <result>. */
+/* Whether <msg> is the status that ends the answers to a request for last values. If so, reports it and sets
+ * <result>. */
 static bool ends_values(const struct request *r, natsMsg *msg, enum command_status *result)
 {
     const char *status = "";

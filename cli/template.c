@@ -115,8 +115,8 @@ static bool ends_in_single_quotes(struct bytes command)
     return open == '\'';
 }
 
-/* Appends the shell's variable for "Request", or for the number of a token. ${0+"$x"} is one word inside and outside of double quotes,
- * which "$(...)" can nest. */
+/* Appends the shell's variable for "Request", or for the number of a token. ${0+"$x"} is one word inside and outside of
+ * double quotes, which "$(...)" can nest. */
 static bool put_variable(struct buffer *out, struct bytes name)
 {
     const char *quote = ends_in_single_quotes(buffer_bytes(out)) ? "'" : "";

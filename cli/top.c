@@ -525,7 +525,8 @@ static enum command_status run_live(const void *options)
     return status;
 }
 
-/* Without a terminal: prints one table. Rates need two answers, and nodes report to a lookup daemon only every five seconds. */
+/* Without a terminal: prints one table. Rates need two answers, and nodes report to a lookup daemon only every five
+ * seconds. */
 static enum command_status run_once(const struct top_options *o)
 {
     uint64_t deadline_ns = clock_now_ns() + REPORTS_NS;

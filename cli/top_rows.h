@@ -29,8 +29,9 @@ size_t top_rows_count_rates(const json_t *rows);
 /* The sum of a member over all rows. */
 double top_rows_sum(const json_t *rows, const char *member);
 
-/* Writes the messages a second of all rows: "5 msgs/s from clients, 9 to them". Each server that a message passes counts it, so for
- * servers this is the clients' part. Old nats-servers do not report that; then the text says that routes are included. */
+/* Writes the messages a second of all rows: "5 msgs/s from clients, 9 to them". Each server that a message passes
+ * counts it, so for servers this is the clients' part. Old nats-servers do not report that; then the text says that
+ * routes are included. */
 void top_rows_write_rates(const json_t *rows, bool are_servers, char *out, size_t size);
 
 #endif

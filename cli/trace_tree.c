@@ -126,7 +126,8 @@ static bool read_time(const char *text, int64_t *ms, int64_t *more_ns)
     return quantity_read_time(bytes_of_str(text), ms);
 }
 
-/* Sets *<ns> to the time from <start> to <ts>, which is negative if it makes no sense. False if one of them is no time. */
+/* Sets *<ns> to the time from <start> to <ts>, which is negative if it makes no sense. False if one of them is no
+ * time. */
 static bool measure(const char *start, const char *ts, int64_t *ns)
 {
     int64_t start_ms, start_ns, ms;
@@ -432,7 +433,8 @@ static void add_groups(struct tree *t, const struct visit *v)
 
 /* --- one server ------------------------------------------------------------------------------- */
 
-/* Whether the trace ends at the import in entry <at>. nats-server does not say so, but then it lists no receiver there. */
+/* Whether the trace ends at the import in entry <at>. nats-server does not say so, but then it lists no receiver
+ * there. */
 static bool is_hidden(const struct visit *v, size_t at)
 {
     const json_t *import = json_array_get(v->entries, at);

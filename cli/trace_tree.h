@@ -6,8 +6,8 @@
  *     0.215 ms     └─ ✗ client audit (cid 9), subscribed to >: it may not receive this subject
  *
  * Threads   The main thread.
- * Limits    TRACE_TREE_LINES_MAX lines. TRACE_TREE_CLIENTS_MAX clients of one server in each of these lists: those that receive the
- *           message, those that do not, and other members of a queue group. All are counted. */
+ * Limits    TRACE_TREE_LINES_MAX lines. TRACE_TREE_CLIENTS_MAX clients of one server in each of these lists: those that
+ *           receive the message, those that do not, and other members of a queue group. All are counted. */
 #ifndef NATTER_CLI_TRACE_TREE_H
 #define NATTER_CLI_TRACE_TREE_H
 
@@ -16,8 +16,8 @@
 #define TRACE_TREE_LINES_MAX 10000
 #define TRACE_TREE_CLIENTS_MAX 20
 
-/* Traces a message and prints the result, as text or as JSON; call output_open() first. Returns COMMAND_DONE if the message reaches a
- * subscriber, or a place where the trace cannot follow it. */
+/* Traces a message and prints the result, as text or as JSON; call output_open() first. Returns COMMAND_DONE if the
+ * message reaches a subscriber, or a place where the trace cannot follow it. */
 enum command_status trace_tree_run(struct tracer *tracer, const struct outgoing *out,
                                    bool is_delivered, bool is_json);
 

@@ -126,8 +126,8 @@ static enum command_status report_no_trace(const struct tracer *t, natsStatus s,
     }
 }
 
-/* An old server would deliver a message that should only be traced, and libnats does not tell the version. So we first trace a
- * message to our own inbox: either its event arrives there, or the message itself. */
+/* An old server would deliver a message that should only be traced, and libnats does not tell the version. So we first
+ * trace a message to our own inbox: either its event arrives there, or the message itself. */
 static enum command_status check_server(struct tracer *t)
 {
     char inbox[TRACER_INBOX_SIZE];

@@ -1,8 +1,8 @@
 /* tracer: sends a message with a trace, and collects the events of the servers that handle it.
  *
- * Each server publishes one event, a JSON object, to an inbox. It lists where the message went there. A copy for another
- * server has a "hop" such as "2.1", and the event of that server repeats it in the header Nats-Trace-Hop. Everybody in the
- * account can publish to the inbox, so events may contain anything.
+ * Each server publishes one event, a JSON object, to an inbox. It lists where the message went there. A copy for
+ * another server has a "hop" such as "2.1", and the event of that server repeats it in the header Nats-Trace-Hop.
+ * Everybody in the account can publish to the inbox, so events may contain anything.
  *
  * Ownership  Borrows the connection.
  * Threads    The main thread.
@@ -36,8 +36,10 @@ struct trace {
 /* Reports an invalid prefix, or a header that belongs to the tracer, and returns false. */
 bool tracer_check_options(const char *inbox_prefix, const struct args_list *headers);
 
-/* Sends the message, and waits until all events have arrived or the time is up. Sends nothing to a server that does not trace.
- * COMMAND_DONE: *trace has at least the first event; call json_decref() on its <events>. Otherwise the error has been reported. */
+/* Sends the message, and waits until all events have arrived or the time is up. Sends nothing to a server that does not
+ * trace.
+ * COMMAND_DONE: *trace has at least the first event; call json_decref() on its <events>. Otherwise the error has been
+ * reported. */
 enum command_status tracer_send(struct tracer *t, const struct outgoing *out, bool is_delivered,
                                 struct trace *trace);
 

@@ -1,4 +1,5 @@
-/* traffic: the busiest subjects and clients, and messages without subscribers, for `natter server report traffic` and `natter top`.
+/* traffic: the busiest subjects and clients, and messages without subscribers, for `natter server report traffic` and
+ * `natter top`.
  *
  * Threads   The main thread. */
 #ifndef NATTER_CLI_TRAFFIC_H
@@ -21,8 +22,8 @@ struct traffic_question {
 
 extern const struct rows_key traffic_keys[];
 
-/* On COMMAND_DONE, *out is the sum of all nodes, as traffic_sum_result() describes it; the caller frees it. Otherwise the error has
- * been reported. */
+/* On COMMAND_DONE, *out is the sum of all nodes, as traffic_sum_result() describes it; the caller frees it. Otherwise
+ * the error has been reported. */
 enum command_status traffic_ask_servers(struct server_source *source,
                                         const struct traffic_question *q, json_t **out);
 enum command_status traffic_ask_daemon(struct daemon *daemon, const struct traffic_question *q,

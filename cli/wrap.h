@@ -10,9 +10,9 @@
 
 #include <stddef.h>
 
-/* Appends a line of escaped text, which may contain colours. Breaks it between words or after commas, so that lines have at most
- * <width> columns; and inside words that are longer than a line. The lines after the first begin with <indent> spaces. <width> is larger
- * than <indent>. */
+/* Appends a line of escaped text, which may contain colours. Breaks it between words or after commas, so that lines
+ * have at most <width> columns; and inside words that are longer than a line. The lines after the first begin with
+ * <indent> spaces. <width> is larger than <indent>. */
 void wrap_put(struct buffer *out, struct bytes text, size_t width, size_t indent);
 
 #endif

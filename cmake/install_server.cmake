@@ -1,4 +1,5 @@
-# Part of `cmake --install`: the systemd unit, configuration and log rotation of one server. install.cmake sets the variables.
+# Part of `cmake --install`: the systemd unit, configuration and log rotation of one server. install.cmake sets the
+# variables.
 
 # As GNUInstallDirs does: the configuration of programs in /usr is in /etc.
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr" AND SYSCONFDIR STREQUAL "etc")

@@ -44,7 +44,8 @@ foreach(name mbedcrypto mbedx509 mbedtls)
     set_target_properties(natter::${name} PROPERTIES IMPORTED_LOCATION ${${variable}_ARCHIVE})
 endforeach()
 target_include_directories(natter::mbedcrypto SYSTEM INTERFACE ${MBEDTLS_INCLUDE})
-target_compile_definitions(natter::mbedcrypto INTERFACE MBEDTLS_ALLOW_PRIVATE_ACCESS) # of 3.x: fields that 2.28 has open
+# mbedTLS 3.x hides fields that are public in 2.28.
+target_compile_definitions(natter::mbedcrypto INTERFACE MBEDTLS_ALLOW_PRIVATE_ACCESS)
 target_link_libraries(natter::mbedx509 INTERFACE natter::mbedcrypto)
 target_link_libraries(natter::mbedtls INTERFACE natter::mbedx509)
 set(replaced ecp_group_load ecp_mul ecp_mul_restartable ecdsa_read_signature pk_parse_subpubkey pk_sign pk_verify_ext)

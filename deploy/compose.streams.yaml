@@ -1,4 +1,5 @@
-# Adds three nats-servers to the cluster of compose.yaml. They keep streams, key-value and object stores for its clients:
+# Adds three nats-servers to the cluster of compose.yaml. They keep streams, key-value and object stores for its
+# clients:
 #
 #     docker compose -f deploy/compose.yaml -f deploy/compose.streams.yaml up --build
 #

@@ -1,10 +1,10 @@
 # Two lookup daemons and three nodes, for clients on this machine:
 #
-#     docker compose -f deploy/compose.yaml up --build       # or podman-compose
-#     natter nodes                                           # any NATS client works: nats://127.0.0.1:4222, :4223, :4224
+#     docker compose -f deploy/compose.yaml up --build   # or podman-compose
+#     natter nodes                                       # or any NATS client: nats://127.0.0.1:4222, :4223, :4224
 #
-# There are no users and no TLS yet, so the ports are open on 127.0.0.1 only. NATTER_HOST=192.168.1.5 opens them on another
-# address of this machine; add users first. docs/guides/containers.md explains more.
+# There are no users and no TLS yet, so the ports are open on 127.0.0.1 only. NATTER_HOST=192.168.1.5 opens them on
+# another address of this machine; add users first. docs/guides/containers.md explains more.
 name: natter
 
 x-container: &container

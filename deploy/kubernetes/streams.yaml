@@ -1,5 +1,6 @@
-# Three nats-servers that keep streams, key-value and object stores for the clients of natter nodes. docs/guides/kubernetes.md explains how to
-# use them. "shop" is the name of the Helm release: change it here to that of yours.
+# Three nats-servers that keep streams, key-value and object stores for the clients of natter nodes.
+# docs/guides/kubernetes.md explains how to use them. "shop" is the name of the Helm release: change it here to that of
+# yours.
 apiVersion: v1
 kind: Service
 metadata: {name: streams}

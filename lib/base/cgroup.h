@@ -1,8 +1,8 @@
 /* cgroup: the limits that control groups set for this process.
  *
  * Versions 1 and 2 are supported, also side by side. A group cannot use more than any of its parents, so the tightest
- * limit on the way up to the root applies. Inside a container, /proc/self/cgroup may name a path of the host that does not
- * exist there. Then the limits of the container's root apply.
+ * limit on the way up to the root applies. Inside a container, /proc/self/cgroup may name a path of the host that does
+ * not exist there. Then the limits of the container's root apply.
  *
  * Threads   any; it reads files, so do not call it on the path of a message. */
 #ifndef NATTER_LIB_BASE_CGROUP_H
@@ -20,8 +20,8 @@ uint64_t cgroup_cpu_limit_milli(const struct system_folders *folders);
 /* Memory in bytes, or CGROUP_NO_LIMIT. */
 uint64_t cgroup_memory_limit_bytes(const struct system_folders *folders);
 
-/* Memory that the kernel uses for this group and counts against its limit: mostly data in the buffers of sockets. 0 with
- * version 1, which has a separate limit for that. */
+/* Memory that the kernel uses for this group and counts against its limit: mostly data in the buffers of sockets. 0
+ * with version 1, which has a separate limit for that. */
 uint64_t cgroup_kernel_memory_bytes(const struct system_folders *folders);
 
 #endif

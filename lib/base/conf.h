@@ -86,11 +86,12 @@ struct conf; /* the tree and its memory */
  * counts. Returns NULL and fills *error if a file cannot be read or has a syntax error. */
 struct conf *conf_read_file(const char *path, struct conf_error *error);
 
-/* Like conf_read_file(), for a running server: refuses pipes, devices and directories, because reading a pipe can wait forever. */
+/* Like conf_read_file(), for a running server: refuses pipes, devices and directories, because reading a pipe can wait
+ * forever. */
 struct conf *conf_read_file_again(const char *path, struct conf_error *error);
 
-/* Calls <file> with the path of each file that conf_read_file() would open, also of one that does not exist. After an error
- * in a file, the rest of the files are missing. Does not read pipes. */
+/* Calls <file> with the path of each file that conf_read_file() would open, also of one that does not exist. After an
+ * error in a file, the rest of the files are missing. Does not read pipes. */
 void conf_list_files(const char *path, void (*file)(void *arg, const char *path), void *arg);
 
 /* Like conf_read_file(), from <text>, which is not needed afterwards. Error messages show <name>;

@@ -35,8 +35,8 @@
             (item)->next->link = (item)->link;                                                     \
     } while (0)
 
-/* The same for items in the order of their age, to find the oldest at once: <queue> has <oldest> and <newest>, and items have
- * <older> and <newer>. */
+/* The same for items in the order of their age, to find the oldest at once: <queue> has <oldest> and <newest>, and
+ * items have <older> and <newer>. */
 #define QUEUE_ADD(queue, item)                                                                     \
     do {                                                                                           \
         (item)->newer = NULL;                                                                      \

@@ -44,8 +44,8 @@ struct log_options {
  * opened, returns false with errno set and changes nothing. Only one thread may call it at a time. */
 bool log_open(const struct log_options *options);
 
-/* If the log is a file, also writes errors to standard error from now on, or no longer. While a program starts, the person
- * who started it looks there. */
+/* If the log is a file, also writes errors to standard error from now on, or no longer. While a program starts, the
+ * person who started it looks there. */
 void log_show_errors(bool is_on);
 
 /* Starts the thread that writes the log. Call it once, after the first log_open(). If the thread
@@ -64,8 +64,8 @@ bool log_is_on(enum log_level level);
 __attribute__((format(printf, 3, 4))) void log_event(enum log_level level, const char *event,
                                                      const char *fields, ...);
 
-/* Writes a line that is not an event, as nats-server does: tools that start a server wait for some of its lines. Arguments are
- * escaped as in log_event(). Does nothing if the log is JSON, which has only events. */
+/* Writes a line that is not an event, as nats-server does: tools that start a server wait for some of its lines.
+ * Arguments are escaped as in log_event(). Does nothing if the log is JSON, which has only events. */
 __attribute__((format(printf, 1, 2))) void log_nats_line(const char *format, ...);
 
 /* --- rate-limited events ----------------------------------------------------------------------- */

@@ -17,14 +17,15 @@
 
 #define SERVICE_STATUS_MAX 200 /* bytes; longer texts are cut */
 
-/* The server accepts connections. Also ends a reload. <status> is one line for the operator; "" removes the last one. */
+/* The server accepts connections. Also ends a reload. <status> is one line for the operator; "" removes the last
+ * one. */
 void service_notify_ready(const char *status);
 
 /* The server has begun to read its configuration again. */
 void service_notify_reloading(void);
 
-/* The server is stopping, and ends within <limit_ns>. systemd kills it after this time, or after the unit's TimeoutStopSec
- * if that is longer. */
+/* The server is stopping, and ends within <limit_ns>. systemd kills it after this time, or after the unit's
+ * TimeoutStopSec if that is longer. */
 void service_notify_stopping(uint64_t limit_ns);
 
 #endif

@@ -11,8 +11,8 @@
 /* Slots of the old arrays to empty with each change. Enough to finish before the table is resized again. */
 #define MOVED_SLOTS 32
 
-/* For a large table. While it is being resized, <old> has the old arrays, with the items that have not moved yet. No item before <next>
- * is left, and that slot is free, so a search never has to pass the emptied part. */
+/* For a large table. While it is being resized, <old> has the old arrays, with the items that have not moved yet. No
+ * item before <next> is left, and that slot is free, so a search never has to pass the emptied part. */
 struct table_moves {
     uint32_t order;     /* see home_slot() */
     uint32_t old_order; /* the same for <old> */
@@ -51,9 +51,9 @@ static uint32_t next_capacity(uint32_t capacity)
 
 /* The slot where a search for <hash> begins.
  *
- * Multiplying by about 2^32 / golden ratio spreads poor hashes, such as connection numbers. Before that, an XOR with <order> makes
- * tables have unrelated orders. Otherwise, filling or emptying one table while walking another would work through it from end to end,
- * and its items would form a few large clusters. */
+ * Multiplying by about 2^32 / golden ratio spreads poor hashes, such as connection numbers. Before that, an XOR with
+ * <order> makes tables have unrelated orders. Otherwise, filling or emptying one table while walking another would work
+ * through it from end to end, and its items would form a few large clusters. */
 static uint32_t home_slot(uint32_t hash, uint32_t order, uint32_t capacity)
 {
     uint32_t mixed = (hash ^ order) * UINT32_C(0x9e3779b1);
@@ -61,9 +61,9 @@ static uint32_t home_slot(uint32_t hash, uint32_t order, uint32_t capacity)
     return (uint32_t)(((uint64_t)mixed * capacity) >> 32);
 }
 
-/* A large table keeps its order when it grows. So items that move together stay together, and the new arrays are touched page by page:
- * the first touch of a page takes microseconds. When it shrinks, it gets another order: a walk that empties a table leaves only the
- * items at its end. */
+/* A large table keeps its order when it grows. So items that move together stay together, and the new arrays are
+ * touched page by page: the first touch of a page takes microseconds. When it shrinks, it gets another order: a walk
+ * that empties a table leaves only the items at its end. */
 static uint32_t order_of(const struct table *t)
 {
     return t->moves != NULL ? t->moves->order : t->capacity * UINT32_C(0x85ebca6b);

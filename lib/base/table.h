@@ -33,8 +33,9 @@ struct table {
 /* True if <item> is the one that <key> describes. Called only for items with the right hash. */
 typedef bool table_equal_fn(const void *item, const void *key);
 
-/* How often table_find() has met another item with the same hash, on this thread. That hardly ever happens by chance. If many
- * names collide, searches become slow: a server that reads and clears this number can hold those to account who use the names. */
+/* How often table_find() has met another item with the same hash, on this thread. That hardly ever happens by chance.
+ * If many names collide, searches become slow: a server that reads and clears this number can hold those to account who
+ * use the names. */
 extern _Thread_local uint32_t table_collisions;
 
 /* Same as zeroing the struct. */
@@ -66,8 +67,8 @@ bool table_replace(struct table *t, uint32_t hash, const void *old, void *item);
  *
  * To free all items, free them in a walk, then call table_fini().
  *
- * If the table changes during the walk, items can be found twice, and those near a removed one can be missing. If table_slots() changes,
- * the walk has to begin again. */
+ * If the table changes during the walk, items can be found twice, and those near a removed one can be missing. If
+ * table_slots() changes, the walk has to begin again. */
 void *table_next(const struct table *t, uint32_t *at);
 
 /* Changes when the table is resized. */

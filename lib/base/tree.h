@@ -1,7 +1,8 @@
 /* tree: keeps items in order. Items contain their own links, and the caller supplies the comparison.
  *
- * A treap: a binary search tree that stays balanced because each node has a random priority, and none has a higher one than its parent.
- * The priority is a hash of the node's address, so it takes no memory. The root is a plain pointer, NULL for an empty tree.
+ * A treap: a binary search tree that stays balanced because each node has a random priority, and none has a higher one
+ * than its parent. The priority is a hash of the node's address, so it takes no memory. The root is a plain pointer,
+ * NULL for an empty tree.
  *
  * Threads    Any number of readers, or one writer.
  * Cost       16 bytes for each item. Adding, removing and searching take O(log n). Allocates nothing. */

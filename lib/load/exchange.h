@@ -1,7 +1,7 @@
 /* exchange: requests and their replies.
  *
- * Each requester keeps a number of requests open, and sends the next one when a reply arrives. Responders of the exchange send
- * the payload back. Without them, other programs must answer; any reply will do.
+ * Each requester keeps a number of requests open, and sends the next one when a reply arrives. Responders of the
+ * exchange send the payload back. Without them, other programs must answer; any reply will do.
  *
  * Ownership  The exchange owns its connections from exchange_open() to exchange_close().
  * Threads    The caller's. */

@@ -1,7 +1,7 @@
 /* fail: ends the program when a measurement is invalid.
  *
- * A disconnected subscriber, a lost message or a broker that does not answer makes figures meaningless, so the program prints
- * the reason to stderr and exits with status 1.
+ * A disconnected subscriber, a lost message or a broker that does not answer makes figures meaningless, so the program
+ * prints the reason to stderr and exits with status 1.
  *
  * Threads  Any. */
 #ifndef NATTER_LIB_LOAD_FAIL_H

@@ -110,8 +110,8 @@ static void open_publisher(struct flow *flow, unsigned index)
     member->peer.answers_pings = false; /* a PONG within a payload would become part of it */
 }
 
-/* Waits until messages of this publisher reach its subscribers at the other node. With random subjects, it waits for the
- * subscriber that came last: nodes announce their subscriptions in order. */
+/* Waits until messages of this publisher reach its subscribers at the other node. With random subjects, it waits for
+ * the subscriber that came last: nodes announce their subscriptions in order. */
 static void settle_publisher(struct flow *flow, unsigned index)
 {
     struct peer **subscribers = must_alloc(flow->subscriber_count, sizeof(struct peer *));

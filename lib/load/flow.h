@@ -1,9 +1,10 @@
 /* flow: publishers that send as fast as the broker reads, and subscribers that count.
  *
- * The connections are opened once and can be used for several runs. Each run ends after a time or a number of messages, and checks
- * that each subscriber received every message exactly once.
+ * The connections are opened once and can be used for several runs. Each run ends after a time or a number of messages,
+ * and checks that each subscriber received every message exactly once.
  *
- * One thread does everything, or one publishes and one counts. With two processors one thread is better: the broker needs the other.
+ * One thread does everything, or one publishes and one counts. With two processors one thread is better: the broker
+ * needs the other.
  *
  * With a rate, each publisher sends its share of the messages at regular intervals, to within a millisecond.
  *

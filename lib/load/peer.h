@@ -1,10 +1,11 @@
 /* peer: one connection to the broker, which counts its messages.
  *
- * Reading must cost the load generator almost nothing, but the count must be exact. All messages to one peer have the same length. So it
- * jumps from frame to frame, and parses lines only where a frame does not begin with "MSG": PING, PONG, INFO and -ERR.
+ * Reading must cost the load generator almost nothing, but the count must be exact. All messages to one peer have the
+ * same length. So it jumps from frame to frame, and parses lines only where a frame does not begin with "MSG": PING,
+ * PONG, INFO and -ERR.
  *
- * Setup calls block, with a timeout of PEER_WAIT_S. Reads during a measurement never block. Errors end the program: -ERR, a closed
- * connection, or bytes that are no frame.
+ * Setup calls block, with a timeout of PEER_WAIT_S. Reads during a measurement never block. Errors end the program:
+ * -ERR, a closed connection, or bytes that are no frame.
  *
  * Ownership  Owns its socket from peer_open() to peer_close().
  * Threads    One at a time. */

@@ -1,7 +1,7 @@
 /* random_subjects: gives each message of a publisher a random subject, and counts them for the check at the end.
  *
- * The subjects are "bench.0000000" and so on, all of the same length. A publisher sends its block of messages again and again. Before each
- * time, random_subjects_choose() writes new subjects into it.
+ * The subjects are "bench.0000000" and so on, all of the same length. A publisher sends its block of messages again and
+ * again. Before each time, random_subjects_choose() writes new subjects into it.
  *
  * Ownership  Owns its arrays until random_subjects_fini(). The block belongs to the caller.
  * Threads    One for each publisher. */

@@ -148,7 +148,8 @@ static void perform_handshake(struct tls *tls, int fd)
         if (read_encrypted(fd, 0) <= 0)
             fail("the broker closed the connection during the TLS handshake");
     }
-    /* The next connection needs the buffer. With TLS 1.3, nats-server sends a session ticket along with its last message. */
+    /* The next connection needs the buffer. With TLS 1.3, nats-server sends a session ticket along with its last
+     * message. */
     if (sealed.at < sealed.end && !wants_input(tls, SSL_read(tls->ssl, &byte, 1)))
         fail("the broker sent something before CONNECT");
     if (!tls_flush(tls, fd, 0))

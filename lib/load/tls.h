@@ -2,7 +2,8 @@
  *
  * It uses another library than natter, which costs the generator little. Many frames are encrypted and sent together.
  *
- * Benchmarks use one version, one cipher suite and the curve X25519, and verify no certificates. Others use TLS_VERIFIED.
+ * Benchmarks use one version, one cipher suite and the curve X25519, and verify no certificates. Others use
+ * TLS_VERIFIED.
  *
  * Ownership  Owns its state until tls_close(). The caller owns the socket.
  * Threads    One at a time. */

@@ -4,7 +4,8 @@
  *
  *     A1 B1 C1 | A2 B2 | A3 | A4 ...      D1, added now, goes behind C1
  *
- * Within a network, users take turns in the same way. address_network() in lib/net/address.h gives the number of a network.
+ * Within a network, users take turns in the same way. address_network() in lib/net/address.h gives the number of a
+ * network.
  *
  * Ownership  The caller owns the items; struct fair_item is embedded in them.
  * Threads    The caller does the locking.
@@ -37,7 +38,8 @@ void fair_queue_add(struct fair_queue *queue, struct fair_item *item, uint64_t n
 /* Removes and returns the next item; NULL if the queue is empty. */
 struct fair_item *fair_queue_take(struct fair_queue *queue);
 
-/* Removes all items for which <is_wanted> returns true. Returns them in their order, linked by <next>; NULL if there are none. */
+/* Removes all items for which <is_wanted> returns true. Returns them in their order, linked by <next>; NULL if there
+ * are none. */
 struct fair_item *fair_queue_take_all(struct fair_queue *queue,
                                       bool (*is_wanted)(const struct fair_item *item,
                                                         const void *key),

@@ -4,13 +4,14 @@
  *     is_right = known_passwords_has(&known, &digest) || password_fits_hash(hash, given);
  *     if (is_right) known_passwords_add(&known, &digest);
  *
- * It keeps a digest of the hash and the password together, made with a random key. So a changed hash needs a new check, and a
- * wrong password always does. Equal digests say nothing to a client, which does not know the key. But with the whole memory of the
- * process, somebody can try passwords against a digest much faster than against the hash. Therefore clear it when the hashes
- * may have changed, and keep the memory out of core files (lib/base/secret.h).
+ * It keeps a digest of the hash and the password together, made with a random key. So a changed hash needs a new check,
+ * and a wrong password always does. Equal digests say nothing to a client, which does not know the key. But with the
+ * whole memory of the process, somebody can try passwords against a digest much faster than against the hash. Therefore
+ * clear it when the hashes may have changed, and keep the memory out of core files (lib/base/secret.h).
  *
  * Threads    The caller does the locking. known_passwords_digest() needs none.
- * Limits     KNOWN_PASSWORDS_MAX digests. There is one for each user who has logged in; beyond that, all are forgotten. */
+ * Limits     KNOWN_PASSWORDS_MAX digests. There is one for each user who has logged in; beyond that, all are
+ *            forgotten. */
 #ifndef NATTER_LIB_LOGIN_KNOWN_PASSWORDS_H
 #define NATTER_LIB_LOGIN_KNOWN_PASSWORDS_H
 

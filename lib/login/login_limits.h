@@ -3,15 +3,16 @@
  *     if (!login_limits_allow(&limits, network, user, now_ns))  refuse, without looking at the password
  *     if (the password is wrong)                                login_limits_note_failure(...)
  *
- * Each pair of a network and a user may fail LOGIN_FAILURES_MAX times, and then once in LOGIN_FAILURE_SECONDS. So nobody can guess
- * a password quickly, nor lock out users at other addresses, or other users at the same one. Pass "" for names that are not
- * configured: they share one pair in each network, so invented names take no room.
+ * Each pair of a network and a user may fail LOGIN_FAILURES_MAX times, and then once in LOGIN_FAILURE_SECONDS. So
+ * nobody can guess a password quickly, nor lock out users at other addresses, or other users at the same one. Pass ""
+ * for names that are not configured: they share one pair in each network, so invented names take no room.
  *
- * Ownership  Owns an entry for each pair with recent failures. An entry is only removed when its failures are forgotten.
+ * Ownership  Owns an entry for each pair with recent failures. An entry is only removed when its failures are
+ *            forgotten.
  * Threads    One at a time.
- * Limits     LOGIN_LIMITS_PAIRS pairs. Beyond that, further pairs are not limited, so that nobody can be locked out. A failure is
- *            remembered for six seconds, so this takes 11,000 wrong passwords a second, from as many networks. Somebody who has
- *            these gains nothing by it. */
+ * Limits     LOGIN_LIMITS_PAIRS pairs. Beyond that, further pairs are not limited, so that nobody can be locked out. A
+ *            failure is remembered for six seconds, so this takes 11,000 wrong passwords a second, from as many
+ *            networks. Somebody who has these gains nothing by it. */
 #ifndef NATTER_LIB_LOGIN_LOGIN_LIMITS_H
 #define NATTER_LIB_LOGIN_LOGIN_LIMITS_H
 
@@ -31,8 +32,8 @@ struct login_limits {
 
 void login_limits_fini(struct login_limits *limits);
 
-/* False if there are too many failures. After a slow check, ask again before using its result: other passwords that were checked at
- * the same time may have failed. */
+/* False if there are too many failures. After a slow check, ask again before using its result: other passwords that
+ * were checked at the same time may have failed. */
 bool login_limits_allow(const struct login_limits *limits, uint64_t network, struct bytes user,
                         uint64_t now_ns);
 

@@ -20,14 +20,15 @@ bool password_is_hash(const char *configured);
 /* Whether the hash is damaged, so that no password matches it. */
 bool password_is_damaged(const char *configured);
 
-/* Writes a hash that no password matches, and that takes as long to check as <hash>. Unknown users are checked against it, so that
- * the time does not show which users exist. */
+/* Writes a hash that no password matches, and that takes as long to check as <hash>. Unknown users are checked against
+ * it, so that the time does not show which users exist. */
 void password_make_decoy(const char *hash, char out[PASSWORD_HASH_SIZE]);
 
 /* Whether <given> matches the hash. Also false if memory runs out or the hash is damaged. Slow. */
 bool password_fits_hash(const char *hash, const char *given);
 
-/* Writes a "$2a$" hash with a random salt. Returns false and sets errno if <cost> is invalid or memory runs out. Slow. */
+/* Writes a "$2a$" hash with a random salt. Returns false and sets errno if <cost> is invalid or memory runs out.
+ * Slow. */
 bool password_make_hash(const char *password, unsigned cost, char out[PASSWORD_HASH_SIZE]);
 
 #endif

@@ -5,11 +5,11 @@
  *
  *     password_thread_add(&thread, &check, network);   -->   check.done(&check), on the thread
  *
- * Networks take turns, and so do the users in each (fair_queue.h): a thousand logins from one address delay other clients by one
- * check at most, and a thousand for one user delay other users at that address by one.
+ * Networks take turns, and so do the users in each (fair_queue.h): a thousand logins from one address delay other
+ * clients by one check at most, and a thousand for one user delay other users at that address by one.
  *
- * A password that has fitted its hash is remembered (known_passwords.h), and then accepted at once. So a thousand clients with
- * the same password need one check. A wrong password always takes a full one.
+ * A password that has fitted its hash is remembered (known_passwords.h), and then accepted at once. So a thousand
+ * clients with the same password need one check. A wrong password always takes a full one.
  *
  * Ownership  It owns its thread, which starts with the first password. The caller owns the checks and their texts,
  *            which must stay valid until done().
@@ -53,8 +53,8 @@ struct password_thread {
     pthread_t thread;
 };
 
-/* After a wrong password, the thread rests for <rest> times the processor time of the check. With 3, wrong passwords use at most
- * a quarter of one processor. */
+/* After a wrong password, the thread rests for <rest> times the processor time of the check. With 3, wrong passwords
+ * use at most a quarter of one processor. */
 void password_thread_init(struct password_thread *thread, uint32_t queue_max, uint32_t rest);
 
 /* Queues a check for a client from <network> (address_network() in lib/net/address.h). False if the thread cannot be
@@ -62,12 +62,12 @@ void password_thread_init(struct password_thread *thread, uint32_t queue_max, ui
 bool password_thread_add(struct password_thread *thread, struct password_check *check,
                          uint64_t network);
 
-/* Removes a check that nobody waits for any more, so that the caller can free it. False if it is too late: done() has been called,
- * or will be. */
+/* Removes a check that nobody waits for any more, so that the caller can free it. False if it is too late: done() has
+ * been called, or will be. */
 bool password_thread_cancel(struct password_thread *thread, struct password_check *check);
 
-/* Refuses all waiting checks that have the network and the hash of <check>. Call it after too many wrong passwords, which would
- * otherwise all be checked. */
+/* Refuses all waiting checks that have the network and the hash of <check>. Call it after too many wrong passwords,
+ * which would otherwise all be checked. */
 void password_thread_refuse_like(struct password_thread *thread,
                                  const struct password_check *check);
 

@@ -18,14 +18,16 @@
 /* Takes the next line from the front of a block, without LF or CR LF. Accepts any bytes. False after the last one. */
 bool headers_take_line(struct bytes *block, struct bytes *line);
 
-/* Splits a line at its first colon, and removes the blanks around the value. False if the name or the value is empty. */
+/* Splits a line at its first colon, and removes the blanks around the value. False if the name or the value is
+ * empty. */
 bool headers_split(struct bytes line, struct bytes *name, struct bytes *value);
 
 /* Whether this line, which is not empty, continues the header before it. */
 bool headers_is_folded(struct bytes line);
 
-/* Whether any client library would read <line> as a header with this name. A <name> that ends with '-' stands for all that begin with
- * it. Some libraries ignore case, trim blanks and control characters around the name, or end a line at a single CR. */
+/* Whether any client library would read <line> as a header with this name. A <name> that ends with '-' stands for all
+ * that begin with it. Some libraries ignore case, trim blanks and control characters around the name, or end a line at
+ * a single CR. */
 bool headers_may_be_named(struct bytes line, const char *name);
 
 struct headers_field {
@@ -39,10 +41,11 @@ struct headers_change {
     const char *const *dropped;        /* names for headers_may_be_named(); ends with NULL */
 };
 
-/* Copies <block>, which may be empty or invalid, to <out>, and returns the end. <out> needs headers_rewrite_room() bytes.
+/* Copies <block>, which may be empty or invalid, to <out>, and returns the end. <out> needs headers_rewrite_room()
+ * bytes.
  *
- * Added headers come first: the C client overlooks those after a header without a value. Leaves out lines that are not headers, and
- * joins folded lines: the Go client ignores all headers if a block contains such lines. */
+ * Added headers come first: the C client overlooks those after a header without a value. Leaves out lines that are not
+ * headers, and joins folded lines: the Go client ignores all headers if a block contains such lines. */
 char *headers_rewrite(struct bytes block, const struct headers_change *change, char *out);
 size_t headers_rewrite_room(struct bytes block, const struct headers_change *change);
 

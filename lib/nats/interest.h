@@ -93,15 +93,16 @@ typedef bool interest_visit_fn(struct interest_entry *entry, void *arg);
 bool interest_match(const struct interest *in, struct bytes subject, interest_visit_fn *visit,
                     void *arg, uint32_t *visited);
 
-/* The patterns that match a subject: for each, one of its entries. Subjects with the same patterns have the same entries. */
+/* The patterns that match a subject: for each, one of its entries. Subjects with the same patterns have the same
+ * entries. */
 #define INTEREST_PATTERNS_MAX 8
 struct interest_patterns {
     uint32_t count;
     const struct interest_entry *entries[INTEREST_PATTERNS_MAX];
 };
 
-/* Finds the patterns that match <subject>, without a look at all their entries. <visited> is as for interest_match(). False if there are
- * more than INTEREST_PATTERNS_MAX patterns, or if the search reached the maximum. */
+/* Finds the patterns that match <subject>, without a look at all their entries. <visited> is as for interest_match().
+ * False if there are more than INTEREST_PATTERNS_MAX patterns, or if the search reached the maximum. */
 bool interest_find_patterns(const struct interest *in, struct bytes subject,
                             struct interest_patterns *patterns, uint32_t *visited);
 
@@ -123,7 +124,8 @@ static inline uint64_t interest_stamp(const struct interest *in, struct interest
            atomic_load_explicit(&in->changes_full[at.full], memory_order_acquire);
 }
 
-/* Calls <visit> for all entries, in no particular order, until it returns false. The table must not change meanwhile. */
+/* Calls <visit> for all entries, in no particular order, until it returns false. The table must not change
+ * meanwhile. */
 void interest_each(const struct interest *in, interest_visit_fn *visit, void *arg);
 
 /* Asserts that the structure is consistent; for tests. Takes time in proportion to the number of entries. */

@@ -19,22 +19,22 @@
 /* Whether nats-servers answer requests to <subject> in the client's own account, not in the system account. */
 bool jetstream_answers_in_account(struct bytes subject);
 
-/* Whether the request concerns all accounts: it removes servers, or the streams of any account. Only clients of the system account may send
- * it. nats-server 2.9 does not check this. */
+/* Whether the request concerns all accounts: it removes servers, or the streams of any account. Only clients of the
+ * system account may send it. nats-server 2.9 does not check this. */
 bool jetstream_is_for_operators(struct bytes subject);
 
 /* Whether this is the reply subject of a stored message. */
 bool jetstream_is_ack(struct bytes reply);
 
-/* A consumer that pushes messages publishes them to the subject where the client has subscribed. Between servers, the end of the
- * reply names the subject that the message was stored under:
+/* A consumer that pushes messages publishes them to the subject where the client has subscribed. Between servers, the
+ * end of the reply names the subject that the message was stored under:
  *
  *     RMSG APP _INBOX.x.1 $JS.ACK.ORDERS.C.1.57.1.1798085167222262077.0@orders.eu.paid 5
  *
  * Clients receive it as "MSG orders.eu.paid <sid> $JS.ACK.ORDERS.C.1.57.1.1798085167222262077.0 5".
  *
- * Returns the stored subject, "orders.eu.paid", which is a part of <reply>; or {NULL, 0}. Streams and consumers may have "@" in their
- * names, so only one that follows eight dots counts. */
+ * Returns the stored subject, "orders.eu.paid", which is a part of <reply>; or {NULL, 0}. Streams and consumers may
+ * have "@" in their names, so only one that follows eight dots counts. */
 struct bytes jetstream_find_stored_subject(struct bytes reply);
 static inline struct bytes jetstream_stored_subject(struct bytes reply)
 {

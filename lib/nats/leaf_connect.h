@@ -1,6 +1,7 @@
 /* leaf_connect: the CONNECT that a leaf node sends to its hub.
  *
- *     CONNECT {"version":"2.10.0","name":"edge-1","cluster":"edge","user":"site","pass":"secret","remote_account":"$G",...}
+ *     CONNECT {"version":"2.10.0","name":"edge-1","cluster":"edge","user":"site","pass":"secret",
+ *              "remote_account":"$G",...}
  *
  * Most fields are those of other servers and clients: see connect.h.
  *
@@ -12,8 +13,8 @@
 
 #include "lib/nats/connect.h"
 
-/* Subjects that one side of the connection allows, as lists in which a blank follows each. NULL: an empty list. Without <allowed>, all
- * are allowed that are not denied. */
+/* Subjects that one side of the connection allows, as lists in which a blank follows each. NULL: an empty list. Without
+ * <allowed>, all are allowed that are not denied. */
 struct leaf_permissions {
     char *allowed;
     char *denied;
@@ -29,11 +30,13 @@ struct leaf_connect {
 /* Subjects in each list that the other side sends. Each message is compared with all of them. */
 #define LEAF_PERMISSIONS_MAX 2000
 
-/* Reads the JSON. Errors are those of connect_read(), and STATUS_LINE_TOO_LONG for too many subjects; there is nothing to free then. */
+/* Reads the JSON. Errors are those of connect_read(), and STATUS_LINE_TOO_LONG for too many subjects; there is nothing
+ * to free then. */
 enum status leaf_connect_read(struct bytes json, struct leaf_connect *connect);
 void leaf_connect_fini(struct leaf_connect *connect);
 
-/* Reads {"allow":[...],"deny":[...]}, which a hub sends in INFO. <json> may be NULL. Replaces *permissions, unless it fails.
+/* Reads {"allow":[...],"deny":[...]}, which a hub sends in INFO. <json> may be NULL. Replaces *permissions, unless it
+ * fails.
  *   STATUS_LINE_TOO_LONG  too many subjects */
 enum status leaf_permissions_read(const char *json, struct leaf_permissions *permissions);
 

@@ -79,8 +79,8 @@ const char *loss_name(enum loss reason);
 const char *loss_text(enum loss reason);
 const char *loss_advice(enum loss reason);
 
-/* Whether the configuration asks for such losses, or clients cause them all the time. They raise no alarm. The alert NatterMessagesLost
- * has the same list. */
+/* Whether the configuration asks for such losses, or clients cause them all the time. They raise no alarm. The alert
+ * NatterMessagesLost has the same list. */
 bool loss_is_routine(enum loss reason);
 
 /* Returns the reason with this name, or LOSS_NONE. */

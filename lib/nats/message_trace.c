@@ -126,7 +126,8 @@ struct header {
     struct bytes value;
 };
 
-/* Takes the first headers of the block, and always the destination and the hop, which tools need. Returns their number. */
+/* Takes the first headers of the block, and always the destination and the hop, which tools need. Returns their
+ * number. */
 static size_t choose_headers(struct bytes block, const struct message_trace *trace,
                              size_t bytes_max, struct header chosen[HEADER_LINES_MAX])
 {

@@ -1,14 +1,15 @@
-/* message_trace: the event in which one server tells what it did with a traced message (docs/reference/protocol.md, "Message traces").
+/* message_trace: the event in which one server tells what it did with a traced message (docs/reference/protocol.md,
+ * "Message traces").
  *
  *     {"server":{...},"request":{"header":{...},"msgsize":48},"hops":1,"events":[{"type":"in",...},{"type":"eg",...}]}
  *
- * A message may pass several shards of a node, but the node sends one event. So each shard adds its entries to the same trace, and the
- * last one that releases it publishes the event.
+ * A message may pass several shards of a node, but the node sends one event. So each shard adds its entries to the same
+ * trace, and the last one that releases it publishes the event.
  *
  * Ownership  Counts references. Copies all strings.
  * Threads    Any that holds a reference, without a lock.
- * Limits     MESSAGE_TRACE_BYTES_MAX for the entries; further ones are only counted, as "omitted". MESSAGE_TRACE_HEADER_BYTES of
- *            the message's own headers are repeated. */
+ * Limits     MESSAGE_TRACE_BYTES_MAX for the entries; further ones are only counted, as "omitted".
+ *            MESSAGE_TRACE_HEADER_BYTES of the message's own headers are repeated. */
 #ifndef NATTER_LIB_NATS_MESSAGE_TRACE_H
 #define NATTER_LIB_NATS_MESSAGE_TRACE_H
 
@@ -113,10 +114,12 @@ static inline bool message_trace_unref(struct message_trace *trace)
 
 void message_trace_free(struct message_trace *trace);
 
-/* Adds <error>, <reason> and <rule> to the first entry. Call it before other threads have references. Only the first call counts. */
+/* Adds <error>, <reason> and <rule> to the first entry. Call it before other threads have references. Only the first
+ * call counts. */
 void message_trace_refuse(struct message_trace *trace, const struct trace_entry *why);
 
-/* Adds "unrouted" to the first entry: the subject of the copy. Call it once at most, before other threads have references. */
+/* Adds "unrouted" to the first entry: the subject of the copy. Call it once at most, before other threads have
+ * references. */
 void message_trace_note_unrouted(struct message_trace *trace, struct bytes subject);
 
 /* Adds an entry. Without room or memory it is omitted. */

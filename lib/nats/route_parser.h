@@ -1,4 +1,5 @@
-/* route_parser: reads the protocols that servers speak with each other, on routes and with leaf nodes. It works like parser.h.
+/* route_parser: reads the protocols that servers speak with each other, on routes and with leaf nodes. It works like
+ * parser.h.
  *
  *     RMSG account subject [reply] size CRLF payload CRLF
  *     RMSG account subject + reply queue... size ...       with a reply and queue groups to deliver to
@@ -24,7 +25,8 @@
  *
  * Cost       About 170 instructions (11 ns) for a short message in the form that nodes normally use;
  *            60 more with a reply, 75 more with a queue group. Everything else takes the general path,
- *            which is several times slower and gives the same results. Headers are read once, other payload bytes never.
+ *            which is several times slower and gives the same results. Headers are read once, other payload bytes
+ *            never.
  * Threads    Any. Allocates nothing. */
 #ifndef NATTER_LIB_NATS_ROUTE_PARSER_H
 #define NATTER_LIB_NATS_ROUTE_PARSER_H
@@ -51,8 +53,8 @@ struct route_event {
     /* of operations that name one; empty with leaf nodes */
     struct bytes account;
 
-    /* LMSG, LS+ and LS- on routes: the cluster of leaf nodes that it comes from. Otherwise empty. nats-servers before 2.10 leave it out
-     * of LS-, which has no fixed number of words: see route_event_shift(). */
+    /* LMSG, LS+ and LS- on routes: the cluster of leaf nodes that it comes from. Otherwise empty. nats-servers before
+     * 2.10 leave it out of LS-, which has no fixed number of words: see route_event_shift(). */
     struct bytes origin;
 
     /* ROUTE_MESSAGE: the queue groups to deliver to, as the peer wrote them: names separated by

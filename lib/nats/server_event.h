@@ -61,7 +61,8 @@ struct event_statsz {
     uint64_t active_servers; /* including this one */
 };
 
-/* A client, leaf node or hub that has connected, or disconnected if there is a <reason>. Texts that are NULL or empty are left out. */
+/* A client, leaf node or hub that has connected, or disconnected if there is a <reason>. Texts that are NULL or empty
+ * are left out. */
 struct event_client {
     const char *event_id; /* unique */
     uint64_t started_wall_ns;

@@ -42,8 +42,8 @@ struct server_urls {
 /* True if <ip> is a loopback address. Tell it only to peers on the same machine. */
 bool server_info_is_loopback(const char *ip);
 
-/* Beginning of the -ERR that refuses a route with <route_account>. natter refuses them all; nats-servers, which try to open them,
- * then also send it themselves. */
+/* Beginning of the -ERR that refuses a route with <route_account>. natter refuses them all; nats-servers, which try to
+ * open them, then also send it themselves. */
 #define SERVER_INFO_ACCOUNT_ROUTE_REFUSAL "Not possible to have a dedicated route for account"
 
 struct server_info {
@@ -78,7 +78,8 @@ struct server_info {
 
     /* leaf nodes */
     bool info_on_connect; /* another INFO with <connect_info> will answer CONNECT */
-    /* addresses where leaf nodes can connect; a hub sends the list even if it is empty. Without <items>, there is no list */
+    /* addresses where leaf nodes can connect; a hub sends the list even if it is empty. Without <items>, there is no
+     * list */
     struct server_urls leafnode_urls;
 
     /* routes: fields of newer nats-servers and of natter */

@@ -95,9 +95,9 @@ enum status_fate status_fate(enum status st);
 const char *status_reason(enum status st); /* why the connection closed, for monitoring */
 const char *status_name(enum status st);   /* for logs: "BAD_SUBJECT" */
 
-/* Whether a server that shows this <reason> has cut off a working client. Failed logins and handshakes do not count: anybody can
- * cause them. Neither does invalid input, unless the client <has_connected>: its CONNECT has named its language. "Kicked" is also
- * the reason of clients that move to another node. */
+/* Whether a server that shows this <reason> has cut off a working client. Failed logins and handshakes do not count:
+ * anybody can cause them. Neither does invalid input, unless the client <has_connected>: its CONNECT has named its
+ * language. "Kicked" is also the reason of clients that move to another node. */
 bool status_reason_is_cut_off(const char *reason, bool has_connected);
 
 static inline bool status_discards_output(enum status st)

@@ -23,8 +23,9 @@
  *
  * No publisher can produce an empty token: a token remains whole if it is not longer than k, if
  * it consists of delimiters only, or if k is 0 or negative. Tokens are cut between bytes, which
- * may split a multi-byte character. Clients may publish to a literal "p.*" or "p.>", which matches no other pattern than
- * those that would match any token there; it becomes "x.*" and "x.>". Names of JetStream consumers contain such subjects.
+ * may split a multi-byte character. Clients may publish to a literal "p.*" or "p.>", which matches no other pattern
+ * than those that would match any token there; it becomes "x.*" and "x.>". Names of JetStream consumers contain such
+ * subjects.
  *
  * We reject some destinations that nats-server accepts but that make no sense: placeholder number
  * 0, braces around a part of a token, partition(0, 1), and splitting at an empty delimiter.

@@ -20,7 +20,8 @@
 /* Servers that trace have at least this "proto" in INFO, and "protocol" in the CONNECT of a leaf node. */
 #define TRACE_PROTOCOL 3
 
-/* Whether a line of the block begins with the name of the destination. The parsers ask this once for each message with headers. */
+/* Whether a line of the block begins with the name of the destination. The parsers ask this once for each message with
+ * headers. */
 static inline bool trace_headers_are_in(struct bytes block)
 {
     static const char name[] = TRACE_HEADER_DEST ":";
@@ -42,8 +43,8 @@ struct trace_headers {
     struct bytes dest; /* empty: none, or TRACE_DISABLED */
     struct bytes hop;  /* empty: none */
     bool is_only;
-    /* Servers may disagree about the destination: there are several, or it is in another account, as nats-server 2.11 allows. Or a
-     * header for traces is continued on another line, or stands behind the end of the block. */
+    /* Servers may disagree about the destination: there are several, or it is in another account, as nats-server 2.11
+     * allows. Or a header for traces is continued on another line, or stands behind the end of the block. */
     bool is_ambiguous;
 };
 

@@ -1,6 +1,7 @@
 /* traffic_sum: adds up the answers of several nodes to TRAFFICZ (docs/guides/monitoring.md).
  *
- * Rows of accounts and subjects are added up. Rows of clients stay apart, and get the name of their "node", and its "node_id".
+ * Rows of accounts and subjects are added up. Rows of clients stay apart, and get the name of their "node", and its
+ * "node_id".
  *
  * Ownership  Owns its rows until traffic_sum_fini().
  * Threads    One for each sum.
@@ -23,18 +24,19 @@ struct traffic_sum {
     size_t disabled;                  /* nodes with no_traffic_stats */
 };
 
-/* How many rows to request from each node to show <limit>. A subject can be busy in the cluster, but not among the first on each node. */
+/* How many rows to request from each node to show <limit>. A subject can be busy in the cluster, but not among the
+ * first on each node. */
 static inline size_t traffic_sum_node_limit(size_t limit)
 {
     return limit < TRAFFIC_SUM_ROWS_MAX - 100 ? limit + 100 : TRAFFIC_SUM_ROWS_MAX;
 }
 
-/* Adds the page of a node. False if it is no such page. Unknown members are ignored, and invalid values count as 0 or "".
- * <answer> is {"server":{"id"},"data":PAGE}. */
+/* Adds the page of a node. False if it is no such page. Unknown members are ignored, and invalid values count as 0 or
+ * "". <answer> is {"server":{"id"},"data":PAGE}. */
 bool traffic_sum_add(struct traffic_sum *sum, const json_t *answer, const char *node);
 
-/* Returns {"seconds","disabled_nodes","accounts","subjects","clients","no_subscribers"} with at most <limit> rows in each list, the
- * busiest first. The caller frees it. NULL when out of memory. */
+/* Returns {"seconds","disabled_nodes","accounts","subjects","clients","no_subscribers"} with at most <limit> rows in
+ * each list, the busiest first. The caller frees it. NULL when out of memory. */
 json_t *traffic_sum_result(const struct traffic_sum *sum, size_t limit);
 
 void traffic_sum_fini(struct traffic_sum *sum);

@@ -2,7 +2,8 @@
  *
  *     SUAM...                                      file of nk: the seed
  *
- *     -----BEGIN NATS USER JWT-----                credentials file of nsc: a JWT, which tells the server who the user is, and the seed
+ *     -----BEGIN NATS USER JWT-----                credentials file of nsc: a JWT, which tells the server who the user
+ *                                                  is, and the seed
  *     eyJ0...
  *     ------END NATS USER JWT------
  *     -----BEGIN USER NKEY SEED-----

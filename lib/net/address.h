@@ -55,8 +55,8 @@ void address_of_socket(const struct sockaddr *socket_address, struct address_ip 
  * <ip> is not an IP address or names an interface that this machine does not have. */
 socklen_t address_to_socket(const char *ip, uint16_t port, struct sockaddr_storage *out);
 
-/* Returns a number that identifies an IPv4 address, or the /64 network of an IPv6 address: it usually belongs to one customer.
- * 0 if <ip> is not an IP address. */
+/* Returns a number that identifies an IPv4 address, or the /64 network of an IPv6 address: it usually belongs to one
+ * customer. 0 if <ip> is not an IP address. */
 uint64_t address_network(const char *ip);
 
 /* Whether a server that listens on <host> listens on all addresses. */

@@ -12,8 +12,8 @@
 
 #define BLOCK_BYTES ((size_t)64 << 10) /* read at once */
 
-/* If a socket is closed with unread bytes in it, the kernel resets the connection and the peer may lose our last output.
- * So after shutting down the output, the channel still reads for a moment, and discards the input. */
+/* If a socket is closed with unread bytes in it, the kernel resets the connection and the peer may lose our last
+ * output. So after shutting down the output, the channel still reads for a moment, and discards the input. */
 #define LINGER_SECONDS 1.0
 #define LINGER_BYTES_MAX ((size_t)4 << 20)
 
@@ -172,7 +172,8 @@ static void free_channel(struct channel *channel)
 
 /* --- reading ----------------------------------------------------------------------------------*/
 
-/* Passes <in> to the handler, and keeps what it does not use. <in> is either all that was kept before, or nothing was. */
+/* Passes <in> to the handler, and keeps what it does not use. <in> is either all that was kept before, or nothing
+ * was. */
 static void call_input(struct channel *channel, struct bytes in)
 {
     bool is_kept = channel->in.len > 0;

@@ -69,8 +69,8 @@ static void report_result(struct dialler *dialler, int error_number)
     dialler->done(dialler->arg, &result);
 }
 
-/* To connect to a port of this machine, the kernel may choose that very port as the local one. If nothing listens there,
- * the socket is then connected to itself. */
+/* To connect to a port of this machine, the kernel may choose that very port as the local one. If nothing listens
+ * there, the socket is then connected to itself. */
 static bool is_connected_to_itself(int fd)
 {
     struct sockaddr_storage self;
@@ -136,7 +136,8 @@ void dialler_start(struct dialler *dialler, struct ev_loop *loop, const struct a
     dialler->error = start_connecting(dialler);
     if (dialler->error == 0) {
         ev_io_set(&dialler->writable, dialler->fd, EV_WRITE);
-        /* After a slow turn of the loop, both events can be due. Then the peer was not late: look at the socket first. */
+        /* After a slow turn of the loop, both events can be due. Then the peer was not late: look at the socket
+         * first. */
         ev_set_priority(&dialler->writable, EV_MAXPRI);
         ev_io_start(loop, &dialler->writable);
     } else {

@@ -8,7 +8,8 @@
  * delay. If nothing listens on a local port, TCP may connect a socket to itself; the dialler reports that as
  * "connection refused".
  *
- * Ownership  The dialler is part of the caller's struct and owns its socket until it passes it on. The caller closes it.
+ * Ownership  The dialler is part of the caller's struct and owns its socket until it passes it on. The caller closes
+ *            it.
  * Threads    The loop's thread.
  * Memory     Allocates nothing. Does not resolve names: see resolver.h. */
 #ifndef NATTER_LIB_NET_DIALLER_H

@@ -1,8 +1,8 @@
 /* file_watch: notices when files change, such as certificates and the configuration.
  *
- * Files change while a program runs: they are overwritten, replaced by a rename, or, in Kubernetes, through a symbolic link
- * to another folder. Each way changes the result of stat(): inode, size or times. The watch checks that regularly. It
- * reports a change once two checks in a row give the same result, so that nobody reads a half-written file.
+ * Files change while a program runs: they are overwritten, replaced by a rename, or, in Kubernetes, through a symbolic
+ * link to another folder. Each way changes the result of stat(): inode, size or times. The watch checks that regularly.
+ * It reports a change once two checks in a row give the same result, so that nobody reads a half-written file.
  *
  *     file_watch_clear(watch);
  *     file_watch_add(watch, "node.conf");
@@ -42,7 +42,8 @@ void file_watch_begin(struct file_watch *watch, struct ev_loop *loop, double sec
 /* Forgets all files, and stops until file_watch_start(). */
 void file_watch_clear(struct file_watch *watch);
 
-/* Adds a file, which need not exist. Ignores NULL and "". If memory runs out, the file is not watched, which is logged. */
+/* Adds a file, which need not exist. Ignores NULL and "". If memory runs out, the file is not watched, which is
+ * logged. */
 void file_watch_add(struct file_watch *watch, const char *path);
 
 /* Adds the files of a "tls" block. */

@@ -40,9 +40,9 @@ struct field {
     struct span value;
 };
 
-/* State of our own checks of a head, for what the library accepts: folded lines (a line that starts with a blank continues
- * the one before, but not for every server), "HTTX/1.1" or nothing as the version, and in some places any two bytes as a
- * line end. */
+/* State of our own checks of a head, for what the library accepts: folded lines (a line that starts with a blank
+ * continues the one before, but not for every server), "HTTX/1.1" or nothing as the version, and in some places any two
+ * bytes as a line end. */
 struct scan {
     char last;
     char line_end[sizeof "HTTP/1.1" - 1]; /* the last bytes of the request line */
@@ -362,8 +362,8 @@ static bool set_request(const struct http_parse *parse, struct http_request *req
     return set_target(parse, request);
 }
 
-/* Passes up to <max> bytes of *in to the library, and returns those that it used. Any error but our own pause means that
- * this is not HTTP. */
+/* Passes up to <max> bytes of *in to the library, and returns those that it used. Any error but our own pause means
+ * that this is not HTTP. */
 static struct bytes run_parser(struct http_parse *parse, struct bytes *in, size_t max)
 {
     size_t len = in->len < max ? in->len : max;

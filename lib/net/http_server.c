@@ -488,9 +488,9 @@ static struct http_connection *oldest_with_wait(const struct http_server *server
     return oldest;
 }
 
-/* Disconnects the oldest connection that is idle, or reads its response slowly. Otherwise one client could occupy all connections
- * and lock out those that monitor the program. For the same reason, a request that waits for its turn, or for its answer, is no
- * protection if all others are busy, too. */
+/* Disconnects the oldest connection that is idle, or reads its response slowly. Otherwise one client could occupy all
+ * connections and lock out those that monitor the program. For the same reason, a request that waits for its turn, or
+ * for its answer, is no protection if all others are busy, too. */
 static void disconnect_oldest(struct http_server *server)
 {
     uint64_t now_ns = clock_now_ns();

@@ -126,8 +126,8 @@ struct http_wait_callbacks {
     void *arg;
 };
 
-/* Postpones the answer to the request: serve() returns without one. The connection reads no further requests until then, and has
- * no time limit. Returns NULL if out of memory; then answer now. */
+/* Postpones the answer to the request: serve() returns without one. The connection reads no further requests until
+ * then, and has no time limit. Returns NULL if out of memory; then answer now. */
 struct http_wait *http_exchange_wait(struct http_exchange *exchange,
                                      const struct http_wait_callbacks *callbacks);
 

@@ -141,8 +141,8 @@ static void close_netlink(struct interfaces_watch *watch)
     watch->reported.fd = -1;
 }
 
-/* Discards all reports: the caller lists the addresses anew anyway. Returns false if the socket is broken. ENOBUFS means
- * that the kernel has dropped reports. */
+/* Discards all reports: the caller lists the addresses anew anyway. Returns false if the socket is broken. ENOBUFS
+ * means that the kernel has dropped reports. */
 static bool discard_reports(int fd)
 {
     char report[4096];

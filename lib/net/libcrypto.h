@@ -1,6 +1,7 @@
 /* libcrypto: functions of OpenSSL's library, which is loaded with the first TLS configuration.
  *
- * Linked as usual, it would take 1.5 MB of memory, even without TLS. So it is opened at run time, and called by pointers:
+ * Linked as usual, it would take 1.5 MB of memory, even without TLS. So it is opened at run time, and called by
+ * pointers:
  *
  *     libcrypto.ERR_clear_error();
  *

@@ -24,11 +24,12 @@ bool origin_of(const struct http_request *request, struct bytes *out);
 
 bool origin_is_allowed(const struct origin_policy *policy, const struct http_request *request);
 
-/* Whether a request comes from a page of this server, or from no web page at all. Check this before you change anything:
- * browsers let every page send a POST to every server, with the password that the user has entered there (CSRF).
+/* Whether a request comes from a page of this server, or from no web page at all. Check this before you change
+ * anything: browsers let every page send a POST to every server, with the password that the user has entered there
+ * (CSRF).
  *
- * The browser says it in Sec-Fetch-Site. Older ones, and all without encryption, only send the page's Origin. Its host and
- * port must then be those of the Host header. */
+ * The browser says it in Sec-Fetch-Site. Older ones, and all without encryption, only send the page's Origin. Its host
+ * and port must then be those of the Host header. */
 bool origin_is_own(const struct http_request *request);
 
 /* Checks an entry of <allowed>. Returns NULL if it is valid, or what was expected instead. */

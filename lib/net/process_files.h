@@ -30,8 +30,8 @@ struct process_port {
  * failure. */
 bool process_files_check(const struct process_files *files);
 
-/* Writes both files; <count> is at most PROCESS_PORTS_MAX. Logs failures. Returns false only if the pid file could not be
- * written: a server can run without its ports file. */
+/* Writes both files; <count> is at most PROCESS_PORTS_MAX. Logs failures. Returns false only if the pid file could not
+ * be written: a server can run without its ports file. */
 bool process_files_write(const struct process_files *files, const struct process_port ports[],
                          size_t count);
 

@@ -287,8 +287,8 @@ static void call_back(struct resolver_request *request)
     request_free(request);
 }
 
-/* Delivers the answers that are there now, one at a time: a callback can cancel other requests or free the resolver. New
- * answers wait for the next turn, so a callback that always asks again cannot block the loop. */
+/* Delivers the answers that are there now, one at a time: a callback can cancel other requests or free the resolver.
+ * New answers wait for the next turn, so a callback that always asks again cannot block the loop. */
 static void on_answers(struct ev_loop *loop, ev_async *watcher, int events)
 {
     struct resolver *resolver = watcher->data;
@@ -357,8 +357,8 @@ static struct resolver_request *request_new(struct resolver *resolver, const cha
     return request;
 }
 
-/* Queues a request for the threads, and starts another thread if all are busy. Returns 0, or an errno if there is no thread
- * at all. */
+/* Queues a request for the threads, and starts another thread if all are busy. Returns 0, or an errno if there is no
+ * thread at all. */
 static int queue_lookup(struct resolver *resolver, struct resolver_request *request)
 {
     int result = 0;

@@ -72,8 +72,8 @@ static void end_at_once(int number)
         before.sa_handler(number);
 }
 
-/* Replaces libev's handlers, because the loop no longer runs. Stopping the watchers would restore the default action for a
- * moment: a repeated signal would end the process. */
+/* Replaces libev's handlers, because the loop no longer runs. Stopping the watchers would restore the default action
+ * for a moment: a repeated signal would end the process. */
 void signal_watch_end(struct signal_watch *watch)
 {
     last_stop_ns = watch->stopped_ns;

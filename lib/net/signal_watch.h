@@ -27,7 +27,8 @@ struct signal_watch {
     ev_signal watchers[SIGNAL_WATCH_COUNT];
 };
 
-/* From now on the loop calls <received> for SIGHUP, SIGUSR1 and SIGUSR2. SIGTERM must have a handler that ends the process. */
+/* From now on the loop calls <received> for SIGHUP, SIGUSR1 and SIGUSR2. SIGTERM must have a handler that ends the
+ * process. */
 void signal_watch_begin(struct signal_watch *watch, struct ev_loop *loop,
                         void (*received)(void *arg, int number), void *arg);
 
@@ -37,8 +38,8 @@ void signal_watch_add_stop(struct signal_watch *watch);
 /* The last signal had no effect, so the next one is not a repetition. */
 void signal_watch_ignored(struct signal_watch *watch);
 
-/* From now on SIGINT and SIGTERM end the process at once, in case stopping takes too long: they call the handler that SIGTERM
- * had at first. Repetitions and the other signals are ignored. */
+/* From now on SIGINT and SIGTERM end the process at once, in case stopping takes too long: they call the handler that
+ * SIGTERM had at first. Repetitions and the other signals are ignored. */
 void signal_watch_end(struct signal_watch *watch);
 
 #endif

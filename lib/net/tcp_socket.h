@@ -14,19 +14,19 @@
 /* Disables Nagle's delay: every write is sent at once, so callers collect small writes themselves. */
 void tcp_socket_disable_delay(int fd);
 
-/* Limits what the kernel holds for the socket: data that it cannot send yet, and data that the program has not read. 0: the
- * kernel decides; it takes up to tcp_wmem and tcp_rmem, usually 4 and 6 MiB. */
+/* Limits what the kernel holds for the socket: data that it cannot send yet, and data that the program has not read. 0:
+ * the kernel decides; it takes up to tcp_wmem and tcp_rmem, usually 4 and 6 MiB. */
 void tcp_socket_limit_buffers(int fd, uint32_t bytes);
 
-/* Limits only the data that it cannot send yet. The rest waits in the program, which can still choose what goes first. This costs no
- * speed on long lines, since data that is on its way does not count. */
+/* Limits only the data that it cannot send yet. The rest waits in the program, which can still choose what goes first.
+ * This costs no speed on long lines, since data that is on its way does not count. */
 void tcp_socket_limit_unsent(int fd, uint32_t bytes);
 
 /* Bytes that the peer has not acknowledged, and that the kernel still holds. 0 if the system does not say. */
 uint32_t tcp_socket_unsent_bytes(int fd);
 
-/* Makes close() discard what was not delivered, and send a reset. Otherwise the kernel keeps the data of a peer that does
- * not read for some minutes. */
+/* Makes close() discard what was not delivered, and send a reset. Otherwise the kernel keeps the data of a peer that
+ * does not read for some minutes. */
 void tcp_socket_discard_on_close(int fd);
 
 /* The state of a socket when it was last checked, in bytes since it was connected. Zero it before the first check. */
@@ -40,8 +40,8 @@ struct tcp_progress {
  * are full. False if the system has no such statistics. */
 bool tcp_socket_has_write_progress(int fd, struct tcp_progress *progress);
 
-/* Whether the peer has acknowledged everything, and nothing was sent in the last <ms> milliseconds. True if the system has
- * no such statistics. */
+/* Whether the peer has acknowledged everything, and nothing was sent in the last <ms> milliseconds. True if the system
+ * has no such statistics. */
 bool tcp_socket_is_quiet(int fd, unsigned ms);
 
 #endif

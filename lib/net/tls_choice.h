@@ -26,8 +26,8 @@ struct tls_versions {
     bool has_1_3;
 };
 
-/* Convert a list of names to the numbers of mbedTLS, best first, with a 0 at the end. The names of suites only restrict TLS
- * 1.2, as in nats-server: TLS 1.3 has all of its suites. tls_choose_suites() returns false if no suite is left. */
+/* Convert a list of names to the numbers of mbedTLS, best first, with a 0 at the end. The names of suites only restrict
+ * TLS 1.2, as in nats-server: TLS 1.3 has all of its suites. tls_choose_suites() returns false if no suite is left. */
 bool tls_choose_suites(const char *names, struct tls_versions versions,
                        int out[TLS_SUITES_MAX + 1]);
 void tls_choose_curves(const char *names, int out[TLS_CURVES_MAX + 1]);

@@ -313,8 +313,8 @@ static bool choose_pins(struct tls_context *context, const struct tls_settings *
     return true;
 }
 
-/* A TLS 1.3 ticket does not contain the client's certificate, which other modules need. So clients that must show one do a
- * full handshake each time. */
+/* A TLS 1.3 ticket does not contain the client's certificate, which other modules need. So clients that must show one
+ * do a full handshake each time. */
 static int choose_tickets(struct tls_context *context, const struct tls_settings *settings)
 {
     int failure = mbedtls_ssl_ticket_setup(&context->tickets, library_random, NULL,

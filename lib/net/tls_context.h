@@ -21,8 +21,8 @@ enum tls_side { TLS_SERVER, TLS_CLIENT };
 
 struct tls_context;
 
-/* Creates a context with one reference. Keeps no pointers into <settings>. Returns NULL if a file or a setting is unusable;
- * *error says which, and why. */
+/* Creates a context with one reference. Keeps no pointers into <settings>. Returns NULL if a file or a setting is
+ * unusable; *error says which, and why. */
 struct tls_context *tls_context_new(enum tls_side side, const struct tls_settings *settings,
                                     struct net_error *error);
 
@@ -32,9 +32,9 @@ void tls_context_unref(struct tls_context *context); /* ignores NULL */
 /* Makes <slot> refer to <context>, and releases what it referred to before. Both can be NULL. */
 void tls_context_replace(struct tls_context **slot, struct tls_context *context);
 
-/* Creates a context from <settings> and puts it into <slot>, or NULL if they name no certificate. Call it at the start, and
- * when the settings or their files may have changed. If the result would be the same, the old context stays, with its
- * clients' session tickets.
+/* Creates a context from <settings> and puts it into <slot>, or NULL if they name no certificate. Call it at the start,
+ * and when the settings or their files may have changed. If the result would be the same, the old context stays, with
+ * its clients' session tickets.
  *
  * Returns false if the settings are unusable; then <slot> is unchanged. Logs the result with for=<label>. */
 bool tls_context_load(struct tls_context **slot, enum tls_side side,
@@ -45,8 +45,8 @@ double tls_context_seconds(const struct tls_context *context);
 /* Whether the other side must show a certificate too. */
 bool tls_context_is_mutual(const struct tls_context *context);
 
-/* When its certificate expires, or a certificate of the same chain that expires earlier: seconds since 1970. 0 if it has
- * no certificate. */
+/* When its certificate expires, or a certificate of the same chain that expires earlier: seconds since 1970. 0 if it
+ * has no certificate. */
 uint64_t tls_context_expires(const struct tls_context *context);
 
 /* Whether the keyUsage of its certificate contains digitalSignature. Some peers reject others. */
@@ -57,7 +57,8 @@ bool tls_context_can_dial(const struct tls_context *context);
 /* Servers: whether connection_rate_limit allows one more handshake in this second. Rejections are logged. */
 bool tls_context_admit(struct tls_context *context);
 
-/* Errors of a handshake in addition to those of mbedTLS: the peer's key is not pinned; connection_rate_limit is reached. */
+/* Errors of a handshake in addition to those of mbedTLS: the peer's key is not pinned; connection_rate_limit is
+ * reached. */
 #define TLS_NOT_PINNED (-0x7fff)
 #define TLS_TOO_MANY (-0x7ffe)
 

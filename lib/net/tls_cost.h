@@ -4,11 +4,11 @@
  * bits (17 are usual), or a chain with dozens of candidates for each link, could block the loop for seconds. Such
  * certificates are rejected here; no legitimate one looks like that.
  *
- * It also makes key agreement up to twenty times as fast: with libsodium for X25519, and with libcrypto for the NIST curves.
- * tls_signature does the same for signatures.
+ * It also makes key agreement up to twenty times as fast: with libsodium for X25519, and with libcrypto for the NIST
+ * curves. tls_signature does the same for signatures.
  *
- * The linker redirects functions of mbedTLS to this module (--wrap, see cmake/libraries.cmake). Callers of mbedTLS need no
- * change.
+ * The linker redirects functions of mbedTLS to this module (--wrap, see cmake/libraries.cmake). Callers of mbedTLS need
+ * no change.
  *
  * Threads  Any. Each thread counts its own signatures. */
 #ifndef NATTER_LIB_NET_TLS_COST_H

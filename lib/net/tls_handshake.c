@@ -56,8 +56,8 @@ struct tls_handshake {
 
 #define RANDOM_BYTES 32
 
-/* Derives the key block of TLS 1.2 from its master secret: RFC 5246, 6.3. The block for a cipher with shorter keys is the
- * beginning of the same bytes. */
+/* Derives the key block of TLS 1.2 from its master secret: RFC 5246, 6.3. The block for a cipher with shorter keys is
+ * the beginning of the same bytes. */
 static bool derive_block(struct exported *keys, const unsigned char *master, size_t len,
                          const unsigned char *client_random, const unsigned char *server_random,
                          mbedtls_tls_prf_types prf)
@@ -182,8 +182,8 @@ static void remember(struct tls_handshake *tls, const unsigned char *data, size_
     memcpy(tls->last + ALERT_BYTES - n, data + len - n, n);
 }
 
-/* The number of reads in a step is limited: mbedTLS skips alerts and reads on, so a peer that sends nothing else would keep
- * it from returning. The socket stays readable for the rest. */
+/* The number of reads in a step is limited: mbedTLS skips alerts and reads on, so a peer that sends nothing else would
+ * keep it from returning. The socket stays readable for the rest. */
 static int on_receive(void *arg, unsigned char *out, size_t len)
 {
     struct tls_handshake *tls = arg;
@@ -206,8 +206,8 @@ static int on_receive(void *arg, unsigned char *out, size_t len)
 
 #if MBEDTLS_VERSION_MAJOR >= 3
 
-/* In TLS 1.3, a server that refuses the client's certificate has already sent its own last message. mbedTLS encrypts its
- * alert with a key that the client no longer uses. */
+/* In TLS 1.3, a server that refuses the client's certificate has already sent its own last message. mbedTLS encrypts
+ * its alert with a key that the client no longer uses. */
 static bool is_unreadable_alert(const struct tls_handshake *tls)
 {
     return tls->has_answer && tls_context_side(tls->context) == TLS_SERVER &&
@@ -314,7 +314,8 @@ static ssize_t end_result(const struct tls_handshake *tls)
     return STREAM_FAILED;
 }
 
-/* A client that rejects a server's certificate by TLS 1.3 may not encrypt its alert, and mbedTLS does not accept that. */
+/* A client that rejects a server's certificate by TLS 1.3 may not encrypt its alert, and mbedTLS does not accept
+ * that. */
 static bool is_plain_alert(const struct tls_handshake *tls, int code)
 {
     const unsigned char *head = tls->last;
@@ -445,8 +446,8 @@ static bool has_name(const char *name, mbedtls_x509_crt *certificate)
     return (flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) == 0;
 }
 
-/* mbedTLS compares a single host name, and no IP addresses. Accept a certificate that contains any that we expect. Then call
- * the context's own check, which compares pins. */
+/* mbedTLS compares a single host name, and no IP addresses. Accept a certificate that contains any that we expect. Then
+ * call the context's own check, which compares pins. */
 static int verify_certificate(void *arg, mbedtls_x509_crt *certificate, int depth, uint32_t *flags)
 {
     const struct tls_handshake *tls = arg;

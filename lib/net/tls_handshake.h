@@ -1,7 +1,7 @@
 /* tls_handshake: performs the handshake of a TLS connection with mbedTLS, and takes the keys from it.
  *
- * mbedTLS needs 40 KiB for a connection. So its context exists only until the handshake is done; tls_records encrypts and
- * decrypts everything that follows. Used by tls_stream; other modules use that.
+ * mbedTLS needs 40 KiB for a connection. So its context exists only until the handshake is done; tls_records encrypts
+ * and decrypts everything that follows. Used by tls_stream; other modules use that.
  *
  * Ownership  The handshake owns a reference to its context, and borrows the socket.
  * Threads    One at a time.
@@ -28,8 +28,8 @@ void tls_handshake_free(struct tls_handshake *tls); /* ignores NULL */
 void tls_handshake_accept_address(struct tls_handshake *tls, const char *ip);
 bool tls_handshake_accept_name(struct tls_handshake *tls, const char *name);
 
-/* Goes on as far as possible. Returns 0 when the handshake is done, or one of the results of stream.h. Then errno is the
- * reason for STREAM_FAILED. */
+/* Goes on as far as possible. Returns 0 when the handshake is done, or one of the results of stream.h. Then errno is
+ * the reason for STREAM_FAILED. */
 ssize_t tls_handshake_step(struct tls_handshake *tls);
 
 /* Whether it waits until the socket accepts more. */
@@ -43,7 +43,8 @@ void tls_alert_explain(unsigned char alert, char *out, size_t size);
 
 /* --- after success --- */
 
-/* Prepares <records> for what follows the handshake. False if out of memory, or if the peer has sent more than it may. */
+/* Prepares <records> for what follows the handshake. False if out of memory, or if the peer has sent more than it
+ * may. */
 bool tls_handshake_finish(struct tls_handshake *tls, struct tls_records *records);
 
 /* The bytes that were read beyond the handshake. Valid as long as the handshake. */

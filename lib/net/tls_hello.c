@@ -27,8 +27,8 @@ static void set_low_water_mark(int fd, int mark)
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, &mark, sizeof mark);
 }
 
-/* The length of the first record, or HEAD_BYTES if its head is incomplete or invalid. Do not wait for the rest of an invalid
- * record. */
+/* The length of the first record, or HEAD_BYTES if its head is incomplete or invalid. Do not wait for the rest of an
+ * invalid record. */
 static int record_bytes(const unsigned char *head, size_t len)
 {
     bool is_record = len == HEAD_BYTES && head[1] == 3 && head[3] < TLS_TEXT_BYTES_MAX >> 8;
@@ -43,8 +43,8 @@ static bool has_peer_closed(int fd)
     return poll(&end, 1, 0) > 0;
 }
 
-/* Waits for <needed> bytes. If the socket was readable with fewer although we asked for that many, then no more will come:
- * the receive buffer is full. */
+/* Waits for <needed> bytes. If the socket was readable with fewer although we asked for that many, then no more will
+ * come: the receive buffer is full. */
 static enum tls_hello wait_for_record(int fd, int needed)
 {
     int mark = get_low_water_mark(fd);

@@ -1,12 +1,12 @@
 /* tls_queue: TLS handshakes that can continue, and wait for time in their event loop.
  *
  * A step of a handshake can take milliseconds. So it does not run when its socket becomes ready, but at the end of the
- * loop's turn, after all other events. Each turn has a limited time for handshakes, so many new clients do not delay those
- * that are connected. Do not watch the socket of a queued handshake; then waiting handshakes cost nothing.
+ * loop's turn, after all other events. Each turn has a limited time for handshakes, so many new clients do not delay
+ * those that are connected. Do not watch the socket of a queued handshake; then waiting handshakes cost nothing.
  *
  * When many clients connect at once, the oldest runs first, so that everybody gets through. Clients give up after a few
- * seconds. So a handshake that has waited for TLS_QUEUE_PATIENCE_NS comes after the others, and among those the newest runs
- * first. Handshakes that have begun run before all others: half a handshake is wasted work.
+ * seconds. So a handshake that has waited for TLS_QUEUE_PATIENCE_NS comes after the others, and among those the newest
+ * runs first. Handshakes that have begun run before all others: half a handshake is wasted work.
  *
  * Ownership  The queue owns nothing: entries are part of the caller's structs.
  * Threads    The loop's thread.
@@ -71,8 +71,8 @@ static inline bool tls_queue_delays(const struct tls_entry *entry, uint64_t now_
 /* Removes the entry that runs next, and returns it. NULL: there is none. */
 struct tls_entry *tls_queue_take(struct tls_queue *queue, uint64_t now_ns);
 
-/* Call this at the end of a turn, from an ev_prepare. It removes entries and calls <step> for each, until the time is used
- * up. <step> can free the entry. */
+/* Call this at the end of a turn, from an ev_prepare. It removes entries and calls <step> for each, until the time is
+ * used up. <step> can free the entry. */
 void tls_queue_turn(struct tls_queue *queue, void (*step)(struct tls_entry *entry));
 
 #endif

@@ -4,12 +4,13 @@
  * then on are two keys and two counters. Supports TLS 1.2 (RFC 5246, 5288, 7905) and 1.3 (RFC 8446), with AES-GCM and
  * ChaCha20-Poly1305.
  *
- * Nonces     Each direction has a key of its own, which belongs to this connection only. Its nonce contains the number of
- *            the record. That number only grows: a record that was encrypted is never encrypted again, even if the socket
- *            did not accept it. Records of the handshake that used the same key have lower numbers. So no nonce repeats.
- * Refused    Everything that the peer must not send after the handshake: plain text, renegotiation, records that are too
- *            long or were changed, and empty records, warnings and new keys without end. Each has its alert. A new key costs
- *            as much as 25 small records, so a peer may have 100 in ten seconds.
+ * Nonces     Each direction has a key of its own, which belongs to this connection only. Its nonce contains the number
+ *            of the record. That number only grows: a record that was encrypted is never encrypted again, even if the
+ *            socket did not accept it. Records of the handshake that used the same key have lower numbers. So no nonce
+ *            repeats.
+ * Refused    Everything that the peer must not send after the handshake: plain text, renegotiation, records that are
+ *            too long or were changed, and empty records, warnings and new keys without end. Each has its alert. A new
+ *            key costs as much as 25 small records, so a peer may have 100 in ten seconds.
  * Ownership  The caller's memory. The keys are in it: clear it with tls_records_fini().
  * Threads    One at a time. */
 #ifndef NATTER_LIB_NET_TLS_RECORDS_H
@@ -57,10 +58,11 @@ struct tls_records {
     struct tls_keys in, out;
 };
 
-/* Each of these prepares <records> with the keys of a handshake. The caller sets <is_server>, <cipher> and <is_1_3> before.
+/* Each of these prepares <records> with the keys of a handshake. The caller sets <is_server>, <cipher> and <is_1_3>
+ * before.
  *
- * TLS 1.3: the traffic secrets of both directions (RFC 8446, 7.1), as long as the suite's hash. Both counters are 0. False if
- * out of memory. */
+ * TLS 1.3: the traffic secrets of both directions (RFC 8446, 7.1), as long as the suite's hash. Both counters are 0.
+ * False if out of memory. */
 bool tls_records_use_secrets(struct tls_records *records, const unsigned char *in,
                              const unsigned char *out);
 
@@ -89,13 +91,13 @@ size_t tls_records_change_key(struct tls_records *records, unsigned char *out);
 
 /* --- receiving --- */
 
-/* Returns the length of the record that <in> begins with, which may not have arrived completely yet. Returns 0 if fewer than
- * TLS_RECORD_HEAD_BYTES are there, and that length if the record cannot be accepted. */
+/* Returns the length of the record that <in> begins with, which may not have arrived completely yet. Returns 0 if fewer
+ * than TLS_RECORD_HEAD_BYTES are there, and that length if the record cannot be accepted. */
 size_t tls_records_next(const struct tls_records *records, struct bytes in);
 
-/* Decrypts <record>, a whole one, into <out>, which has room for its length. <out> must not overlap it. Returns the length of
- * the data; 0 also for records without data. Then look at <has_ended>, <peer_alert> and <refusal>: if one of them is set, the
- * connection is over. */
+/* Decrypts <record>, a whole one, into <out>, which has room for its length. <out> must not overlap it. Returns the
+ * length of the data; 0 also for records without data. Then look at <has_ended>, <peer_alert> and <refusal>: if one of
+ * them is set, the connection is over. */
 size_t tls_records_open(struct tls_records *records, struct bytes record, unsigned char *out);
 
 #endif

@@ -27,7 +27,8 @@ struct tls_report {
 /* Call this after each reload; <is_loaded> says whether it succeeded. Then add each port again. */
 void tls_report_begin(struct tls_report *report, bool is_loaded);
 
-/* Adds the certificate of <port>, and logs a warning if it has expired. Ignores a NULL <context>: the port has no TLS. */
+/* Adds the certificate of <port>, and logs a warning if it has expired. Ignores a NULL <context>: the port has no
+ * TLS. */
 void tls_report_add(struct tls_report *report, const char *port, const struct tls_context *context);
 
 /* Appends the metrics. Their names start with <prefix>, "natter_". */

@@ -1,10 +1,11 @@
 /* tls_seal: encrypts and decrypts the records of TLS.
  *
- * Uses libsodium for short records and OpenSSL's libcrypto for long ones: each is two to four times as fast there as the
- * other, and both are far ahead of mbedTLS. Keys need no preparation, so an idle connection keeps only their bytes.
+ * Uses libsodium for short records and OpenSSL's libcrypto for long ones: each is two to four times as fast there as
+ * the other, and both are far ahead of mbedTLS. Keys need no preparation, so an idle connection keeps only their bytes.
  *
  * Threads  Any.
- * Memory   Each thread allocates a buffer and contexts for libcrypto at their first use, and frees them when it ends. */
+ * Memory   Each thread allocates a buffer and contexts for libcrypto at their first use, and frees them when it
+ *          ends. */
 #ifndef NATTER_LIB_NET_TLS_SEAL_H
 #define NATTER_LIB_NET_TLS_SEAL_H
 
@@ -21,7 +22,8 @@ enum tls_cipher { TLS_CIPHER_AES_256, TLS_CIPHER_CHACHA, TLS_CIPHER_AES_128, TLS
 /* Call this before anything else. False if a library cannot be initialized. */
 bool tls_seal_init(void);
 
-/* Whether the processor has AES instructions. With them AES-256-GCM is the fastest cipher, otherwise ChaCha20-Poly1305. */
+/* Whether the processor has AES instructions. With them AES-256-GCM is the fastest cipher, otherwise
+ * ChaCha20-Poly1305. */
 bool tls_seal_has_fast_aes(void);
 
 /* The length of the cipher's keys. */
@@ -39,13 +41,13 @@ struct tls_sealing {
     size_t more_len;
 };
 
-/* Encrypts <pieces>, one after the other, and writes them to <out>, followed by the tag. <out> must not overlap them. False
- * if out of memory. */
+/* Encrypts <pieces>, one after the other, and writes them to <out>, followed by the tag. <out> must not overlap them.
+ * False if out of memory. */
 bool tls_seal_encrypt(const struct tls_sealing *how, const struct iovec *pieces, size_t count,
                       unsigned char *out);
 
-/* Decrypts <len> bytes of <in>, which the tag follows. <out> can be <in>, but must not overlap it otherwise. False if the
- * bytes were changed on the way, or out of memory; then <out> contains nothing useful. */
+/* Decrypts <len> bytes of <in>, which the tag follows. <out> can be <in>, but must not overlap it otherwise. False if
+ * the bytes were changed on the way, or out of memory; then <out> contains nothing useful. */
 bool tls_seal_decrypt(const struct tls_sealing *how, const unsigned char *in, size_t len,
                       unsigned char *out);
 

@@ -1,7 +1,7 @@
 /* tls_settings: the operator's TLS options for one port or kind of connection.
  *
- * Plain data, part of a program's options under a name such as <tls> or <cluster_tls>. lib/settings/shared_options.h describes
- * how the options are read; tls_context turns them into what connections need.
+ * Plain data, part of a program's options under a name such as <tls> or <cluster_tls>. lib/settings/shared_options.h
+ * describes how the options are read; tls_context turns them into what connections need.
  *
  * Ownership  The texts belong to the program's options.
  * Threads    Any: constant once the options are read. */

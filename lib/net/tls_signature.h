@@ -3,10 +3,10 @@
  * mbedTLS needs most of a handshake's time for its signatures. libcrypto is 5 times as fast with RSA, and 15 times with
  * ECDSA.
  *
- * mbedTLS has no public function for this, so the linker redirects mbedtls_pk_sign(), mbedtls_ecdsa_read_signature() and, of
- * version 3.6, mbedtls_pk_sign_ext() to this module (see cmake/libraries.cmake). To sign, mbedTLS passes the random function
- * of its configuration and that function's argument. This argument is the signer, so a handshake needs neither a search nor
- * a lock to find its key.
+ * mbedTLS has no public function for this, so the linker redirects mbedtls_pk_sign(), mbedtls_ecdsa_read_signature()
+ * and, of version 3.6, mbedtls_pk_sign_ext() to this module (see cmake/libraries.cmake). To sign, mbedTLS passes the
+ * random function of its configuration and that function's argument. This argument is the signer, so a handshake needs
+ * neither a search nor a lock to find its key.
  *
  * mbedTLS signs with keys that libcrypto does not accept.
  *

@@ -255,7 +255,8 @@ ssize_t tls_stream_handshake(struct stream *stream)
     return tls->end;
 }
 
-/* Reading and writing begin with this: the handshake, if it is not done. The peer's certificate is free from then on. */
+/* Reading and writing begin with this: the handshake, if it is not done. The peer's certificate is free from then
+ * on. */
 static ssize_t open_stream(struct stream *stream)
 {
     struct tls_stream *tls = tls_of(stream);
@@ -353,7 +354,8 @@ static struct bytes read_records(struct stream *stream, struct bytes in, struct 
     return in;
 }
 
-/* How much to read from the socket: not more than there is room for, but at least to the end of a record that has begun. */
+/* How much to read from the socket: not more than there is room for, but at least to the end of a record that has
+ * begun. */
 static size_t receive_limit(const struct tls_stream *tls, struct bytes wire, size_t room)
 {
     size_t next = tls_records_next(&tls->records, wire);
@@ -394,7 +396,8 @@ static ssize_t read_kept_text(struct tls_stream *tls, struct room *room)
     return (ssize_t)room->filled;
 }
 
-/* Reads from the socket until <wire> contains a whole record. It has <*len> bytes. Returns 0, or a result of stream.h. */
+/* Reads from the socket until <wire> contains a whole record. It has <*len> bytes. Returns 0, or a result of
+ * stream.h. */
 static ssize_t receive(struct stream *stream, unsigned char *wire, size_t *len, size_t room,
                        bool *is_drained)
 {
@@ -499,7 +502,8 @@ static size_t seal_records(struct tls_stream *tls, struct room *from, unsigned c
     return len;
 }
 
-/* If the socket accepts only a part, the rest stays encrypted, and the caller's bytes count as written once it is sent. */
+/* If the socket accepts only a part, the rest stays encrypted, and the caller's bytes count as written once it is
+ * sent. */
 static ssize_t tls_write(struct stream *stream, const struct iovec *pieces, size_t count)
 {
     struct tls_stream *tls = tls_of(stream);

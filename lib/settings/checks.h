@@ -20,8 +20,8 @@ void check_authorization(struct reading *reading, const char *block, const char 
                          const char *password);
 
 /* Checks a block of TLS options such as "tls" or "cluster.tls". Reads its files, so that a configuration that passes
- * also works. A block without a certificate is an error if anything else is set in it: it would not encrypt. <dials>: the
- * program also shows the certificate to other servers, as a client. */
+ * also works. A block without a certificate is an error if anything else is set in it: it would not encrypt. <dials>:
+ * the program also shows the certificate to other servers, as a client. */
 void check_tls(struct reading *reading, const struct options *options, const char *block,
                const struct tls_settings *settings, bool dials);
 

@@ -88,12 +88,12 @@ struct option {
     const char *choices; /* OPTION_CHOICE: separated by spaces */
     const char *prefix;  /* OPTION_LISTEN: "http_" if it sets http_host and http_port; or NULL */
     bool is_secret;      /* never shown */
-    /* OPTION_TEXT: an empty text is an error. It would switch protection off, and is often the result of a template with a
-     * missing value */
+    /* OPTION_TEXT: an empty text is an error. It would switch protection off, and is often the result of a template
+     * with a missing value */
     bool is_never_empty;
 
-    /* OPTION_TEXT: names a file with passwords for this option in the same block, "password". See password_file.h. The file
-     * is read again on reload. NULL: it does not */
+    /* OPTION_TEXT: names a file with passwords for this option in the same block, "password". See password_file.h. The
+     * file is read again on reload. NULL: it does not */
     const char *passwords_for;
 
     /* Check a pair of an OPTION_MAP or a word of an OPTION_WORDS. They return what is wrong, or NULL. May be NULL. */
@@ -216,7 +216,8 @@ struct bytes option_block(const struct option *option);
 /* Finds an option by a flag, without dashes. Upper and lower case differ. */
 const struct option *option_by_flag(const struct settings_program *program, struct bytes flag);
 
-/* Finds the long flag that an unknown one probably means. Returns false if there is none; *out points into the tables. */
+/* Finds the long flag that an unknown one probably means. Returns false if there is none; *out points into the
+ * tables. */
 bool flag_similar(const struct settings_program *program, struct bytes flag, struct bytes *out);
 
 /* The same as option_by_flag() for unsupported options of nats-server, and for flags that are not options. */

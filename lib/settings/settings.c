@@ -450,7 +450,8 @@ static const char *file_name(const char *path)
     return slash == NULL ? path : slash + 1;
 }
 
-/* Prints help, version or the page of options. <path> is that of the program. Returns false if <what> is something else. */
+/* Prints help, version or the page of options. <path> is that of the program. Returns false if <what> is something
+ * else. */
 static bool print_requested_text(const struct settings_program *program, enum command_action what,
                                  const char *path, FILE *out)
 {

@@ -73,13 +73,13 @@ struct settings *settings_reload(const struct settings *running,
  * password files. */
 bool settings_are_equal(const struct settings *a, const struct settings *b);
 
-/* Makes <watch> report changes of the configuration file, of the files that it includes, and of password files, but of no
- * others. Reads the files to find the includes, so this also works while the configuration has errors. Call it before
- * settings_reload(), so that no change is missed. */
+/* Makes <watch> report changes of the configuration file, of the files that it includes, and of password files, but of
+ * no others. Reads the files to find the includes, so this also works while the configuration has errors. Call it
+ * before settings_reload(), so that no change is missed. */
 void settings_watch(const struct settings *settings, struct file_watch *watch);
 
-/* Call it after settings_reload(), if that has succeeded: also watches the password files that only <fresh> names. Their
- * first check reports a change, so none is missed. */
+/* Call it after settings_reload(), if that has succeeded: also watches the password files that only <fresh> names.
+ * Their first check reports a change, so none is missed. */
 void settings_watch_new(const struct settings *before, const struct settings *fresh,
                         struct file_watch *watch);
 
@@ -97,8 +97,8 @@ void reading_warn(struct reading *reading, struct conf_place place, const char *
  * NULL. Use it to point at one of two conflicting options. */
 struct conf_place reading_place(const struct reading *reading, const char *name, const char *other);
 
-/* Reads <map> like the block <name> ("cluster.tls") of the file, but into <options>. For blocks that can occur several times, such as
- * those in a list. */
+/* Reads <map> like the block <name> ("cluster.tls") of the file, but into <options>. For blocks that can occur several
+ * times, such as those in a list. */
 void reading_read_block(struct reading *reading, const char *name, const struct conf_value *map,
                         struct options *options);
 

@@ -25,8 +25,8 @@ bool option_set_from_conf(const struct settings_program *program, const struct o
 bool option_add_pair(const struct option *option, struct options *options,
                      const struct conf_value *pair, struct value_problem *problem);
 
-/* Reads the value of a boolean flag: those of Go's flag package, and those of the configuration file. Returns false if it is
- * something else. */
+/* Reads the value of a boolean flag: those of Go's flag package, and those of the configuration file. Returns false if
+ * it is something else. */
 bool flag_parse_bool(const char *text, bool *out);
 
 /* Sets an option from the value of a flag. A list has commas between its members, and replaces the whole option. Maps

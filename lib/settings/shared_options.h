@@ -114,8 +114,8 @@
 #define TLS_FLAG(text) text
 #define TLS_NO_FLAG(text) NULL
 
-/* The program checks the block with check_tls() (checks.h). Options that only some ports have, such as handshake_first, are
- * rows of the program's own table. */
+/* The program checks the block with check_tls() (checks.h). Options that only some ports have, such as handshake_first,
+ * are rows of the program's own table. */
 #define TLS_OPTIONS(block, in_section, field, flag)                                                \
     {block "cert_file", NULL, flag("tlscert"), flag("<file>"), in_section, OPTION_TEXT,            \
      FIELD(field.cert_file), .default_label = "none", .is_never_empty = true,                      \

@@ -72,8 +72,9 @@ void websocket_unmask(const struct websocket_event *event, char *out);
 /* Writes the header of a binary frame that is a whole message of <payload_len> bytes. */
 size_t websocket_write_head(char out[WEBSOCKET_HEAD_MAX], uint64_t payload_len);
 
-/* Turns a frame with a header of <head_len> bytes into one for servers. It is masked with 0, so that the payload stays as it is: masks
- * protect proxies from scripts in browsers, not from servers. <frame> has room for WEBSOCKET_MASK_BYTES more. */
+/* Turns a frame with a header of <head_len> bytes into one for servers. It is masked with 0, so that the payload stays
+ * as it is: masks protect proxies from scripts in browsers, not from servers. <frame> has room for WEBSOCKET_MASK_BYTES
+ * more. */
 size_t websocket_mask_frame(char *frame, size_t len, size_t head_len);
 
 /* <payload> is that of the PING. */

@@ -388,8 +388,8 @@ static ssize_t decode_frames(struct stream *stream, struct bytes in, char *out)
     return STREAM_FAILED;
 }
 
-/* Returns STREAM_AGAIN if a read brought only headers or control frames, so that a peer that sends nothing else cannot keep
- * the loop busy. */
+/* Returns STREAM_AGAIN if a read brought only headers or control frames, so that a peer that sends nothing else cannot
+ * keep the loop busy. */
 static ssize_t read_frames(struct stream *stream, const struct iovec *pieces, size_t count)
 {
     ssize_t n;

@@ -25,16 +25,17 @@
 
 #include <stdint.h>
 
-/* Prepares <stream> for the upgrade request. <policy> is copied. It says from which web pages browsers may connect; NULL: any.
- * False if memory runs out; the stream is unchanged then. */
+/* Prepares <stream> for the upgrade request. <policy> is copied. It says from which web pages browsers may connect;
+ * NULL: any. False if memory runs out; the stream is unchanged then. */
 bool websocket_stream_begin(struct stream *stream, const struct origin_policy *policy);
 
 /* Reads the request and writes the response. Returns 0 when the upgrade is done, or a negative result of stream.h.
  * STREAM_FAILED with EPROTO: the request was refused, and the response says why. */
 ssize_t websocket_stream_accept(struct stream *stream);
 
-/* Makes the stream a WebSocket of which this program is the client, for leaf nodes. <host> is that of the URL. Then call
- * websocket_stream_accept() as for a server. False if memory or random numbers run out; the stream is unchanged then. */
+/* Makes the stream a WebSocket of which this program is the client, for leaf nodes. <host> is that of the URL. Then
+ * call websocket_stream_accept() as for a server. False if memory or random numbers run out; the stream is unchanged
+ * then. */
 bool websocket_stream_connect(struct stream *stream, const char *host);
 
 /* Whether the client's request named the path for leaf nodes. */
@@ -48,9 +49,9 @@ bool websocket_stream_is(const struct stream *stream);
 /* The transport below, if <stream> is a WebSocket; otherwise <stream> itself. */
 struct stream *websocket_stream_below(struct stream *stream);
 
-/* Sends a waiting PONG, then CLOSE: the answer to the other side's, or one with <code> (lib/websocket/websocket.h) and <reason>.
- * Returns 0 when it is sent. STREAM_AGAIN: call again when the socket is writable. Any other result: it cannot be sent,
- * because a frame is half-written or <stream> is no WebSocket; do not wait for an answer then. */
+/* Sends a waiting PONG, then CLOSE: the answer to the other side's, or one with <code> (lib/websocket/websocket.h) and
+ * <reason>. Returns 0 when it is sent. STREAM_AGAIN: call again when the socket is writable. Any other result: it
+ * cannot be sent, because a frame is half-written or <stream> is no WebSocket; do not wait for an answer then. */
 ssize_t websocket_stream_say_close(struct stream *stream, uint16_t code, struct bytes reason);
 
 #endif

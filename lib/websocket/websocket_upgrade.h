@@ -3,8 +3,8 @@
  *     GET / ... Sec-WebSocket-Key --> 101 Switching Protocols, then frames (lib/websocket/websocket.h)
  *                                 --> 400, 403, 405 ..., and the connection closes
  *
- * Accepts any path; leaf nodes use /leafnode. Never agrees to sub-protocols or compression. A policy says from which pages browsers may connect
- * (origin.h).
+ * Accepts any path; leaf nodes use /leafnode. Never agrees to sub-protocols or compression. A policy says from which
+ * pages browsers may connect (origin.h).
  *
  * Ownership  Owns the request's text while it arrives.
  * Threads    One at a time.
@@ -32,7 +32,8 @@ enum websocket_upgrade_result {
     WEBSOCKET_UPGRADE_REFUSED /* <out> has the response: send it, then close. Do not call again */
 };
 
-/* Copies <policy>; NULL allows all pages. Returns false if out of memory; then no websocket_upgrade_fini() is needed. */
+/* Copies <policy>; NULL allows all pages. Returns false if out of memory; then no websocket_upgrade_fini() is
+ * needed. */
 bool websocket_upgrade_init(struct websocket_upgrade *upgrade, const struct origin_policy *policy);
 void websocket_upgrade_fini(struct websocket_upgrade *upgrade); /* can be called again */
 

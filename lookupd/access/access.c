@@ -53,8 +53,8 @@ static struct api_caller caller_of(const struct user *user)
         .login = LOGIN_RIGHT, .role = user->role, .name = user->name, .has_users = true};
 }
 
-/* Answers a request with wrong credentials (LOGIN_WRONG), or with some that were not checked (LOGIN_LIMITED). <user> is the
- * user whose name was given, or NULL. */
+/* Answers a request with wrong credentials (LOGIN_WRONG), or with some that were not checked (LOGIN_LIMITED). <user> is
+ * the user whose name was given, or NULL. */
 static void refuse(struct access *access, enum api_login login, const struct user *user,
                    const struct http_request *request, struct http_exchange *exchange)
 {

@@ -4,15 +4,16 @@
  *                          |                 ^
  *                          +-- bcrypt thread-+       the first login with a bcrypt password takes about 0.1 s
  *
- * Once a password has fitted its hash, it is known (lib/login/known_passwords.h). So a client that sends its password with each
- * request costs one check. A wrong password always costs one.
+ * Once a password has fitted its hash, it is known (lib/login/known_passwords.h). So a client that sends its password
+ * with each request costs one check. A wrong password always costs one.
  *
- * Guessing    Wrong passwords are limited (lib/login/login_limits.h), and checking their hashes uses at most a quarter of
- *             one processor. Unknown names take as long as those of users. But they share one limit, so after twenty of them
- *             the status shows which names exist.
+ * Guessing    Wrong passwords are limited (lib/login/login_limits.h), and checking their hashes uses at most a quarter
+ *             of one processor. Unknown names take as long as those of users. But they share one limit, so after twenty
+ *             of them the status shows which names exist.
  * Ownership   Owns the thread. The users belong to the caller.
  * Threads     The loop's thread.
- * Limits      ACCESS_CHECKS_MAX passwords wait for the thread. Beyond that, the network with the most has one refused. */
+ * Limits      ACCESS_CHECKS_MAX passwords wait for the thread. Beyond that, the network with the most has one
+ *             refused. */
 #ifndef NATTER_LOOKUPD_ACCESS_ACCESS_H
 #define NATTER_LOOKUPD_ACCESS_ACCESS_H
 
@@ -51,7 +52,8 @@ void access_open(struct access *access, struct ev_loop *loop,
 /* Call it after all connections have closed. */
 void access_close(struct access *access);
 
-/* From now on these are the users. They must live until the next call. <allows_public_reads>: reading needs no login. */
+/* From now on these are the users. They must live until the next call. <allows_public_reads>: reading needs no
+ * login. */
 void access_set_users(struct access *access, const struct users *users, bool allows_public_reads);
 
 /* The serve() of the HTTP server. <arg> is the struct access. */

@@ -16,11 +16,11 @@
 #define API_ANSWER_MAX ((size_t)16 << 20)
 #define API_LIMIT_USUAL 100
 #define API_LIMIT_MAX 1000
-/* Requests that wait for nodes at the same time. Further ones get 503. Callers without a login use at most half, if there are
- * users: so they do not lock out the others. */
+/* Requests that wait for nodes at the same time. Further ones get 503. Callers without a login use at most half, if
+ * there are users: so they do not lock out the others. */
 #define API_LATER_MAX 32
-/* How long /readyz reports "starting": nodes need this time to register, and longer if they have to look up the daemon's
- * address first. */
+/* How long /readyz reports "starting": nodes need this time to register, and longer if they have to look up the
+ * daemon's address first. */
 #define API_SETTLING_NS (UINT64_C(2) * 1000 * 1000 * 1000)
 #define API_SETTLING_ALONE_NS (UINT64_C(12) * 1000 * 1000 * 1000) /* while there is no node */
 
@@ -79,8 +79,8 @@ enum api_role api_needed_role(const struct http_request *request);
 /* Whether the request has the credentials that a browser sends after GET /logout. They count as none. */
 bool api_is_logged_out(const struct http_request *request);
 
-/* Answers the request, or refuses it if <caller> may not send it. Web pages of other servers may not change anything, even
- * with the password of an operator (lib/net/origin.h). */
+/* Answers the request, or refuses it if <caller> may not send it. Web pages of other servers may not change anything,
+ * even with the password of an operator (lib/net/origin.h). */
 void api_answer(struct registry *registry, const struct api_facts *facts,
                 const struct api_caller *caller, const struct http_request *request,
                 struct api_reply *reply);

@@ -27,8 +27,8 @@ static bool note_overlap(void *arg, struct subject *subject)
     return false;
 }
 
-/* Finds the accounts with subscriptions in <cluster>, sorted by name. One of them must overlap <subject>, unless that is empty. <out>
- * has room for all accounts. */
+/* Finds the accounts with subscriptions in <cluster>, sorted by name. One of them must overlap <subject>, unless that
+ * is empty. <out> has room for all accounts. */
 static size_t find_accounts(struct subjects *subjects, struct bytes cluster, struct bytes subject,
                             struct found *out)
 {

@@ -323,7 +323,8 @@ static bool is_smaller_part(const struct registry *registry, const struct member
     return more > 0;
 }
 
-/* Reports the cluster of <first>, which stands for one of its parts. Names a node of the smallest part as the problem's. */
+/* Reports the cluster of <first>, which stands for one of its parts. Names a node of the smallest part as the
+ * problem's. */
 static void report_split(struct problems *problems, const struct member *first)
 {
     const struct registry *registry = problems->registry;

@@ -39,8 +39,8 @@ static bool ask_instance(void *arg, struct subject *subject)
     return --refresh->left > 0;
 }
 
-/* With "refresh=1", asks the instances in <scope> for new statistics. Returns true if the answer has to wait for them, or the
- * parameter is bad. */
+/* With "refresh=1", asks the instances in <scope> for new statistics. Returns true if the answer has to wait for them,
+ * or the parameter is bad. */
 static bool refresh_statistics(struct api_call *call, const struct subjects_scope *scope,
                                const char *prefix)
 {

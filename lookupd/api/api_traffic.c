@@ -1,4 +1,5 @@
-/* /traffic: the busiest accounts, subjects and clients of all nodes, and messages without subscribers. The daemon asks the nodes. */
+/* /traffic: the busiest accounts, subjects and clients of all nodes, and messages without subscribers. The daemon asks
+ * the nodes. */
 #include "lib/nats/traffic_sum.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"

@@ -34,8 +34,8 @@ void call_refuse_login(struct api_call *call, const char *message);
 
 /* --- answers that need those of nodes or micro-services --------------------------------------- */
 
-/* A route's function sends requests, which count in <waiting>, and returns. When all have ended, it is called again with call->later
- * set. */
+/* A route's function sends requests, which count in <waiting>, and returns. When all have ended, it is called again
+ * with call->later set. */
 struct api_later {
     struct registry *registry;
     uint32_t waiting;
@@ -43,8 +43,8 @@ struct api_later {
     void (*free_state)(void *state);
 };
 
-/* Postpones the answer. Takes over <state>, which may be NULL. Returns NULL if that is not possible, and the error has been written;
- * then <state> has been freed. */
+/* Postpones the answer. Takes over <state>, which may be NULL. Returns NULL if that is not possible, and the error has
+ * been written; then <state> has been freed. */
 struct api_later *call_wait(struct api_call *call, void *state, void (*free_state)(void *state));
 
 /* --- parameters: on a bad one, these functions write the error answer and return false -------- */
@@ -83,7 +83,8 @@ bool page_takes(struct page *page);
 /* Writes the end of the list and of the answer: "],"total":N,"offset":N,"limit":N}". */
 void page_end(const struct page *page, struct buffer *out);
 
-/* Like page_end(), for lists of subjects or what follows from them. Adds "incomplete_nodes", if subjects of some nodes were ignored. */
+/* Like page_end(), for lists of subjects or what follows from them. Adds "incomplete_nodes", if subjects of some nodes
+ * were ignored. */
 void page_end_subjects(const struct page *page, const struct api_call *call);
 
 /* Whether subjects of some nodes were ignored, so that something that was not found may exist. */

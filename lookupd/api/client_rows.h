@@ -4,7 +4,8 @@
  *
  * Ownership  Owns its rows.
  * Threads    One.
- * Memory     About 400 bytes for each row, at most <max> rows. Subscriptions add about 2 KiB, or 128 KiB if <cid> is set. */
+ * Memory     About 400 bytes for each row, at most <max> rows. Subscriptions add about 2 KiB, or 128 KiB if <cid> is
+ *            set. */
 #ifndef NATTER_LOOKUPD_API_CLIENT_ROWS_H
 #define NATTER_LOOKUPD_API_CLIENT_ROWS_H
 
@@ -28,7 +29,8 @@ enum client_order {
 };
 
 struct client_row {
-    /* The lowest comes first. The next two decide between equal ranks, so that pages do not depend on which node answers first. */
+    /* The lowest comes first. The next two decide between equal ranks, so that pages do not depend on which node
+     * answers first. */
     uint64_t rank;
     uint64_t node; /* a digest of its id */
     uint64_t cid;
@@ -59,8 +61,8 @@ struct client_page {
     uint64_t end;   /* the offset of the next page */
 };
 
-/* Adds the clients from a node's answer, {"server":{...},"data":{"total","offset","connections":[...]}}. False if it is no such
- * answer. */
+/* Adds the clients from a node's answer, {"server":{...},"data":{"total","offset","connections":[...]}}. False if it is
+ * no such answer. */
 bool client_rows_take(struct client_rows *rows, struct bytes json, const char *node,
                       const char *node_id, struct client_page *page);
 

@@ -16,8 +16,8 @@ struct link_rows {
     uint64_t count;     /* also those that were not kept */
 };
 
-/* Reads {"server":{...},"data":{...}} with "routes", "leafs" or "remotes_down", and keeps the first <max> rows. False if it is no such answer, or
- * memory runs out; there is nothing to free then. */
+/* Reads {"server":{...},"data":{...}} with "routes", "leafs" or "remotes_down", and keeps the first <max> rows. False
+ * if it is no such answer, or memory runs out; there is nothing to free then. */
 bool link_rows_read(struct link_rows *rows, uint64_t max, struct bytes json, const char *node,
                     const char *node_id);
 void link_rows_fini(struct link_rows *rows); /* also for zeros */

@@ -1,7 +1,7 @@
 /* incident_file: keeps the registry's incidents in a file, so that they survive a restart.
  *
- * Each line is one incident (incident_json.h). New ones are appended. The file is replaced by a new one at the start, once a day, and
- * when it is full. Nothing that is wrong with it stops the daemon: it logs a warning, and tries again.
+ * Each line is one incident (incident_json.h). New ones are appended. The file is replaced by a new one at the start,
+ * once a day, and when it is full. Nothing that is wrong with it stops the daemon: it logs a warning, and tries again.
  *
  * Ownership  Owns its buffer and its thread. The registry must outlive it.
  * Threads    The loop's. Each write has a thread of its own, so that a slow disk delays nobody. One runs at a time.
@@ -36,8 +36,8 @@ struct incident_file {
     atomic_bool is_done;
 };
 
-/* Adds the incidents of the file to the registry. If some lines are invalid, the file is kept as PATH.damaged. <path> "": there is no
- * file. Copies the path. */
+/* Adds the incidents of the file to the registry. If some lines are invalid, the file is kept as PATH.damaged. <path>
+ * "": there is no file. Copies the path. */
 void incident_file_open(struct incident_file *file, struct registry *registry, const char *path);
 
 /* Begins a write if there is something new. Call it at least once a second. */

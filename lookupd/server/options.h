@@ -1,7 +1,7 @@
 /* options: the configuration of a lookup daemon, as plain data.
  *
- * settings_table.c has a row for each field; lib/settings reads and frees them. docs/reference/lookupd-options.md explains the
- * options.
+ * settings_table.c has a row for each field; lib/settings reads and frees them. docs/reference/lookupd-options.md
+ * explains the options.
  *
  * Owns      its texts.
  * Threads   one. A reload creates a new struct. */

@@ -15,8 +15,8 @@
 #include "lib/net/channel.h"
 #include "lookupd/registry/members/registry.h"
 
-/* Connections that have not registered. All nodes of a cluster may connect at the same moment. Beyond this the oldest is
- * closed. */
+/* Connections that have not registered. All nodes of a cluster may connect at the same moment. Beyond this the oldest
+ * is closed. */
 #define ROUTES_UNAUTHENTICATED_MAX 1024
 #define ROUTES_WRITE_SECONDS 10.0
 #define ROUTES_NS_A_TURN (UINT64_C(1) * 1000 * 1000)

@@ -6,8 +6,8 @@
  *
  * Bytes and the time come in; bytes for the node and events for the listener gather in buffers.
  *
- * A listener never gets more messages from the node than the daemon can read. Each second, the node may send a limited number
- * (UNSUB with a maximum). The listener sees the first ones, and the number of the others.
+ * A listener never gets more messages from the node than the daemon can read. Each second, the node may send a limited
+ * number (UNSUB with a maximum). The listener sees the first ones, and the number of the others.
  *
  * Ownership  Owns its buffers. visit_fini() overwrites the credentials.
  * Threads    Any; one at a time.
@@ -70,7 +70,8 @@ void visit_init_listener(struct visit *visit, struct buffer *greeting, struct by
 
 void visit_fini(struct visit *visit);
 
-/* Processes what the node sent, and returns the number of bytes used. Pass the rest again together with the next input. */
+/* Processes what the node sent, and returns the number of bytes used. Pass the rest again together with the next
+ * input. */
 size_t visit_input(struct visit *visit, struct bytes in);
 
 /* Sends the greeting. For VISIT_ENCRYPTS only. */

@@ -358,7 +358,8 @@ static void add_address(struct visitor *visitor, const char *url)
         visitor->address_count++;
 }
 
-/* Whether the node connected to this daemon from the address in <url>, "10.0.0.7:4222". Then it can surely be reached there. */
+/* Whether the node connected to this daemon from the address in <url>, "10.0.0.7:4222". Then it can surely be reached
+ * there. */
 static bool is_remote(const struct member *m, const char *url)
 {
     const char *end = strrchr(m->remote, ':');

@@ -4,8 +4,9 @@
  *
  * Ownership  Owns its connections to nodes and a reference to the TLS context.
  * Threads    The loop's thread, which is also the registry's.
- * Limits     VISITS_MAX at the same time, of which VISITS_LISTENERS_MAX listen. Each address of the node gets VISITS_DIAL_SECONDS, and
- *            the beginning of the conversation VISITS_GREET_SECONDS. A listener is disconnected after VISITS_LISTEN_SECONDS. */
+ * Limits     VISITS_MAX at the same time, of which VISITS_LISTENERS_MAX listen. Each address of the node gets
+ *            VISITS_DIAL_SECONDS, and the beginning of the conversation VISITS_GREET_SECONDS. A listener is
+ *            disconnected after VISITS_LISTEN_SECONDS. */
 #ifndef NATTER_LOOKUPD_VISIT_VISITS_H
 #define NATTER_LOOKUPD_VISIT_VISITS_H
 
@@ -40,8 +41,8 @@ struct visits {
 /* False if out of memory. */
 bool visits_open(struct visits *visits, struct ev_loop *loop, struct registry *registry);
 
-/* Sets the file with the CA certificates that have signed those of nodes; NULL or "": those of the system. The text must live until the
- * next call. Call it again when the file has changed. */
+/* Sets the file with the CA certificates that have signed those of nodes; NULL or "": those of the system. The text
+ * must live until the next call. Call it again when the file has changed. */
 void visits_set_ca(struct visits *visits, const char *ca_file);
 
 /* Answers a request whose caller may send it. */

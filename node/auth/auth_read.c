@@ -90,7 +90,8 @@ static void read_text(struct auth_reading *r, const struct conf_value *value, co
         *out = text;
 }
 
-/* Permissions have several names ("permissions", "permission"). Reject a second one: it is unclear which should apply. */
+/* Permissions have several names ("permissions", "permission"). Reject a second one: it is unclear which should
+ * apply. */
 static void read_permissions(struct auth_reading *r, const struct conf_value *value,
                              const struct permissions **out)
 {

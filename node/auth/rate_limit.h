@@ -44,7 +44,8 @@ uint64_t rate_limit_reserve(struct rate_limit *rate_limit, uint64_t now_ns, uint
 /* Returns the tokens of messages that were not sent after all. */
 void rate_limit_give_back(struct rate_limit *rate_limit, uint64_t messages, uint64_t bytes);
 
-/* Counts a message above the limit. Every RATE_LIMIT_LOG_SECONDS it returns how many there were, for the log; otherwise 0. */
+/* Counts a message above the limit. Every RATE_LIMIT_LOG_SECONDS it returns how many there were, for the log; otherwise
+ * 0. */
 #define RATE_LIMIT_LOG_SECONDS 10
 uint64_t rate_limit_note_excess(struct rate_limit *rate_limit, uint64_t now_ns);
 

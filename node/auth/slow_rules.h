@@ -1,8 +1,10 @@
 /* slow_rules: the option slow_subscribers, which says what happens to messages that a subscriber cannot take yet.
  *
- *     slow_subscribers: [ { subject: "prices.>", keep: latest, every: 100ms }, { subject: "logs.>", drop: oldest, max_pending: 4mb } ]
+ *     slow_subscribers: [ { subject: "prices.>", keep: latest, every: 100ms },
+ *                         { subject: "logs.>", drop: oldest, max_pending: 4mb } ]
  *
- * A user, its account and the node can each have a list. The first rule that matches the subject applies, in this order.
+ * A user, its account and the node can each have a list. The first rule that matches the subject applies, in this
+ * order.
  * node/broker/client/waiting.h carries it out.
  *
  * Ownership  struct auth owns the lists. Subjects belong to the configuration.

@@ -43,11 +43,12 @@ struct leaf_remote {
     const struct conf_value *source;
     struct seed_list urls; /* of the same hub; one after the other is tried */
     char *account;         /* this node's account that is connected */
-    /* subjects of messages that may not come from the hub, and that may not go there: a blank follows each; NULL: none */
+    /* subjects of messages that may not come from the hub, and that may not go there: a blank follows each; NULL:
+     * none */
     char *denied_imports;
     char *denied_exports;
-    /* The file with this node's JWT and seed; or its seed, or the file that contains it. At most one is set. It is read before each
-     * connection. */
+    /* The file with this node's JWT and seed; or its seed, or the file that contains it. At most one is set. It is read
+     * before each connection. */
     const char *credentials;
     const char *nkey;
     struct tls_settings tls;

@@ -225,7 +225,8 @@ struct accstatz {
     struct account *next;
 };
 
-/* The clients of a shard are visited in one step, since the traffic of one that disconnects meanwhile would be counted twice. */
+/* The clients of a shard are visited in one step, since the traffic of one that disconnects meanwhile would be counted
+ * twice. */
 static bool add_traffic(struct request *request, const struct shard *shard)
 {
     struct accstatz *accstatz = request->state;

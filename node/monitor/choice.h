@@ -1,7 +1,8 @@
 /* choice: which connections /connz lists, and in which order.
  *
- * A node may have very many connections. So the first pass stores only one number for each match, its rank. The page then
- * reads the details of those few that it shows. The items are a heap, so that they can be sorted in steps, and only as far as needed.
+ * A node may have very many connections. So the first pass stores only one number for each match, its rank. The page
+ * then reads the details of those few that it shows. The items are a heap, so that they can be sorted in steps, and
+ * only as far as needed.
  *
  * Ownership  A choice owns its items.
  * Memory     24 bytes for each matching connection.
@@ -53,7 +54,8 @@ void choice_init(struct choice *choice, choice_rank_fn *rank);
 void choice_fini(struct choice *choice);
 void choice_add(struct choice *choice, const struct client_facts *facts);
 
-/* Takes the next item in the order. The older connection wins a tie. Do not add items afterwards. There must be one left. */
+/* Takes the next item in the order. The older connection wins a tie. Do not add items afterwards. There must be one
+ * left. */
 void choice_take(struct choice *choice);
 
 /* Returns the <i>th item taken, from 0. */

@@ -1,7 +1,8 @@
 /* /connz: the connected clients, and those that have disconnected recently.
  *
- * It visits the shards twice. The first time it collects the matching connections, with one number each to sort them by. The
- * second time it writes the ones that the page shows. Clients that disconnect or move in between may be missing.
+ * It visits the shards twice. The first time it collects the matching connections, with one number each to sort them
+ * by. The second time it writes the ones that the page shows. Clients that disconnect or move in between may be
+ * missing.
  *
  * If they do not fit on a page, it shows fewer: see write_fewer(). */
 #include "lib/base/clock.h"
@@ -329,7 +330,8 @@ static bool add_matching(struct request *request, const struct shard *shard)
 
 /* --- the second visit: their details ----------------------------------------------------------- */
 
-/* Begins the text of a connection. Returns false if it does not belong to this shard, or has disconnected since the first visit. */
+/* Begins the text of a connection. Returns false if it does not belong to this shard, or has disconnected since the
+ * first visit. */
 static bool begin_row(struct connz_query *query, const struct shard *shard,
                       const struct choice_item *item, const struct client *client)
 {
@@ -455,8 +457,9 @@ static size_t count_written(const struct connz_query *query)
 
 static void begin_page(struct request *request);
 
-/* The connections do not fit on a page: leaves out the last ones, so that tools get some and the total. <limit> says how many, since
- * tools calculate from it where the next page begins. If the first one does not fit, the subscriptions are only counted. */
+/* The connections do not fit on a page: leaves out the last ones, so that tools get some and the total. <limit> says
+ * how many, since tools calculate from it where the next page begins. If the first one does not fit, the subscriptions
+ * are only counted. */
 static void write_fewer(struct request *request)
 {
     struct connz_query *query = request->state;

@@ -25,8 +25,8 @@ struct monitor_reply {
     struct buffer body;
 };
 
-/* Starts to answer any request, including invalid ones. Small pages are complete at once: request.h says how to continue and free
- * the others. Returns NULL when out of memory. */
+/* Starts to answer any request, including invalid ones. Small pages are complete at once: request.h says how to
+ * continue and free the others. Returns NULL when out of memory. */
 struct request *monitor_begin(const struct monitor_callbacks *callbacks,
                               const struct http_request *http);
 

@@ -3,8 +3,8 @@
  * Ownership  It owns its port, its connections and a reference to the TLS context.
  * Threads    the loop's thread
  * Limits     See lib/net/http_server.h.
- * Cost       Some ten microseconds for a small page. Large pages are written in steps of a millisecond, one page after another, so many
- *            requests do not stop the node. */
+ * Cost       Some ten microseconds for a small page. Large pages are written in steps of a millisecond, one page after
+ *            another, so many requests do not stop the node. */
 #ifndef NATTER_NODE_MONITOR_MONITOR_H
 #define NATTER_NODE_MONITOR_MONITOR_H
 

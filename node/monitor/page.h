@@ -5,7 +5,8 @@
  *     page_fields(page, rows, ROW_COUNT, &facts);            "cid": 5
  *     page_close(page, '}');                               }
  *
- * page_fields() writes the members of a struct according to a table. Each row names a function for the type of the member.
+ * page_fields() writes the members of a struct according to a table. Each row names a function for the type of the
+ * member.
  *
  * Threads   The caller's.
  * Memory    Only the buffer allocates. It remembers failures, so check it once at the end. */

@@ -32,8 +32,8 @@ struct subscription_list {
     struct page_mark mark; /* where its subscriptions begin on the page */
 };
 
-/* Writes the subscriptions of the peer <cid>, which are in <count> tables, as a list of subjects or of objects, or writes nothing.
- * Returns false if the step has to end: call it again. */
+/* Writes the subscriptions of the peer <cid>, which are in <count> tables, as a list of subjects or of objects, or
+ * writes nothing. Returns false if the step has to end: call it again. */
 bool put_subscriptions(struct request *request, struct page *page, struct subscription_list *list,
                        uint64_t cid, const struct table *tables, size_t count,
                        enum subscription_detail detail);

@@ -3,7 +3,8 @@
  * Functions that read a parameter return false if it is invalid. The response is then already an error 400, as in
  * nats-server, and the page returns at once.
  *
- * A page that may take longer than a millisecond is written in steps. Between two steps the shards serve their connections:
+ * A page that may take longer than a millisecond is written in steps. Between two steps the shards serve their
+ * connections:
  *
  *     connz_write()              reads the parameters, and calls request_visit(request, ALL_SHARDS, collect, select)
  *     collect(), collect() ...   on each shard, until it returns true there
@@ -27,8 +28,8 @@ struct request;
 /* Writes a page, or what follows after some steps. */
 typedef void page_fn(struct request *request);
 
-/* Does a part of the work on one shard. Runs on the shard's thread, between two turns of its loop. Returns true if there is no more
- * to do there. */
+/* Does a part of the work on one shard. Runs on the shard's thread, between two turns of its loop. Returns true if
+ * there is no more to do there. */
 typedef bool request_step_fn(struct request *request, const struct shard *shard);
 
 struct request {
@@ -98,17 +99,18 @@ void request_end(struct request *request);
 
 /* --- steps -------------------------------------------------------------------------------------- */
 
-/* Allocates <size> bytes of zeros for what the steps need to know. fini() frees what they point to, before they are freed. NULL when
- * out of memory; the response is then an error. */
+/* Allocates <size> bytes of zeros for what the steps need to know. fini() frees what they point to, before they are
+ * freed. NULL when out of memory; the response is then an error. */
 void *request_make_state(struct request *request, size_t size, void (*fini)(void *state));
 
-/* Continues the page when it returns: calls step() on the home shard or on each shard until it returns true, then next(). If the
- * response becomes too large, the page ends early. */
+/* Continues the page when it returns: calls step() on the home shard or on each shard until it returns true, then
+ * next(). If the response becomes too large, the page ends early. */
 enum request_shards { HOME_SHARD, ALL_SHARDS };
 void request_visit(struct request *request, enum request_shards shards, request_step_fn *step,
                    page_fn *next);
 
-/* A step ends after so much work: a millisecond, or several if its memory is in no cache. One unit is a look at a subscription. */
+/* A step ends after so much work: a millisecond, or several if its memory is in no cache. One unit is a look at a
+ * subscription. */
 #define REQUEST_STEP_WORK 2000
 #define REQUEST_WORK_A_CLIENT 4       /* looking at it */
 #define REQUEST_WORK_A_SUBSCRIPTION 4 /* writing it as an object */

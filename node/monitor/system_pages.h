@@ -10,7 +10,8 @@
 #include "node/broker/system_account/system_requests.h"
 #include "node/monitor/request.h"
 
-/* Starts to answer. Returns NULL if <answer> has an error. Otherwise call system_pages_end() when the request is complete. */
+/* Starts to answer. Returns NULL if <answer> has an error. Otherwise call system_pages_end() when the request is
+ * complete. */
 struct request *system_pages_begin(const struct monitor_callbacks *callbacks,
                                    const struct system_question *question,
                                    struct system_answer *answer);

@@ -143,8 +143,8 @@ static void put_address(struct page *page, const char *host, uint16_t port)
     page_str(page, NULL, text);
 }
 
-/* Writes the addresses in <routes>, without their passwords. If there are none, those of the connected nodes, since tools only
- * show a cluster that has some. */
+/* Writes the addresses in <routes>, without their passwords. If there are none, those of the connected nodes, since
+ * tools only show a cluster that has some. */
 static void put_routes(struct page *page, const struct seed_list *routes,
                        const struct cluster *cluster)
 {

@@ -1,14 +1,17 @@
 /* walk: a position among the clients of a shard, or among subscriptions, for pages that are written in steps.
  *
  * Between two steps, clients and subscriptions come and go:
- * - A client that stays connected is found exactly once, unless it moves to another shard: then it can be missing or found twice.
- * - A subscription that stays is found, unless its client removes others meanwhile: then it can be missing. It can be found twice if the
- *   client changes others. When so many have come or gone that the table changes its size, the walk begins again.
- * - It does so at most three times for one client, which could change the size again and again. Then it goes on at the same place, and any
- *   subscription of this client can be missing or found twice.
+ * - A client that stays connected is found exactly once, unless it moves to another shard: then it can be missing or
+ *   found twice.
+ * - A subscription that stays is found, unless its client removes others meanwhile: then it can be missing. It can be
+ *   found twice if the client changes others. When so many have come or gone that the table changes its size, the walk
+ *   begins again.
+ * - It does so at most three times for one client, which could change the size again and again. Then it goes on at the
+ *   same place, and any subscription of this client can be missing or found twice.
  *
  * Threads   the shard's
- * Costs     A lookup for each client. If the last client has gone between two steps, also a look at those that connected later. */
+ * Costs     A lookup for each client. If the last client has gone between two steps, also a look at those that
+ *           connected later. */
 #ifndef NATTER_NODE_MONITOR_WALK_H
 #define NATTER_NODE_MONITOR_WALK_H
 
@@ -36,8 +39,8 @@ struct subscription_walk {
     uint32_t restarts; /* because the table has changed its size */
 };
 
-/* Call this at the beginning of each step, with the subscriptions of the peer <cid>. Returns false at the beginning: of the first
- * step, for another peer, or if the walk begins again because the table has changed its size. */
+/* Call this at the beginning of each step, with the subscriptions of the peer <cid>. Returns false at the beginning: of
+ * the first step, for another peer, or if the walk begins again because the table has changed its size. */
 bool walk_resume(struct subscription_walk *walk, uint64_t cid, const struct table *subscriptions);
 
 #endif

@@ -1,7 +1,7 @@
 /* client_ports: the ports where clients connect, one for plain NATS and one for WebSocket.
  *
- * Each accepted connection goes to the worker that balance.h chooses. This module also determines the URLs that the node
- * advertises to clients and to other nodes.
+ * Each accepted connection goes to the worker that balance.h chooses. This module also determines the URLs that the
+ * node advertises to clients and to other nodes.
  *
  * Ownership  It owns the ports and references to their TLS contexts.
  * Threads    main thread */
@@ -39,8 +39,8 @@ void client_ports_close(struct node *node);
  * previous ones and returns false. */
 bool client_ports_load_tls(struct node *node);
 
-/* Determines the URLs where clients can connect. True if they have changed. If the addresses cannot be read, the previous
- * URLs stay. */
+/* Determines the URLs where clients can connect. True if they have changed. If the addresses cannot be read, the
+ * previous URLs stay. */
 bool client_ports_name_urls(struct node *node);
 
 #endif

@@ -246,8 +246,8 @@ static void dial_next_address(struct lookup *lookup)
                   on_dialled, lookup);
 }
 
-/* Dials the addresses of the name one after another until one accepts. It starts at a random one, so that nodes behind one
- * name share the load. */
+/* Dials the addresses of the name one after another until one accepts. It starts at a random one, so that nodes behind
+ * one name share the load. */
 static void on_name_resolved(void *arg, const char *const *addresses, size_t count,
                              const struct net_error *error)
 {

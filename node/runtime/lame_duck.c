@@ -111,8 +111,8 @@ static void on_step(struct ev_loop *loop, ev_timer *timer, int events)
     schedule_next_step(duck, random_wait_seconds(duck));
 }
 
-/* Spreads the closing of clients over <closing_seconds>. Closes other connections at once, because they would delay that of clients
- * until the end. */
+/* Spreads the closing of clients over <closing_seconds>. Closes other connections at once, because they would delay
+ * that of clients until the end. */
 static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct lame_duck *duck = timer->data;
@@ -133,7 +133,8 @@ static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
     on_step(loop, timer, events);
 }
 
-/* Tells other nodes and lookup daemons that this node is leaving, and the share of its clients that are asked to move. */
+/* Tells other nodes and lookup daemons that this node is leaving, and the share of its clients that are asked to
+ * move. */
 static void announce(struct lame_duck *duck, struct node *node)
 {
     duck->node = node;

@@ -1,15 +1,15 @@
 /* lame_duck: shuts a node down gradually, so that its clients can move to other nodes.
  *
- * Other nodes and lookup daemons hear of it first, and send no more clients here. Clients are asked to move by INFO with
- * "ldm": true. The node closes those that stay, one by one, so that they do not all arrive at another node at once. It exits
- * when no client is left. docs/reference/protocol.md has the rules.
+ * Other nodes and lookup daemons hear of it first, and send no more clients here. Clients are asked to move by INFO
+ * with "ldm": true. The node closes those that stay, one by one, so that they do not all arrive at another node at
+ * once. It exits when no client is left. docs/reference/protocol.md has the rules.
  *
  *     lame_duck_begin()    "ldm" by signal     the port closes, and all clients are asked, at once
  *                          grace period        clients can move
  *                          the rest            remaining clients are closed
  *
- *     lame_duck_drain()    SIGTERM             /readyz fails; the port stays open, because the Services of Kubernetes still
- *                                              send clients for some seconds
+ *     lame_duck_drain()    SIGTERM             /readyz fails; the port stays open, because the Services of Kubernetes
+ *                                              still send clients for some seconds
  *                          20% (at most 5 s)   the port closes
  *                          20% to 60%          clients are asked to move, a few at a time
  *                          60% to 90%          remaining clients are closed
@@ -38,8 +38,8 @@ struct lame_duck {
     uint32_t batch;           /* connections closed in each step */
 };
 
-/* Starts lame duck mode, with the times of lame_duck_duration and lame_duck_grace_period. Does nothing if it is on, or if the
- * node is stopping. */
+/* Starts lame duck mode, with the times of lame_duck_duration and lame_duck_grace_period. Does nothing if it is on, or
+ * if the node is stopping. */
 void lame_duck_begin(struct lame_duck *duck, struct node *node);
 
 /* The same, with the times above, as parts of drain_timeout. */

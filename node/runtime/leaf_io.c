@@ -51,7 +51,8 @@ struct leaf_dial {
 
 /* --- addresses -------------------------------------------------------------------------------- */
 
-/* The URL in the configuration. For an address from the hub: the first one, whose user, password and name in the certificate apply. */
+/* The URL in the configuration. For an address from the hub: the first one, whose user, password and name in the
+ * certificate apply. */
 static const struct seed_url *configured_url(const struct leaf_dial *dial)
 {
     const struct seed_list *urls = &dial->remote->urls;

@@ -1,7 +1,7 @@
 /* leaf_io: the sockets of leaf nodes and hubs.
  *
- * It accepts leaf nodes, and connects to the hubs in leafnodes.remotes, for ever. For each hub it tries the URLs one after the other, in
- * random order. node/broker/session/leaf_session.h does the rest.
+ * It accepts leaf nodes, and connects to the hubs in leafnodes.remotes, for ever. For each hub it tries the URLs one
+ * after the other, in random order. node/broker/session/leaf_session.h does the rest.
  *
  * After a reload, connections to hubs whose configuration has not changed stay open.
  *
@@ -35,17 +35,19 @@ struct leaf_io {
 /* Call it before any worker runs. False if memory runs out; call leaf_io_fini() even then. */
 bool leaf_io_init(struct leaf_io *leaf_io, struct worker *home);
 
-/* Loads the certificates for new connections. If some cannot be used, logs the reason, keeps the previous ones and returns false. */
+/* Loads the certificates for new connections. If some cannot be used, logs the reason, keeps the previous ones and
+ * returns false. */
 bool leaf_io_load_tls(struct leaf_io *leaf_io, const struct options *options);
 
-/* Call it when all shards have new options, before the old ones are freed. Connects to new hubs, and disconnects from others. */
+/* Call it when all shards have new options, before the old ones are freed. Connects to new hubs, and disconnects from
+ * others. */
 void leaf_io_reload(struct leaf_io *leaf_io);
 
 /* Listens and starts connecting. False on failure, which is logged. */
 bool leaf_io_start(struct leaf_io *leaf_io);
 
-/* Returns which of <count> URLs follows the one at <index>, in a circle whose order depends on <seed>. Otherwise all leaf nodes of a hub that
- * fails would go to the same next one. */
+/* Returns which of <count> URLs follows the one at <index>, in a circle whose order depends on <seed>. Otherwise all
+ * leaf nodes of a hub that fails would go to the same next one. */
 size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count);
 
 /* Closes the port and stops connecting. Existing connections stay until the worker closes them. */

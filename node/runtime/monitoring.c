@@ -11,7 +11,8 @@
 
 /* --- data for the pages ------------------------------------------------------------------------ */
 
-/* For /startupz. A node that others refuse has started: Kubernetes would kill it otherwise, though a reload can repair it. */
+/* For /startupz. A node that others refuse has started: Kubernetes would kill it otherwise, though a reload can repair
+ * it. */
 static bool has_started(struct node *node)
 {
     if (!node->has_started)

@@ -1,7 +1,7 @@
 /* monitoring: the node's HTTP port for monitoring.
  *
- * node/monitor renders the pages and knows nothing about struct node. This module collects the data for it: each value on
- * a page comes from a field of struct monitor_facts.
+ * node/monitor renders the pages and knows nothing about struct node. This module collects the data for it: each value
+ * on a page comes from a field of struct monitor_facts.
  *
  * Threads   main thread */
 #ifndef NATTER_NODE_RUNTIME_MONITORING_H
@@ -14,8 +14,8 @@ struct node;
 /* Listens if a monitoring port is configured. False on failure, which is logged. */
 bool monitoring_open(struct node *node);
 
-/* Loads the certificate again, if the port uses HTTPS. If it cannot be used, logs the reason, keeps the previous one and
- * returns false. */
+/* Loads the certificate again, if the port uses HTTPS. If it cannot be used, logs the reason, keeps the previous one
+ * and returns false. */
 bool monitoring_load_tls(struct node *node);
 
 #endif

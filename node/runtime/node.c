@@ -72,8 +72,9 @@ void node_make_accounts(struct node *node)
 
 /* --- start and stop -------------------------------------------------------------------------- */
 
-/* The limit of processors can be raised while the node runs, so it starts more workers than it can use now, if the machine has
- * the processors. They sleep until then. More workers would cost something: each has rings to all others. */
+/* The limit of processors can be raised while the node runs, so it starts more workers than it can use now, if the
+ * machine has the processors. They sleep until then. More workers would cost something: each has rings to all
+ * others. */
 #define SPARE_WORKERS_FACTOR 4
 
 static unsigned count_workers(const struct options *options)
@@ -204,8 +205,8 @@ static void stop_workers(struct node *node)
     }
 }
 
-/* By default there is one worker for each processor, and those that are not needed sleep. If the operator has set the number
- * of shards, all of them are used. */
+/* By default there is one worker for each processor, and those that are not needed sleep. If the operator has set the
+ * number of shards, all of them are used. */
 static bool start_workers(struct node *node)
 {
     bool is_chosen = node_options(node)->shards > 0;
@@ -248,8 +249,8 @@ bool node_start(struct node *node)
 
 #define LEAVE_SECONDS 0.005 /* interval of the checks whether everything is written */
 
-/* The node stops then, whatever is left: "docker stop" kills it after ten seconds. Routes are closed CLOSE_ROUTES_NS earlier, even if
- * other nodes still send messages. */
+/* The node stops then, whatever is left: "docker stop" kills it after ten seconds. Routes are closed CLOSE_ROUTES_NS
+ * earlier, even if other nodes still send messages. */
 #define LEAVE_NS_MAX (9 * CLOCK_NS_A_SECOND)
 #define CLOSE_ROUTES_NS (2 * CLOCK_NS_A_SECOND)
 

@@ -1,7 +1,7 @@
 /* node: one natter-node with everything that belongs to it.
  *
- * It creates the broker and its workers, listens, and starts and stops everything in order. Worker 0 runs on the calling
- * thread and also does the node's own work: accepting connections, signals, monitoring and the cluster.
+ * It creates the broker and its workers, listens, and starts and stops everything in order. Worker 0 runs on the
+ * calling thread and also does the node's own work: accepting connections, signals, monitoring and the cluster.
  *
  * Ownership  It owns all parts of a node except the options.
  * Threads    main thread */
@@ -64,8 +64,8 @@ struct node {
     bool is_reload_refused; /* the last one was, so the file is invalid */
 };
 
-/* False if memory or file descriptors run out; call node_fini() even then. <options> must outlive the node, unless a reload
- * replaces them. */
+/* False if memory or file descriptors run out; call node_fini() even then. <options> must outlive the node, unless a
+ * reload replaces them. */
 bool node_init(struct node *node, const struct options *options);
 void node_fini(struct node *node);
 
@@ -76,9 +76,9 @@ bool node_start(struct node *node);
 void node_run(struct node *node);
 void node_stop(struct node *node);
 
-/* Stops the node in order: announces the shutdown to other nodes, closes all clients, passes on queue messages that still
- * arrive for them, then closes all routes. node_run() returns when all pending output is written, or after nine seconds. A second
- * call does nothing. */
+/* Stops the node in order: announces the shutdown to other nodes, closes all clients, passes on queue messages that
+ * still arrive for them, then closes all routes. node_run() returns when all pending output is written, or after nine
+ * seconds. A second call does nothing. */
 void node_leave(struct node *node);
 
 /* Makes node_run() return without waiting for pending output. */

@@ -8,8 +8,9 @@ static_assert(PLACEMENT_MOVE_INTERVAL_NS < PLACEMENT_STAY_NS,
 
 #define NO_SHARD UINT32_MAX
 
-/* Groups and connections rarely add up exactly to the share that should move, so a move may exceed it. Groups may exceed it
- * by 20 %. A single connection may exceed it by 50 %: that still halves the difference between the two shards. */
+/* Groups and connections rarely add up exactly to the share that should move, so a move may exceed it. Groups may
+ * exceed it by 20 %. A single connection may exceed it by 50 %: that still halves the difference between the two
+ * shards. */
 #define OVERSHOOT_OF_GROUPS 1.2
 #define OVERSHOOT_OF_ONE 1.5
 

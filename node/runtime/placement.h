@@ -1,8 +1,8 @@
 /* placement: decides which shard a connection belongs to.
  *
- * Waking a sleeping thread on another processor costs far more than delivering a message. So a node with little load uses
- * only shard 0. The next shard is used when all active ones are busy and the machine has an idle processor. At full load
- * every shard works. When the load drops, connections move back to fewer shards.
+ * Waking a sleeping thread on another processor costs far more than delivering a message. So a node with little load
+ * uses only shard 0. The next shard is used when all active ones are busy and the machine has an idle processor. At
+ * full load every shard works. When the load drops, connections move back to fewer shards.
  *
  *     placement_for_new()   for each new connection: which shard gets it?
  *     placement_update()    for each sample: must a shard give work away, and to which one?
@@ -11,8 +11,8 @@
  * A container can have fewer processors than shards, and their number can change. Only the first <usable> shards get
  * connections then, and the others give theirs away.
  *
- * Connections do not move back and forth. A shard must be busy for a second before it gives work away. It gives half of the
- * difference, then both shards are left alone for a while. A moved connection stays for at least PLACEMENT_STAY_NS.
+ * Connections do not move back and forth. A shard must be busy for a second before it gives work away. It gives half of
+ * the difference, then both shards are left alone for a while. A moved connection stays for at least PLACEMENT_STAY_NS.
  *
  * This module does no I/O: loads (load_sample.h) and the time are arguments.
  *
@@ -28,7 +28,8 @@
 
 #define PLACEMENT_SHARDS_MAX 128
 
-/* A load is a share of one processor, 0 to 1: how much of the last interval a shard's thread ran or was ready to run. */
+/* A load is a share of one processor, 0 to 1: how much of the last interval a shard's thread ran or was ready to
+ * run. */
 #define PLACEMENT_FULL 0.70  /* new connections go elsewhere if another shard has less */
 #define PLACEMENT_HOT 0.85   /* the shard gives connections away if this lasts */
 #define PLACEMENT_COOL 0.50  /* below this a shard may receive connections */
@@ -101,13 +102,13 @@ struct placement_candidate {
     bool goes;            /* out: it must move */
 };
 
-/* <shard_count> is 1 to PLACEMENT_SHARDS_MAX, and all of them are usable. Until the first sample, all shards count as idle
- * and the machine as busy. */
+/* <shard_count> is 1 to PLACEMENT_SHARDS_MAX, and all of them are usable. Until the first sample, all shards count as
+ * idle and the machine as busy. */
 void placement_init(struct placement *placement, unsigned shard_count,
                     enum placement_policy policy);
 
-/* Sets the number of processors that the shards may use; at least 1. True if the number of usable shards changed. Only for
- * PLACEMENT_FILL. */
+/* Sets the number of processors that the shards may use; at least 1. True if the number of usable shards changed. Only
+ * for PLACEMENT_FILL. */
 bool placement_limit(struct placement *placement, unsigned processors);
 
 /* Returns the shard for a newly accepted connection. */

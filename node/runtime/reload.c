@@ -22,8 +22,8 @@ struct options_command {
     uint32_t excess; /* connections to close */
 };
 
-/* True if the new options still accept the public key of the other side. Connections in a handshake are closed: it used the
- * old options, and the client reconnects. */
+/* True if the new options still accept the public key of the other side. Connections in a handshake are closed: it used
+ * the old options, and the client reconnects. */
 static bool is_still_pinned(struct connection *conn, const struct tls_settings *before,
                             const struct tls_settings *now)
 {
@@ -97,8 +97,8 @@ static uint64_t excess_connections(struct node *node)
     return max < 0 || count <= max ? 0 : (uint64_t)(count - max);
 }
 
-/* Applies the new options to one worker after the other. Returns when no worker uses the old ones any more. Connections above
- * the limit are closed on each worker in proportion to its connections. */
+/* Applies the new options to one worker after the other. Returns when no worker uses the old ones any more. Connections
+ * above the limit are closed on each worker in proportion to its connections. */
 static void apply_options(struct node *node)
 {
     uint64_t excess = excess_connections(node);
@@ -120,8 +120,8 @@ static void apply_options(struct node *node)
     }
 }
 
-/* Returns the settings that <fresh> replaces. If the configuration file is unchanged, keeps the current settings and returns
- * NULL: the reload then only reads the files that it names, such as certificates. */
+/* Returns the settings that <fresh> replaces. If the configuration file is unchanged, keeps the current settings and
+ * returns NULL: the reload then only reads the files that it names, such as certificates. */
 static struct settings *replace_settings(struct node *node, struct settings *fresh)
 {
     struct settings *before = node->settings;

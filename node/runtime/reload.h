@@ -8,7 +8,8 @@
 
 struct node;
 
-/* Replaces node->settings, which must not be NULL. False if the new ones cannot be used: then logs the reason and changes nothing. */
+/* Replaces node->settings, which must not be NULL. False if the new ones cannot be used: then logs the reason and
+ * changes nothing. */
 bool reload_node(struct node *node);
 
 #endif

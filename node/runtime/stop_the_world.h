@@ -1,8 +1,8 @@
 /* stop_the_world: stops all workers for a moment, to change something that all of them use.
  *
  * Each worker stops between two turns of its loop. The workers first deliver all messages that are on their way between
- * shards. Then one function runs alone, and the workers continue. So a connection can move to another shard without losing
- * or reordering messages. It costs some ten microseconds, so do not use it on the path of a message.
+ * shards. Then one function runs alone, and the workers continue. So a connection can move to another shard without
+ * losing or reordering messages. It costs some ten microseconds, so do not use it on the path of a message.
  *
  * Threads   Only worker 0 calls stop_the_world(). */
 #ifndef NATTER_NODE_RUNTIME_STOP_THE_WORLD_H

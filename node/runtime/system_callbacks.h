@@ -1,4 +1,5 @@
-/* system_callbacks: does what requests in the system account need from the whole node: monitoring pages, a reload, closing a client.
+/* system_callbacks: does what requests in the system account need from the whole node: monitoring pages, a reload,
+ * closing a client.
  * node/broker/system_account/system_account.h calls it.
  *
  * Threads   main thread. It waits for the other workers, which do this between two turns. */

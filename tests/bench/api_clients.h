@@ -10,8 +10,8 @@
 
 #include "lib/load/histogram.h"
 
-/* Guesses passwords of "admin" and of users that do not exist, as fast as possible. Counts those that the daemon has checked.
- * Others are refused with status 429. */
+/* Guesses passwords of "admin" and of users that do not exist, as fast as possible. Counts those that the daemon has
+ * checked. Others are refused with status 429. */
 __attribute__((noreturn)) void api_guess_passwords(unsigned port, _Atomic uint64_t *checked);
 
 /* A client that sends API_RATE requests a second. The first one is its login. Fails if a request is refused. */

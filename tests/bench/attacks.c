@@ -319,7 +319,8 @@ static void replace_connection(int *fd, const struct load_broker *broker)
     (void)connect(*fd, &broker->at.any, sizeof broker->at);
 }
 
-/* Replaces <count> connections one after the other, all the time. Each sends <text> and, if <bytes> is not 0, so many zeros. */
+/* Replaces <count> connections one after the other, all the time. Each sends <text> and, if <bytes> is not 0, so many
+ * zeros. */
 static void come_and_go(const struct load_options *options, unsigned count, const char *text,
                         size_t bytes)
 {
@@ -393,9 +394,10 @@ static void guess_passwords_of_api(const struct load_options *options)
 #define GUESS_SUBJECTS 1024 /* enough to see whether they are slow */
 #define GUESSES_END_NS (8 * CLOCK_NS_A_SECOND)
 
-/* Subjects that all have the same hash in a server that uses XXH3 with a seed, if <guess> is right. XXH3 multiplies two halves of
- * each eight bytes, after an XOR with numbers that depend on the seed. The bytes at 0 and 768 go to the same sum. If <guess> is the
- * XOR of the numbers for their first halves, those are equal, and opposite changes to the second halves cancel. */
+/* Subjects that all have the same hash in a server that uses XXH3 with a seed, if <guess> is right. XXH3 multiplies two
+ * halves of each eight bytes, after an XOR with numbers that depend on the seed. The bytes at 0 and 768 go to the same
+ * sum. If <guess> is the XOR of the numbers for their first halves, those are equal, and opposite changes to the second
+ * halves cancel. */
 static const char *colliding_subject(uint32_t guess, unsigned i)
 {
     static char subject[COLLIDING_LEN + 1];
@@ -420,8 +422,8 @@ static int compare_numbers(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-/* The two numbers differ by a constant before the XOR, so some results are more likely than others. Lists these, and returns their
- * count. One of them is right for more than half of the seeds. */
+/* The two numbers differ by a constant before the XOR, so some results are more likely than others. Lists these, and
+ * returns their count. One of them is right for more than half of the seeds. */
 static unsigned list_guesses(uint32_t guesses[GUESSES_MAX])
 {
     static uint32_t samples[1 << 14];
@@ -443,7 +445,8 @@ static unsigned list_guesses(uint32_t guesses[GUESSES_MAX])
     return count;
 }
 
-/* Returns how long it takes to subscribe to the subjects for <guess>, and to unsubscribe. The last one is the slowest to find. */
+/* Returns how long it takes to subscribe to the subjects for <guess>, and to unsubscribe. The last one is the slowest
+ * to find. */
 static uint64_t time_guess(struct text *text, uint32_t guess)
 {
     uint64_t begun_ns = clock_now_ns();

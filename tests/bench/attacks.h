@@ -1,7 +1,7 @@
 /* attacks: clients that try to slow down a node, or a lookup daemon.
  *
- * Each attack uses what an ordinary client may do with default limits. It runs in its own process, and begins again if the node
- * disconnects it.
+ * Each attack uses what an ordinary client may do with default limits. It runs in its own process, and begins again if
+ * the node disconnects it.
  *
  * Threads  The main thread. */
 #ifndef NATTER_TESTS_BENCH_ATTACKS_H

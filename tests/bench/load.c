@@ -2,8 +2,8 @@
  *
  *     natter-load MODE [options]
  *
- * Prints one line of key=value pairs and exits with 0. If the measurement is invalid, it prints the reason and exits with 1. README.md in
- * this folder describes the measurements. */
+ * Prints one line of key=value pairs and exits with 0. If the measurement is invalid, it prints the reason and exits
+ * with 1. README.md in this folder describes the measurements. */
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>

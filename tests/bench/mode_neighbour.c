@@ -30,11 +30,11 @@ struct sent {
 
 #define PAYLOAD_LEN sizeof(struct sent)
 
-/* A client of another account that sends itself a message every 1/rate seconds. The message passes from the near node to the
- * far one and back, if there are two.
+/* A client of another account that sends itself a message every 1/rate seconds. The message passes from the near node
+ * to the far one and back, if there are two.
  *
- * Latencies count from the time when it was due. They also contain the time that other programs took on this machine. The node
- * time does not: it is the processor time that the nodes spend while a message is under way. */
+ * Latencies count from the time when it was due. They also contain the time that other programs took on this machine.
+ * The node time does not: it is the processor time that the nodes spend while a message is under way. */
 struct victim {
     const struct load_options *options;
     struct peer idle
@@ -226,8 +226,8 @@ static void note_worst(struct worst *worst, const struct histogram *histogram, c
         *worst = (struct worst){.ns = ns, .attack = attack};
 }
 
-/* The attackers use all processors. Without this, the latencies would contain the time for which the victim's own process waits for
- * one. It needs root; an ordinary user gets higher figures. */
+/* The attackers use all processors. Without this, the latencies would contain the time for which the victim's own
+ * process waits for one. It needs root; an ordinary user gets higher figures. */
 static void raise_priority(void)
 {
     (void)setpriority(PRIO_PROCESS, 0, -10);

@@ -1,7 +1,7 @@
 /* modes: the measurements of natter-load, one function each.
  *
- * A mode connects, measures, checks that every message arrived, and prints one line of key=value pairs. tests/bench/figures uses these
- * keys. Durations end in their unit.
+ * A mode connects, measures, checks that every message arrived, and prints one line of key=value pairs.
+ * tests/bench/figures uses these keys. Durations end in their unit.
  *
  * Threads  The main thread. */
 #ifndef NATTER_TESTS_BENCH_MODES_H

@@ -2,9 +2,9 @@
  *
  *     natter-relay -p PORT
  *
- * It forwards bytes from each publisher to all subscribers without parsing them. natter-load --relay uses it like a broker, so it sends
- * INFO and answers the first PING. A connection that then sends "SUB" is a subscriber, any other a publisher. It has one thread,
- * one buffer and no queues: a subscriber that does not read blocks everything. */
+ * It forwards bytes from each publisher to all subscribers without parsing them. natter-load --relay uses it like a
+ * broker, so it sends INFO and answers the first PING. A connection that then sends "SUB" is a subscriber, any other a
+ * publisher. It has one thread, one buffer and no queues: a subscriber that does not read blocks everything. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>

@@ -1,6 +1,7 @@
 /* fuzz_accounts: clients of three accounts that import from each other, while the configuration changes.
  *
- * The first byte chooses how input is split. The rest is a script of steps that end with '~' (play.h). The first letter of a step:
+ * The first byte chooses how input is split. The rest is a script of steps that end with '~' (play.h). The first letter
+ * of a step:
  *
  *     A B C   client of SHOP, WEB or FAR sends the rest; '@' stands for the last reply subject of an import
  *     a b c   this client moves to the other shard

@@ -1,6 +1,7 @@
 /* fuzz_answers: answers of nodes and micro-services to the lookup daemon's requests.
  *
- * The input is the answer, first to CONNZ, then to LEAFZ, ROUTEZ, TRAFFICZ and $SRV.STATS. The daemon must write valid JSON from it. */
+ * The input is the answer, first to CONNZ, then to LEAFZ, ROUTEZ, TRAFFICZ and $SRV.STATS. The daemon must write valid
+ * JSON from it. */
 #include "lib/nats/traffic_sum.h"
 #include "lookupd/api/client_rows.h"
 #include "lookupd/api/link_rows.h"

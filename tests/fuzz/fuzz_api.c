@@ -1,8 +1,8 @@
 /* fuzz_api: any request to a lookup daemon's HTTP API, with any data from a registered server.
  *
- * Line 1 is the request: "POST /nodes/a/drain" or "/nodes?limit=1". Line 2 is the Last-Event-ID. The rest is what a registered
- * server sends. Responses must be JSON, Prometheus metrics, "OK" or an event stream, and must not fail. Each event must have four
- * lines, whatever names it contains. */
+ * Line 1 is the request: "POST /nodes/a/drain" or "/nodes?limit=1". Line 2 is the Last-Event-ID. The rest is what a
+ * registered server sends. Responses must be JSON, Prometheus metrics, "OK" or an event stream, and must not fail. Each
+ * event must have four lines, whatever names it contains. */
 #include "lib/base/log.h"
 #include "lookupd/api/api.h"
 #include "tests/unit/lookupd/fixture.h"

@@ -1,8 +1,8 @@
 /* fuzz_auth: any configuration of users, permissions and mappings, with any CONNECT.
  *
- * Line 1 is the JSON of a CONNECT. Line 2 is a subject, perhaps with a queue group. The rest is the configuration. It must either be
- * accepted or cause an error message. Credentials must be right, wrong or need a hash check. A client that may subscribe to a subject
- * must receive it, and mapped subjects must be valid for publishing. */
+ * Line 1 is the JSON of a CONNECT. Line 2 is a subject, perhaps with a queue group. The rest is the configuration. It
+ * must either be accepted or cause an error message. Credentials must be right, wrong or need a hash check. A client
+ * that may subscribe to a subject must receive it, and mapped subjects must be valid for publishing. */
 #include "lib/base/conf.h"
 #include "lib/nats/connect.h"
 #include "lib/nats/subject.h"

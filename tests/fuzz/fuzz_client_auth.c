@@ -1,15 +1,15 @@
 /* fuzz_client_auth: any input from clients of a node with users.
  *
- * The first byte chooses the node's users and how input is split. The rest is a script of steps that end with '~' (play.h). The first
- * letter of a step:
+ * The first byte chooses the node's users and how input is split. The rest is a script of steps that end with '~'
+ * (play.h). The first letter of a step:
  *
  *     A B     this client sends the rest       x y   it disconnects, and a new one connects
  *     V W F   pending password checks succeed, fail, or cannot be done
  *     R       a reload changes the users; the first letter of the rest chooses which
  *     T       time passes: one second for each byte of the rest
  *
- * No client may be admitted without a valid user, and until then it may receive only INFO and -ERR. All memory must be freed at
- * the end. */
+ * No client may be admitted without a valid user, and until then it may receive only INFO and -ERR. All memory must be
+ * freed at the end. */
 #include "lib/base/conf.h"
 #include "node/auth/auth.h"
 #include "node/broker/client/client_auth.h"

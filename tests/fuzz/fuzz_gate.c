@@ -1,7 +1,8 @@
 /* fuzz_gate: any input from a client of a lookup daemon's gate.
  *
- * The first byte chooses how many nodes are available (0 to 3) and how input is split. The rest is the input. The gate may send only whole
- * lines of INFO, PONG and -ERR, must count only clients that send CONNECT, and must free all memory. */
+ * The first byte chooses how many nodes are available (0 to 3) and how input is split. The rest is the input. The gate
+ * may send only whole lines of INFO, PONG and -ERR, must count only clients that send CONNECT, and must free all
+ * memory. */
 #include "lib/base/log.h"
 #include "lookupd/registry/gate/gate.h"
 #include "tests/unit/lookupd/fixture.h"

@@ -1,7 +1,7 @@
 /* fuzz_http: any bytes as HTTP requests, whole and split into pieces.
  *
- * The first byte chooses the size of the pieces. The rest is the stream. However it is split, the parser must return the same requests
- * and end in the same state. All views must point into the input and stay within the limits. */
+ * The first byte chooses the size of the pieces. The rest is the stream. However it is split, the parser must return
+ * the same requests and end in the same state. All views must point into the input and stay within the limits. */
 #include "lib/net/http_authorization.h"
 #include "lib/net/http_parse.h"
 #include "lib/net/origin.h"

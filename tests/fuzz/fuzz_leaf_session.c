@@ -1,7 +1,7 @@
 /* fuzz_leaf_session: a leaf node and a hub that send anything, while clients and another leaf node are connected.
  *
- * The first byte chooses the number of shards, limits, and how input is split. The rest is a script of steps that end with '~'
- * (play.h). The first letter of a step:
+ * The first byte chooses the number of shards, limits, and how input is split. The rest is a script of steps that end
+ * with '~' (play.h). The first letter of a step:
  *
  *     L H     the leaf node, or the hub, sends the rest
  *     l h     it reads its output
@@ -11,7 +11,8 @@
  *     a       it reads its output
  *     T       time passes: one second for each byte of the rest
  *
- * After each step all structures are checked, and that the others receive only valid lines. All memory must be freed at the end. */
+ * After each step all structures are checked, and that the others receive only valid lines. All memory must be freed at
+ * the end. */
 #include "lib/nats/route_parser.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/broker/fake_leaf.h"

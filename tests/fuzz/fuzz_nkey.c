@@ -1,7 +1,8 @@
 /* fuzz_nkey: texts of keys, valid and almost valid.
  *
- * The input is decoded as a key of each kind. Its first 32 bytes are also encoded as a key, and the following pairs of position and letter
- * change that text. Decoded keys must encode to the same text, and no text may be valid for two kinds. */
+ * The input is decoded as a key of each kind. Its first 32 bytes are also encoded as a key, and the following pairs of
+ * position and letter change that text. Decoded keys must encode to the same text, and no text may be valid for two
+ * kinds. */
 #include "lib/nats/nkey.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
-/* fuzz_parser: any bytes for the client protocol's parser, whole and split into pieces (pieces.h). Checks every event. */
+/* fuzz_parser: any bytes for the client protocol's parser, whole and split into pieces (pieces.h). Checks every
+ * event. */
 #include "lib/nats/parser.h"
 #include "tests/fuzz/pieces.h"
 

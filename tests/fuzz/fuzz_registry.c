@@ -1,7 +1,7 @@
 /* fuzz_registry: three servers that send anything to one lookup daemon.
  *
- * The first byte chooses limits and how input is split. The rest is a script of steps that end with '~' (play.h). The first letter of
- * a step:
+ * The first byte chooses limits and how input is split. The rest is a script of steps that end with '~' (play.h). The
+ * first letter of a step:
  *
  *     A B C   this server sends the rest        a b c   it reads its output
  *     1 2 3   it disconnects and dials again    H I J   the same, and registers
@@ -12,7 +12,8 @@
  *     T       time passes: one second for each byte of the rest
  *     S       the process is paused for a minute
  *
- * All structures are checked after each step. Servers may only receive valid lines, and all memory must be freed at the end. */
+ * All structures are checked after each step. Servers may only receive valid lines, and all memory must be freed at the
+ * end. */
 #include "lib/base/log.h"
 #include "lib/nats/route_parser.h"
 #include "lib/nats/subject.h"

@@ -1,7 +1,7 @@
 /* fuzz_route_session: another node that sends anything, while clients and a third node are connected.
  *
- * The first byte chooses the number of shards, limits, and how input is split. The rest is a script of steps that end with '~'
- * (play.h). The first letter of a step:
+ * The first byte chooses the number of shards, limits, and how input is split. The rest is a script of steps that end
+ * with '~' (play.h). The first letter of a step:
  *
  *     R S     this node sends the rest        r s   it reads its output
  *     N       node R disconnects, and connects again without sending anything
@@ -14,7 +14,8 @@
  *     L       the node enters lame duck mode
  *     T       time passes: one second for each byte of the rest
  *
- * After each step all structures are checked, and that other nodes receive only valid lines. All memory must be freed at the end. */
+ * After each step all structures are checked, and that other nodes receive only valid lines. All memory must be freed
+ * at the end. */
 #include "lib/nats/route_parser.h"
 #include "node/broker/cluster/membership.h"
 #include "tests/fuzz/play.h"

@@ -1,7 +1,7 @@
 /* fuzz_session: three clients that send anything to one node.
  *
- * The first byte chooses the number of shards, limits, rate limits, mappings, and how input is split. The rest is a script of steps
- * that end with '~' (play.h). The first letter of a step:
+ * The first byte chooses the number of shards, limits, rate limits, mappings, and how input is split. The rest is a
+ * script of steps that end with '~' (play.h). The first letter of a step:
  *
  *     A B C   this client sends the rest        a b c   it reads its output
  *     X Y Z   its socket accepts nothing        x y z   it disconnects, and a new one connects
@@ -9,8 +9,8 @@
  *     F       the rings between shards are full, or free again
  *     T       time passes: one second for each byte of the rest
  *
- * After each step all structures are checked, and that clients receive only valid lines and whole messages. All memory must be freed at
- * the end. */
+ * After each step all structures are checked, and that clients receive only valid lines and whole messages. All memory
+ * must be freed at the end. */
 #include "node/auth/mappings.h"
 #include "node/auth/rate_limit.h"
 #include "tests/fuzz/play.h"

@@ -1,8 +1,8 @@
 /* fuzz_transform: a source, a destination and a subject, in three lines.
  *
- * The first byte chooses the rules and the size of the result buffer. Either the transform is valid or there is a reason. A transformed
- * subject must be valid for publishing and fit the buffer, and a reversible transform must lead back to the original subject. Texts
- * are heap blocks of exactly their length, so that sanitizers see overruns. */
+ * The first byte chooses the rules and the size of the result buffer. Either the transform is valid or there is a
+ * reason. A transformed subject must be valid for publishing and fit the buffer, and a reversible transform must lead
+ * back to the original subject. Texts are heap blocks of exactly their length, so that sanitizers see overruns. */
 #include "lib/nats/subject.h"
 #include "lib/nats/subject_transform.h"
 

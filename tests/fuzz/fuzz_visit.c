@@ -1,7 +1,7 @@
 /* fuzz_visit: any body of POST /publish, /request or /listen, and anything that a node answers.
  *
- * The first byte chooses the request and the length of the pieces in which the node's text arrives. Line 1 is the body, and the rest is
- * the node's text. The daemon must send valid protocol to the node, and valid JSON to the listener. */
+ * The first byte chooses the request and the length of the pieces in which the node's text arrives. Line 1 is the body,
+ * and the rest is the node's text. The daemon must send valid protocol to the node, and valid JSON to the listener. */
 #include "lib/nats/parser.h"
 #include "lookupd/visit/visit_request.h"
 

@@ -1,8 +1,8 @@
 /* fuzz_websocket: any bytes as a WebSocket connection, whole and split into pieces.
  *
- * The first byte chooses the size of the pieces, and whether the stream begins with an HTTP request or with frames. However it is split, the
- * response and the received messages must be the same. All views must point into the input, and replies to PING and CLOSE must be
- * valid frames. */
+ * The first byte chooses the size of the pieces, and whether the stream begins with an HTTP request or with frames.
+ * However it is split, the response and the received messages must be the same. All views must point into the input,
+ * and replies to PING and CLOSE must be valid frames. */
 #include "lib/websocket/websocket.h"
 #include "lib/websocket/websocket_upgrade.h"
 

@@ -1,8 +1,8 @@
 /* pieces: checks that a parser returns the same events however its input is split, and reads only what it was
  * given.
  *
- * The first input byte chooses limits and the size of the pieces. The rest is the stream. Each call of the parser gets a heap block of
- * exactly its length, so that sanitizers see overruns. */
+ * The first input byte chooses limits and the size of the pieces. The rest is the stream. Each call of the parser gets
+ * a heap block of exactly its length, so that sanitizers see overruns. */
 #ifndef NATTER_TESTS_FUZZ_PIECES_H
 #define NATTER_TESTS_FUZZ_PIECES_H
 

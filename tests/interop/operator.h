@@ -1,4 +1,5 @@
-/* operator: an operator with an account and a user, for tests with a nats-server that uses JWTs. All keys are only for tests. */
+/* operator: an operator with an account and a user, for tests with a nats-server that uses JWTs. All keys are only for
+ * tests. */
 #ifndef NATTER_TESTS_INTEROP_OPERATOR_H
 #define NATTER_TESTS_INTEROP_OPERATOR_H
 

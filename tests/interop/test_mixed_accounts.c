@@ -14,7 +14,8 @@ static const char accounts[] =
 
 TestSuite(accounts, .fini = mixed_fini, .timeout = 60);
 
-/* Eve and Ali are at these servers. Eve receives Ali's stream and uses his service. Ali receives nothing from her account. */
+/* Eve and Ali are at these servers. Eve receives Ali's stream and uses his service. Ali receives nothing from her
+ * account. */
 static void expect_import(size_t eves, size_t alis)
 {
     natsConnection *eve = mixed_client_as(eves, "eve");

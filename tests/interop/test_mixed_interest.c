@@ -261,7 +261,8 @@ static void take_line(struct wire *wire, char *line, size_t size)
     wire_take(wire, (size_t)(end + 1 - wire->data));
 }
 
-/* Publishes to each subject marked in <asks>. Afterwards only those without subscribers are marked. Returns their number. */
+/* Publishes to each subject marked in <asks>. Afterwards only those without subscribers are marked. Returns their
+ * number. */
 static int publish_to_marked(struct wire *publisher, bool asks[MANY])
 {
     char line[128];

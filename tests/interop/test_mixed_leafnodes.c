@@ -219,8 +219,8 @@ Test(leafnodes, queue_members_of_a_natter_leaf_node_come_first)
     share_work("nats nats natter");
 }
 
-/* The publisher's server is alone in its cluster. Members leave on both nodes of the other cluster, while messages are on their way to them.
- * <staying>: 1, or one on each node. */
+/* The publisher's server is alone in its cluster. Members leave on both nodes of the other cluster, while messages are
+ * on their way to them. <staying>: 1, or one on each node. */
 static void lose_no_work(const char *kinds, size_t hubs, size_t staying)
 {
     enum { MEMBERS = 9, BEFORE_LEAVING = 5, MESSAGES = 2000 };

@@ -1,7 +1,7 @@
 /* Every JSON field on the monitoring pages of nats-server must be on those of natter-node, with the same type.
  *
- * Both run in one cluster with the same configuration and clients. If a newer nats-server adds a field, this test prints it. Add
- * it to natter's page, or to <omitted>. */
+ * Both run in one cluster with the same configuration and clients. If a newer nats-server adds a field, this test
+ * prints it. Add it to natter's page, or to <omitted>. */
 #include "tests/system/mixed.h"
 
 #include "tests/system/node.h"
@@ -124,7 +124,8 @@ static bool is_omitted(const char *path)
     return false;
 }
 
-/* Merges all objects in <list>, because fields with the value zero may be missing in some. The caller releases the result. */
+/* Merges all objects in <list>, because fields with the value zero may be missing in some. The caller releases the
+ * result. */
 static json_t *merge(const json_t *list)
 {
     json_t *all = json_object();

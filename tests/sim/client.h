@@ -1,7 +1,7 @@
 /* client: a program connected to a simulated node.
  *
- * It behaves like a client library: it answers PING and passes each message to the oracle, or keeps it as text for a test.
- * If <responds> is set, it answers each request. Its connection does not use the simulated network.
+ * It behaves like a client library: it answers PING and passes each message to the oracle, or keeps it as text for a
+ * test. If <responds> is set, it answers each request. Its connection does not use the simulated network.
  *
  * Ownership  The client owns its subscriptions' texts.
  * Threads    One. */

@@ -1,7 +1,7 @@
 /* lookupd: one simulated lookup daemon: the real registry without the runtime.
  *
- * It works in turns, like the runtime. A connection, bytes or a timer arrive, and the registry acts. Then it writes output as
- * far as there is room, frees closed sessions, and checks all structures.
+ * It works in turns, like the runtime. A connection, bytes or a timer arrive, and the registry acts. Then it writes
+ * output as far as there is room, frees closed sessions, and checks all structures.
  * A lookup daemon is a host (host.h). At each start it has a new id and an empty registry.
  *
  * Ownership  The daemon owns its registry and sessions.

@@ -17,8 +17,8 @@ struct sim_losses {
 
 struct sim_losses sim_losses_counted(struct sim *sim);
 
-/* Publishes while some things break, and checks the sum. All nodes must know each other, and have no clients. Afterwards the caller
- * disconnects the clients, and waits until the cluster has healed. */
+/* Publishes while some things break, and checks the sum. All nodes must know each other, and have no clients.
+ * Afterwards the caller disconnects the clients, and waits until the cluster has healed. */
 void sim_losses_run(struct sim *sim);
 
 #endif

@@ -1,7 +1,7 @@
 /* node: one simulated node: the real broker without the runtime.
  *
- * It works in turns, like the runtime. Bytes, a timer, a name lookup or a record from another shard arrive, and the broker
- * acts. At the end of the turn it announces interest and writes outboxes, and all structures are checked.
+ * It works in turns, like the runtime. Bytes, a timer, a name lookup or a record from another shard arrive, and the
+ * broker acts. At the end of the turn it announces interest and writes outboxes, and all structures are checked.
  * A node is a host (host.h) and gets a new server id at each start.
  *
  * Ownership  The node owns its broker, shards and cluster.

@@ -325,7 +325,8 @@ void sim_oracle_receive(struct sim_client *c, const struct sim_received *got)
     c->sim->oracle.received++;
     expect_intact(m, number, got);
     expect_same_account(c, c->sim->clients[m->publisher], number);
-    /* A queue message may return from a node whose member has left. Then its publisher is unknown, and echo possible. */
+    /* A queue message may return from a node whose member has left. Then its publisher is unknown, and echo
+     * possible. */
     if (c->has_no_echo && m->publisher == c->index && (sub->queue == NULL || is_direct(m)))
         sim_fail("c%u receives %x, its own message, with echo disabled", c->index, number);
     sub->received++;

@@ -10,8 +10,8 @@
  * - exact      Nothing is broken and interest has settled. Every matching subscription receives the message, and
  *              one member of each queue group: the nearest, if the cluster prefers near members.
  *              A request without responders is answered by 503.
- * - promised   Nothing is broken, but clients come and go. A subscription that all nodes know, and that stays, receives each
- *              message once. So does a queue group with such a member, even if other members leave.
+ * - promised   Nothing is broken, but clients come and go. A subscription that all nodes know, and that stays, receives
+ *              each message once. So does a queue group with such a member, even if other members leave.
  *
  * Ownership  The oracle owns its records.
  * Threads    One. */

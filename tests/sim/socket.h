@@ -1,7 +1,7 @@
 /* socket: a node's side of a connection, to a client or another node.
  *
- * It does what the runtime does for a connection: keeps incomplete operations until more bytes arrive, and all input while the
- * peer is suspended, writes the outbox, and frees a closing peer after its last output.
+ * It does what the runtime does for a connection: keeps incomplete operations until more bytes arrive, and all input
+ * while the peer is suspended, writes the outbox, and frees a closing peer after its last output.
  *
  * Ownership  The socket owns incomplete input, and unsent output of a freed peer.
  * Threads    One. */

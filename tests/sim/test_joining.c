@@ -1,5 +1,5 @@
-/* Nodes and lookup daemons start in any order, some with the old password of the cluster and some with the new one. They must
- * end as one cluster, or as one cluster and nodes that say that they are alone. */
+/* Nodes and lookup daemons start in any order, some with the old password of the cluster and some with the new one.
+ * They must end as one cluster, or as one cluster and nodes that say that they are alone. */
 #include "tests/sim/sim.h"
 
 #include <criterion/criterion.h>

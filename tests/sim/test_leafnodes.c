@@ -171,7 +171,8 @@ Test(leafnodes, queue_group_in_a_tree_loses_no_message_while_members_leave)
     }
 }
 
-/* On the left side, A becomes a leaf node of E, which is below it. The ring is broken at one place, and tried again after 30 seconds. */
+/* On the left side, A becomes a leaf node of E, which is below it. The ring is broken at one place, and tried again
+ * after 30 seconds. */
 Test(leafnodes, ring_delivers_no_message_twice)
 {
     for (uint64_t seed = 1; seed <= seed_count(); seed++) {

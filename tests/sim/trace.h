@@ -1,7 +1,7 @@
 /* trace: a log of the simulation's events, to debug a failing seed.
  *
- * A ring keeps the last lines. When a run fails, they are printed with the command that repeats it. Failures end the process:
- * sim_fail(), or a failed assertion in any code, which prints the trace too.
+ * A ring keeps the last lines. When a run fails, they are printed with the command that repeats it. Failures end the
+ * process: sim_fail(), or a failed assertion in any code, which prints the trace too.
  *
  * Threads  One. Each process has one trace at a time. */
 #ifndef NATTER_TESTS_SIM_TRACE_H

@@ -1,8 +1,8 @@
 /* users: the users and permissions of a simulated cluster.
  *
- * Each account has a user without limits, and a restricted one. The restricted user may subscribe to wildcards, but does
- * not receive some subjects that match them. Nodes can reload a second configuration that restricts nobody and has one
- * more account, before the others.
+ * Each account has a user without limits, and a restricted one. The restricted user may subscribe to wildcards, but
+ * does not receive some subjects that match them. Nodes can reload a second configuration that restricts nobody and has
+ * one more account, before the others.
  *
  * Threads  One. */
 #ifndef NATTER_TESTS_SIM_USERS_H

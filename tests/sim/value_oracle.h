@@ -6,8 +6,9 @@
  * - a live message is later than all messages of its publisher that the subscription has received, also stored ones
  * - a node's value never goes back to an earlier message while the node has a route to the publisher's node.
  *
- * A subscription that begins in a calm time must also receive the stored messages of a publisher in order across subjects, if they were
- * published in that time. After the first message to a subject it misses none, and it ends with the last one.
+ * A subscription that begins in a calm time must also receive the stored messages of a publisher in order across
+ * subjects, if they were published in that time. After the first message to a subject it misses none, and it ends with
+ * the last one.
  *
  * Ownership  The oracle owns its records.
  * Threads    One. There is one oracle at a time. */
@@ -50,7 +51,8 @@ void value_oracle_forget(const struct sim_node *node);
 void value_oracle_begin_calm(void);
 void value_oracle_end_calm(void);
 
-/* All nodes that have the option have the same values. If the last publisher's node has kept its message, that is the value. */
+/* All nodes that have the option have the same values. If the last publisher's node has kept its message, that is the
+ * value. */
 const char *value_oracle_flaw(struct sim *sim);
 
 /* Adds the numbers of published and received messages. */

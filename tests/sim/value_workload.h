@@ -1,12 +1,14 @@
 /* value_workload: one run of the simulation with last values, determined by its seed. value_oracle.h checks it.
  *
- * 3 to 6 nodes with different clocks keep the values of two accounts. Sometimes one of them lacks the option, like a nats-server. Clients
- * publish, delete and subscribe all the time. Each run has four phases, chosen at random. After each, all nodes must soon have the same values.
+ * 3 to 6 nodes with different clocks keep the values of two accounts. Sometimes one of them lacks the option, like a
+ * nats-server. Clients publish, delete and subscribe all the time. Each run has four phases, chosen at random. After
+ * each, all nodes must soon have the same values.
  *
  *     faults     as in workload.h
- *     partition  Clients on both sides publish to the same subjects: the last one wins. If they do so at the same moment, any one wins.
- *                Sometimes the lines are slow when the partition ends.
- *     backlog    The line between two nodes is slow and full, while nodes restart or reload. Sometimes the publisher's node crashes.
+ *     partition  Clients on both sides publish to the same subjects: the last one wins. If they do so at the same
+ *                moment, any one wins. Sometimes the lines are slow when the partition ends.
+ *     backlog    The line between two nodes is slow and full, while nodes restart or reload. Sometimes the publisher's
+ *                node crashes.
  *     burst      A reload adds the option on one node while another one receives many messages.
  *     crash      A node crashes, and its last messages have reached only some of the others.
  *     calm       Nothing is broken, and a node joins. No message may be missing.

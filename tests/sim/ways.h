@@ -1,7 +1,7 @@
 /* ways: queues for records between the shards of one node.
  *
- * They replace the runtime's rings between threads. Each pair of shards has its own queue (a "way"), which keeps its order.
- * The test decides which queue is served next.
+ * They replace the runtime's rings between threads. Each pair of shards has its own queue (a "way"), which keeps its
+ * order. The test decides which queue is served next.
  *
  * Ownership  The queues own their records.
  * Threads    One. */

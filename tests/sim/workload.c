@@ -373,7 +373,8 @@ static void run_leave_phase(struct sim *sim)
     wait_until_known(sim, FORM_SECONDS);
 }
 
-/* The subscriptions on one node change while its lines are full. So the others learn of them late, and not of each change. */
+/* The subscriptions on one node change while its lines are full. So the others learn of them late, and not of each
+ * change. */
 static void run_slow_phase(struct sim *sim)
 {
     unsigned slow = sim_pick_node(sim, HOST_UP)->host.index;

@@ -1,13 +1,13 @@
 /* workload: one run of the simulation, determined by its seed.
  *
- *     form    2 to 12 nodes find each other. Half of the runs have 1 to 3 lookup daemons, and in most of those the nodes
- *             know nothing else.
+ *     form    2 to 12 nodes find each other. Half of the runs have 1 to 3 lookup daemons, and in most of those the
+ *             nodes know nothing else.
  *     settle  Clients subscribe; interest becomes exact.
  *     exact   Every message must arrive; sometimes once more without any lookup daemon.
  *     leave   Members join and leave queue groups while messages are in flight. No message is lost.
  *     slow    Sometimes the subscriptions on one node change while its lines are slow and full.
- *     faults  Hosts crash, stop, move and pause; links are cut or slow; clients come, go and stop reading. No message may
- *             arrive twice, out of order or without a subscription.
+ *     faults  Hosts crash, stop, move and pause; links are cut or slow; clients come, go and stop reading. No message
+ *             may arrive twice, out of order or without a subscription.
  *     heal    Within a bounded time all nodes and daemons know everything again, and nothing else.
  *     exact   As above.
  *     rename  Sometimes the nodes restart with another cluster name, one after another, and find each other again.

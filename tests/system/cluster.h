@@ -1,8 +1,8 @@
 /* cluster: several servers that form a cluster, each a natter-node or a nats-server.
  *
- * A cluster has a fixed number of places. Each has a name ("n0", "n1", ...), a folder, and its own client and route port on
- * 127.0.0.1, reserved from the start. So servers can start, end and return in any order. A struct cluster_place full of
- * zeros is the program under test (node.h), in the cluster "test", with a route to every other place.
+ * A cluster has a fixed number of places. Each has a name ("n0", "n1", ...), a folder, and its own client and route
+ * port on 127.0.0.1, reserved from the start. So servers can start, end and return in any order. A struct cluster_place
+ * full of zeros is the program under test (node.h), in the cluster "test", with a route to every other place.
  *
  *     struct cluster *cluster = cluster_new((struct cluster_place[3]){{0}}, 3);
  *     cluster_start_all(cluster);
@@ -11,8 +11,8 @@
  *     ...
  *     cr_assert(cluster_end(cluster));
  *
- * Functions that wait check what a client can observe, for up to CLUSTER_DEADLINE_MS. Then they print what is missing and return
- * false. If a server does not start, the test program ends.
+ * Functions that wait check what a client can observe, for up to CLUSTER_DEADLINE_MS. Then they print what is missing
+ * and return false. If a server does not start, the test program ends.
  *
  * Logs     cluster_end() removes them. For failed tests call cluster_abandon() in .fini: it prints and keeps them.
  * Threads  One at a time. Any thread may read ports and URLs of a server while it is not restarted. */

@@ -5,8 +5,8 @@
  *   NATTER_NODE_ARGS  further arguments, separated by spaces
  *   NATTER_SHARDS     value for --shards, unless the program is a nats-server
  *
- * Each test should also pass with nats-server, the reference, so that it checks the protocol and not our reading of it. Tests
- * use node_is_reference() where the two differ on purpose.
+ * Each test should also pass with nats-server, the reference, so that it checks the protocol and not our reading of it.
+ * Tests use node_is_reference() where the two differ on purpose.
  *
  * Each node has its own folder for configuration, log and sanitizer reports. node_stop() removes it.
  *

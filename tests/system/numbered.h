@@ -1,8 +1,8 @@
 /* numbered: finds messages that a cluster loses, duplicates or reorders.
  *
  * One client publishes 0, 1, 2, ... to its own subject, and the other notes gaps, duplicates and changes of order.
- * Both are libnats clients and can reconnect to another server. Order is only guaranteed for one connection: after the publisher has
- * reconnected, its last messages may still arrive by the old server.
+ * Both are libnats clients and can reconnect to another server. Order is only guaranteed for one connection: after the
+ * publisher has reconnected, its last messages may still arrive by the old server.
  *
  *     struct numbered *numbered = numbered_start(&(struct numbered_options){
  *         .from_url = cluster_url(cluster, 0), .to_url = cluster_url(cluster, 1)});
@@ -11,8 +11,8 @@
  *     struct numbered_report report = numbered_stop(numbered);
  *     cr_expect_eq(report.lost, 0);
  *
- * Threads  The publisher has its own thread from start to stop, the subscriber uses that of libnats. The thread that calls
- *          numbered_start() opens both connections. */
+ * Threads  The publisher has its own thread from start to stop, the subscriber uses that of libnats. The thread that
+ *          calls numbered_start() opens both connections. */
 #ifndef NATTER_TESTS_SYSTEM_NUMBERED_H
 #define NATTER_TESTS_SYSTEM_NUMBERED_H
 

@@ -101,7 +101,8 @@ uint16_t process_free_port(void)
     return port;
 }
 
-/* Looks in /proc for a socket of <pid> that listens on <port>. A test connection would be seen and counted by the program. */
+/* Looks in /proc for a socket of <pid> that listens on <port>. A test connection would be seen and counted by the
+ * program. */
 static bool owns_socket(pid_t pid, unsigned long inode)
 {
     char path[PATH_BYTES], link[64], wanted[64];
@@ -305,7 +306,8 @@ static void prepare_environment(struct environment *environment, const char *dir
     }
 }
 
-/* Runs in the child after fork(). Another thread may have held a lock at that moment, so this must not allocate or lock. */
+/* Runs in the child after fork(). Another thread may have held a lock at that moment, so this must not allocate or
+ * lock. */
 static _Noreturn void exec_child(const char *const argv[], const char *output, pid_t parent,
                                  const struct environment *environment)
 {

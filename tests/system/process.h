@@ -1,7 +1,7 @@
 /* process: a program under test, in its own temporary folder.
  *
- * Starts the program with its output in a log file, and sanitizer reports in the folder. Then waits for it, signals it and
- * ends it. The process dies with the test that started it. node.h builds on this.
+ * Starts the program with its output in a log file, and sanitizer reports in the folder. Then waits for it, signals it
+ * and ends it. The process dies with the test that started it. node.h builds on this.
  *
  * Threads  One at a time. */
 #ifndef NATTER_TESTS_SYSTEM_PROCESS_H

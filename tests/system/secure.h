@@ -1,7 +1,7 @@
 /* secure: a raw connection to a node over TLS, like wire.h over TCP.
  *
- * It uses lib/net, because client libraries do not allow what these tests need. Tests with client libraries show that other
- * TLS implementations understand ours.
+ * It uses lib/net, because client libraries do not allow what these tests need. Tests with client libraries show that
+ * other TLS implementations understand ours.
  *
  * Ownership  Owns the socket and received bytes.
  * Waiting    Uses poll(), up to NODE_DEADLINE_MS. */

@@ -3,9 +3,9 @@
  *     soak [--minutes N | --seconds N] [--seed N]
  *
  * In each round, many clients connect, subscribe, publish, stop reading, break off and leave, while a
- * well-behaved pair keeps exchanging messages. After each round all clients are gone, and the node's memory is measured. It must
- * not grow after the warm-up. Exit status 0: memory is flat, the pair was never disturbed, and the node ended without errors or
- * sanitizer reports. */
+ * well-behaved pair keeps exchanging messages. After each round all clients are gone, and the node's memory is
+ * measured. It must not grow after the warm-up. Exit status 0: memory is flat, the pair was never disturbed, and the
+ * node ended without errors or sanitizer reports. */
 #include "tests/system/node.h"
 #include "tests/system/pair.h"
 #include "tests/system/wire.h"

@@ -37,7 +37,8 @@ async function freePort() {
     }
 }
 
-// Calls <begin> with a WebSocket after the INFO. Returns all messages received and the code and reason of the close frame.
+// Calls <begin> with a WebSocket after the INFO. Returns all messages received and the code and reason of the close
+// frame.
 function webSocketConversation(socket, begin) {
     return new Promise((resolve, reject) => {
         const messages = [];

@@ -2,8 +2,8 @@
  *
  *     talk [--split N] FILE.talk ...
  *
- * Each script runs twice with a new node: first with whole lines, then with everything written in pieces of N bytes (default: 1).
- * Exit status 0: the node answered as written. */
+ * Each script runs twice with a new node: first with whole lines, then with everything written in pieces of N bytes
+ * (default: 1). Exit status 0: the node answered as written. */
 #include "tests/system/node.h"
 #include "tests/system/talk_script.h"
 #include "tests/system/wire.h"

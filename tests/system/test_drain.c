@@ -72,8 +72,8 @@ static int64_t read_to_end(struct wire *wire)
     return asked_ms;
 }
 
-/* A process for each client, because all of them are closed within a short time. Reports when it was asked to leave, and
- * when it was closed. */
+/* A process for each client, because all of them are closed within a short time. Reports when it was asked to leave,
+ * and when it was closed. */
 static void watch_client(uint16_t port, int out)
 {
     struct wire wire;
@@ -233,7 +233,8 @@ static bool is_connected(struct wire *wire)
     return wire_expect(wire, "PONG\r\n");
 }
 
-/* Lookup daemons send this request to a node with more than its share of clients. Connections without a login are not among them. */
+/* Lookup daemons send this request to a node with more than its share of clients. Connections without a login are not
+ * among them. */
 Test(drain, oldest_client_is_moved_first)
 {
     struct node *node;

@@ -1,4 +1,5 @@
-/* Clients that come back to the gate of a lookup daemon, with libnats. Go clients choose their next server in the same way.
+/* Clients that come back to the gate of a lookup daemon, with libnats. Go clients choose their next server in the same
+ * way.
  *
  * NATTER_LOOKUPD_PROGRAM is the path of natter-lookupd. */
 #include "tests/system/node.h"

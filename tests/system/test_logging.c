@@ -75,7 +75,8 @@ Test(logging, blocked_log_does_not_block_clients)
     unlink(path);
 }
 
-/* Checks that each line of the log is a JSON object with the usual members. Returns the number of lines with this event. */
+/* Checks that each line of the log is a JSON object with the usual members. Returns the number of lines with this
+ * event. */
 static int count_json_events(struct node *node, const char *event)
 {
     char line[4096];

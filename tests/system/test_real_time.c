@@ -68,8 +68,8 @@ struct price {
     bool is_stored;
 };
 
-/* Publishes <count> messages of <size> bytes to the first <subjects> in turn. Each subject gets the numbers from <first> on.
- * Returns true once the node has processed them. */
+/* Publishes <count> messages of <size> bytes to the first <subjects> in turn. Each subject gets the numbers from
+ * <first> on. Returns true once the node has processed them. */
 static bool publish(int subjects, long first, int count, int size)
 {
     char *text = malloc((size_t)count * ((size_t)size + 32));
@@ -167,8 +167,8 @@ struct ages {
     long newest[SUBJECTS]; /* numbers */
 };
 
-/* A price is too old if both the clock and the feed have gone on for a second. The feed waits for the node and the reader in
- * each tick, so a stalled machine does not make it go on. */
+/* A price is too old if both the clock and the feed have gone on for a second. The feed waits for the node and the
+ * reader in each tick, so a stalled machine does not make it go on. */
 static void note_age(struct ages *ages, const struct price *price, long published)
 {
     long age_ms = (long)now_ms() - price->sent_ms;
@@ -324,8 +324,8 @@ static void *run_feed(void *arg)
     return arg;
 }
 
-/* Reads each busy subject up to <to>; <from> was published before the subscription. Returns the number of stored messages. If a value
- * changes before it is sent, the subject begins with a live message. */
+/* Reads each busy subject up to <to>; <from> was published before the subscription. Returns the number of stored
+ * messages. If a value changes before it is sent, the subject begins with a live message. */
 static int expect_no_gaps(struct wire *reader, long from, long to)
 {
     long last[SUBJECTS] = {0};

@@ -63,8 +63,8 @@ Test(tls, many_messages_keep_their_order)
     natsConnection_Destroy(other);
 }
 
-/* The client gets the reason, and not "connection reset". libnats does not pass it on if it comes after the handshake, as in TLS 1.3.
- * <name>: its certificate, or NULL. */
+/* The client gets the reason, and not "connection reset". libnats does not pass it on if it comes after the handshake,
+ * as in TLS 1.3. <name>: its certificate, or NULL. */
 static void expect_alert(const char *name)
 {
     for (int i = 0; i < 10; i++) {

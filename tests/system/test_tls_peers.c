@@ -1,5 +1,5 @@
-/* TLS between natter's streams and the tools of OpenSSL and GnuTLS, in both roles, with each version and cipher. Go, Node.js and libnats are
- * tried elsewhere, as clients and nodes. */
+/* TLS between natter's streams and the tools of OpenSSL and GnuTLS, in both roles, with each version and cipher. Go,
+ * Node.js and libnats are tried elsewhere, as clients and nodes. */
 #include "lib/net/tls_library.h"
 #include "lib/net/tls_stream.h"
 #include "tests/system/process.h"
@@ -222,8 +222,8 @@ static void talk(void)
     hear(&of_tool, "the end");
 }
 
-/* One letter on a line of its own is a command for OpenSSL's tools. They show that they have read it by an answer, or by a record with the
- * new key. */
+/* One letter on a line of its own is a command for OpenSSL's tools. They show that they have read it by an answer, or
+ * by a record with the new key. */
 static void change_keys(void)
 {
     for (int i = 0; i < 3; i++) {

@@ -47,8 +47,8 @@ enum wire_state wire_more(struct wire *wire, int64_t deadline);
 /* Drops the first <len> received bytes. */
 void wire_take(struct wire *wire, size_t len);
 
-/* Takes what nodes send by themselves, if the received bytes begin with it, and returns true: a PING, which it answers, or the
- * INFO after the first PONG. */
+/* Takes what nodes send by themselves, if the received bytes begin with it, and returns true: a PING, which it answers,
+ * or the INFO after the first PONG. */
 bool wire_skip(struct wire *wire);
 
 /* The following functions wait up to NODE_DEADLINE_MS and call wire_skip() meanwhile. If something else arrives, they
@@ -62,7 +62,8 @@ bool wire_expect_cut_off(struct wire *wire);          /* skips everything, but f
 /* Connects, takes the INFO line, sends <connect>, a whole line, and waits for the first PONG. */
 bool wire_join(struct wire *wire, uint16_t port, const char *connect);
 
-/* Requests a page over HTTP. Returns the response with its header, or NULL if nothing listens there. The caller frees it. */
+/* Requests a page over HTTP. Returns the response with its header, or NULL if nothing listens there. The caller frees
+ * it. */
 char *wire_request_page(uint16_t port, const char *path);
 
 /* Prints bytes to stderr, escaped and truncated. */

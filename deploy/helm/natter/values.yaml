@@ -4,11 +4,15 @@
 
 # Number of nodes. Nothing else has to change when you scale.
 replicas: 3
-# Options of natter-node, in YAML: see docs/reference/options.md. `authorization` and `accounts` go into a Secret, the rest into a ConfigMap. Write `<< $NAME >>` for a variable of `env`. `include` names a file with more options, from `extraVolumes`.
+# Options of natter-node, in YAML: see docs/reference/options.md. `authorization` and `accounts` go into a Secret, the
+# rest into a ConfigMap. Write `<< $NAME >>` for a variable of `env`. `include` names a file with more options, from
+# `extraVolumes`.
 config: {}
-# When a Job checks the configuration before Helm changes anything: `upgrade`, `never`, or `always` for Argo CD, which cannot tell upgrades from installations.
+# When a Job checks the configuration before Helm changes anything: `upgrade`, `never`, or `always` for Argo CD, which
+# cannot tell upgrades from installations.
 checkConfig: upgrade
-# Existing Secret with the key `access.conf`, which contains `authorization` or `accounts`. Use it to keep users out of your values.
+# Existing Secret with the key `access.conf`, which contains `authorization` or `accounts`. Use it to keep users out of
+# your values.
 accessSecret: ""
 # Time in seconds that a stopping node takes to move its clients to the others.
 drainSeconds: 25
@@ -32,14 +36,17 @@ autoscaling:
   maxReplicas: 9
   # Add nodes above this use of the requested processor time, in percent. 0: ignore it.
   cpuPercent: 70
-  # Add nodes above this number of clients per node. 0: ignore it. This needs the metric `natter_connections` in the custom metrics API, for example from prometheus-adapter.
+  # Add nodes above this number of clients per node. 0: ignore it. This needs the metric `natter_connections` in the
+  # custom metrics API, for example from prometheus-adapter.
   connectionsPerNode: 0
 
 ## Cluster
 
 # Name of the cluster. The default is the name of the release.
 clusterName: ""
-# Existing Secret with the keys `cluster-password`, for nodes and lookup daemons, and `operator-password`, for the daemons' HTTP API. Without it, the first installation generates one. Required where Helm cannot ask Kubernetes for it, as with Argo CD. The password of the operator may not contain single quotes.
+# Existing Secret with the keys `cluster-password`, for nodes and lookup daemons, and `operator-password`, for the
+# daemons' HTTP API. Without it, the first installation generates one. Required where Helm cannot ask Kubernetes for it,
+# as with Argo CD. The password of the operator may not contain single quotes.
 existingSecret: ""
 
 lookupd:
@@ -61,7 +68,9 @@ lookupd:
 external:
   # `LoadBalancer` or `NodePort`: create another Service, for clients outside the Kubernetes cluster.
   type: ""
-  # Host name or address that leads to the Service from outside. Nodes tell it to their clients. Without it, clients behind a LoadBalancer only know the address that they connected to, and those of a NodePort are told the addresses of the machines.
+  # Host name or address that leads to the Service from outside. Nodes tell it to their clients. Without it, clients
+  # behind a LoadBalancer only know the address that they connected to, and those of a NodePort are told the addresses
+  # of the machines.
   host: ""
   # Port of the load balancer.
   port: 4222
@@ -93,11 +102,13 @@ websocket:
 ## Leaf nodes
 
 leafnodes:
-  # Hubs that the nodes connect to as leaf nodes, as in the option `leafnodes.remotes`, such as `[{url: << $HUB_URL >>, account: SHOP}]`.
+  # Hubs that the nodes connect to as leaf nodes, as in the option `leafnodes.remotes`, such as
+  # `[{url: << $HUB_URL >>, account: SHOP}]`.
   remotes: []
   # Port for leaf nodes of other clusters, usually 7422, at the Services for clients inside and outside. 0: none.
   port: 0
-  # Who may connect there, as in the option `leafnodes.authorization`, such as `{user: site, password: << $SITE_PASSWORD >>}`.
+  # Who may connect there, as in the option `leafnodes.authorization`, such as
+  # `{user: site, password: << $SITE_PASSWORD >>}`.
   authorization: {}
   # Existing Secret for both. Its keys are variables, such as `HUB_URL`, and files in `/etc/natter/leafnodes`.
   secretName: ""
@@ -105,7 +116,8 @@ leafnodes:
 ## Encryption
 
 tls:
-  # Issuer of cert-manager, such as `{name: ca, kind: ClusterIssuer}`. It creates the certificates below that have no `secretName`.
+  # Issuer of cert-manager, such as `{name: ca, kind: ClusterIssuer}`. It creates the certificates below that have no
+  # `secretName`.
   issuerRef: {}
   clients:
     # Use TLS for clients, at the nodes and at the gate.
@@ -119,7 +131,8 @@ tls:
   cluster:
     # Use TLS between nodes and lookup daemons.
     enabled: false
-    # Existing Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate has to contain the name of the lookup daemons' Service.
+    # Existing Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate has to contain the name of the lookup
+    # daemons' Service.
     secretName: ""
 
 ## Network policies
@@ -127,7 +140,8 @@ tls:
 networkPolicy:
   # Restrict who can connect to each port, and where nodes can connect to. This needs a network plugin that supports it.
   enabled: true
-  # Namespaces whose pods may connect as clients, such as `[shop, web]`, or sources as in a NetworkPolicy. Empty: only the namespace of natter, but everybody if `external.type` or `websocket.host` is set.
+  # Namespaces whose pods may connect as clients, such as `[shop, web]`, or sources as in a NetworkPolicy. Empty: only
+  # the namespace of natter, but everybody if `external.type` or `websocket.host` is set.
   clients: []
   # The same for the monitoring ports: the namespace of your Prometheus. Empty: nobody.
   monitoring: []
@@ -188,17 +202,21 @@ imagePullSecrets: []
 
 ## Tools
 
-# Run a pod with the command line and the rights of the operator: `kubectl exec deployment/shop-natter-toolbox -- /natter nodes`.
+# Run a pod with the command line and the rights of the operator: `kubectl exec deployment/shop-natter-toolbox --
+# /natter nodes`.
 toolbox: false
-# Secret with the environment variables NATS_USER and NATS_PASSWORD, or NATS_TOKEN, for the toolbox and `helm test`. Required if clients have to log in.
+# Secret with the environment variables NATS_USER and NATS_PASSWORD, or NATS_TOKEN, for the toolbox and `helm test`.
+# Required if clients have to log in.
 testSecret: ""
 
 ## Pods of nodes and lookup daemons
 
 podDisruptionBudget:
-  # Number of nodes, and of lookup daemons, that may be away while machines are drained. `merge: {PodDisruptionBudget/node: null}` removes this limit.
+  # Number of nodes, and of lookup daemons, that may be away while machines are drained.
+  # `merge: {PodDisruptionBudget/node: null}` removes this limit.
   maxUnavailable: 1
-# Spread of the pods over machines. The default spreads them over zones and hosts as evenly as possible. `[]`: none. Entries without a `labelSelector` get that of the pods.
+# Spread of the pods over machines. The default spreads them over zones and hosts as evenly as possible. `[]`: none.
+# Entries without a `labelSelector` get that of the pods.
 topologySpreadConstraints: null
 # Machines that the pods may use, by label.
 nodeSelector: {}
@@ -214,7 +232,8 @@ serviceAccountName: ""
 podLabels: {}
 # More annotations of the pods.
 podAnnotations: {}
-# Security context of the pods. The default satisfies the *restricted* Pod Security Standard. On OpenShift, set `runAsUser` and `runAsGroup` to null.
+# Security context of the pods. The default satisfies the *restricted* Pod Security Standard. On OpenShift, set
+# `runAsUser` and `runAsGroup` to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -227,9 +246,11 @@ extraVolumeMounts: []
 
 ## Any object
 
-# Fields that replace those of an object, such as `{Deployment/lookupd: {spec: {minReadySeconds: 10}}}`. null removes a field, or a whole object.
+# Fields that replace those of an object, such as `{Deployment/lookupd: {spec: {minReadySeconds: 10}}}`. null removes a
+# field, or a whole object.
 merge: {}
-# Changes to lists, as a JSON Patch: `{Service/node: [{op: add, path: /spec/ports/-, value: {name: tls, port: 443, targetPort: nats}}]}`.
+# Changes to lists, as a JSON Patch: `{Service/node: [{op: add, path: /spec/ports/-, value: {name: tls, port: 443,
+# targetPort: nats}}]}`.
 patch: {}
 
 ## Others

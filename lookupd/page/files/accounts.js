@@ -21,7 +21,8 @@ export const knownAccounts = () => readAccounts().answer?.accounts ?? [];
 
 let last = null; // the account that was shown last, in any view
 
-// The account in the address. Without one, chooses an account that has something to show, and writes it there. Null until that is known.
+// The account in the address. Without one, chooses an account that has something to show, and writes it there. Null
+// until that is known.
 export function accountOf(route) {
     const { answer, problem } = readAccounts();
     if (!route.query.get('account')) {

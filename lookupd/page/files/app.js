@@ -1,7 +1,8 @@
 // app: the frame around the views: navigation, state of the connection, theme.
 //
-// The address says what is shown: #/nodes/n1?a=b is the view "nodes" with the name "n1" and a query. A view exports title and view(route), and
-// may export enter(), leave() and titleOf(name). view() describes the whole page; dom.js changes what differs.
+// The address says what is shown: #/nodes/n1?a=b is the view "nodes" with the name "n1" and a query. A view exports
+// title and view(route), and may export enter(), leave() and titleOf(name). view() describes the whole page; dom.js
+// changes what differs.
 
 import * as clients from './clients.js';
 import { cluster, onChange, redraw, refresh, start } from './cluster.js';

@@ -20,7 +20,8 @@ window.addEventListener('hashchange', () => { pointed = null; }); // a chart tha
 
 const left = (index) => ({ left: `${(index / LAST * 100).toFixed(2)}%` });
 
-// <history> is from historyOf(), and <events> are { at, text, isBad }. Returns what the charts of a view have in common.
+// <history> is from historyOf(), and <events> are { at, text, isBad }. Returns what the charts of a view have in
+// common.
 export function timeAxis({ span, end }, events) {
     const indexOf = (ms) => LAST - (end - ms) / span.stepMs;
     const ticks = [];
@@ -91,7 +92,8 @@ function controls(title, { marks, chosen, msOf }) {
         onpointermove, onpointerdown: onpointermove, onkeydown, onblur: unpoint, onpointerleave: (event) => { if (event.pointerType !== 'touch') unpoint(); } };
 }
 
-// A card with a title, the present value and a chart. <series> is [{ name, values, now }], at most two. <time> is from timeAxis().
+// A card with a title, the present value and a chart. <series> is [{ name, values, now }], at most two. <time> is from
+// timeAxis().
 export function chartCard({ title, unit = '', series, format, note, time, base = 1000 }) {
     const top = roundUp(Math.max(...series.flatMap(({ values }) => values), 0), base);
     const isEmpty = series.every(({ values }) => values.every((value) => value === null));

@@ -2,9 +2,9 @@
 //
 //     update(element, [h('p', { class: 'note' }, 'Hello'), nodes.map((node) => h('li', { key: node.id }, node.name))]);
 //
-// Properties: names that begin with "on" are event handlers, and `style` is an object of CSS properties. `key` finds the same
-// element again when a list changes its order. `ref` is called with the element when it is created. Texts are never read as
-// HTML.
+// Properties: names that begin with "on" are event handlers, and `style` is an object of CSS properties. `key` finds
+// the same element again when a list changes its order. `ref` is called with the element when it is created. Texts are
+// never read as HTML.
 
 const SVG = 'http://www.w3.org/2000/svg';
 

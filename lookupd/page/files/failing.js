@@ -1,6 +1,7 @@
 // failing: which services answer with errors, for their view and for the overview.
 //
-// Services count from their start. So the page compares samples, and an old failure neither hides a new one nor stays for ever.
+// Services count from their start. So the page compares samples, and an old failure neither hides a new one nor stays
+// for ever.
 
 import { GLOBAL_ACCOUNT } from './accounts.js';
 import { get } from './api.js';
@@ -22,7 +23,8 @@ const histories = new Map(); // key -> { seenAt, samples }
 
 const keyOf = (account, item) => JSON.stringify([account, item.cluster, item.name, item.id]);
 
-// Gives each service or instance `failure`: null, or { requests, errors, isRecent }. <isFresh>: the daemon has just asked them.
+// Gives each service or instance `failure`: null, or { requests, errors, isRecent }. <isFresh>: the daemon has just
+// asked them.
 export function addFailures(account, items, isFresh) {
     const now = Date.now();
     for (const [key, { seenAt }] of histories) if (now - seenAt > FORGET_MS) histories.delete(key);

@@ -35,8 +35,8 @@ const watch = watched(async (path) => {
     return answer;
 }, { pauseMs: () => SPANS[0].stepMs });
 
-// Reads the history while a view calls this, and returns what is known: the <span>, the time of the last sample, and valuesOf(name), which has
-// SAMPLES numbers or null.
+// Reads the history while a view calls this, and returns what is known: the <span>, the time of the last sample, and
+// valuesOf(name), which has SAMPLES numbers or null.
 export function historyOf(nodeId) {
     const path = `history?${nodeId === undefined ? 'sum=1' : `node=${encodeURIComponent(nodeId)}`}${span.query}`;
     const { warning } = watch(path);

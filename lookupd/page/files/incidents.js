@@ -1,7 +1,7 @@
 // incidents: reads /incidents, as events for the views and the charts.
 //
-// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client }. <text> is a whole sentence, and <what> its
-// part after the name. <client> is null or { cid, name, user, account, ip }.
+// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client }. <text> is a whole sentence,
+// and <what> its part after the name. <client> is null or { cid, name, user, account, ip }.
 
 import { get } from './api.js';
 

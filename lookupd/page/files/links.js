@@ -1,4 +1,5 @@
-// links: what routes and the connections to leaf nodes have in common: their rates, how they are drawn, and their columns.
+// links: what routes and the connections to leaf nodes have in common: their rates, how they are drawn, and their
+// columns.
 
 import { get } from './api.js';
 import { cluster } from './cluster.js';
@@ -25,7 +26,8 @@ function addRates(rows, lastRows) {
     }
 }
 
-// Like watched(), for /routes or /leafnodes of one node or of all. Adds <rows>, each with `rates`: null, or { in, out, bytes } a second.
+// Like watched(), for /routes or /leafnodes of one node or of all. Adds <rows>, each with `rates`: null, or { in, out,
+// bytes } a second.
 export function watchLinks(name) {
     let askedCount = 1; // nodes
     const watch = watched(async (path, round, last) => {

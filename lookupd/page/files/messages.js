@@ -1,5 +1,5 @@
-// messages: listens to a subject, publishes a message and sends a request, with the person's own credentials. The daemon connects to a node as
-// an ordinary client. Credentials stay in the memory of this page.
+// messages: listens to a subject, publishes a message and sends a request, with the person's own credentials. The
+// daemon connects to a node as an ordinary client. Credentials stay in the memory of this page.
 
 import { GLOBAL_ACCOUNT } from './accounts.js';
 import { explain, get, open, post } from './api.js';

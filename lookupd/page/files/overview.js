@@ -1,4 +1,5 @@
-// overview: problems first, then the charts and the picture of the cluster, and beside them the top talkers and what has happened.
+// overview: problems first, then the charts and the picture of the cluster, and beside them the top talkers and what
+// has happened.
 
 import { cluster, fullName, nodeCount } from './cluster.js';
 import { h } from './dom.js';

@@ -31,7 +31,8 @@ export function state(name) {
     return h('span', { class: `state ${shape}` }, icon(shape), word);
 }
 
-// The address of a view, such as #/nodes/n1 or #/clients?state=closed. <name> may be empty. Empty values of <query> are left out.
+// The address of a view, such as #/nodes/n1 or #/clients?state=closed. <name> may be empty. Empty values of <query> are
+// left out.
 export function addressOf(view, name, query = {}) {
     const text = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value)));
     return `#/${view}${name && `/${encodeURIComponent(name)}`}${text && `?${text}`}`;

@@ -1,7 +1,7 @@
 // picture: the live picture of the cluster.
 //
-// As many nodes as there is room for stand in a ring, with names and figures. Nodes of a zone are neighbours on a common band,
-// and lines are routes: wide if they carry much, and coloured if they are slow.
+// As many nodes as there is room for stand in a ring, with names and figures. Nodes of a zone are neighbours on a
+// common band, and lines are routes: wide if they carry much, and coloured if they are slow.
 // More nodes become a map: a cell for each, filled as far as its processor is busy. A lost node keeps its
 // place as long as the cluster misses it. Leaf nodes and hubs are boxes outside the ring.
 
@@ -86,7 +86,8 @@ function ellipse(rx, ry) {
     return { rx, ry, total, point };
 }
 
-// Gives each node its x and y. Neighbours in a zone are close together, and the zones far apart. A single zone fills the ring.
+// Gives each node its x and y. Neighbours in a zone are close together, and the zones far apart. A single zone fills
+// the ring.
 function place(zones, count, ring, isNarrow) {
     const step = zones.length === 1 ? 1 / count : Math.min(NEIGHBOURS / ring.total, 1 / (count + zones.length * 0.8));
     const gap = (1 - (count - zones.length) * step) / zones.length;
@@ -181,7 +182,8 @@ function ringNode(node, radius) {
 
 const mean = (values) => values.reduce((sum, value) => sum + value, 0) / values.length;
 
-// Places a row of boxes, each near the nodes that it is connected to. If there are too many, the last one has the number of the others.
+// Places a row of boxes, each near the nodes that it is connected to. If there are too many, the last one has the
+// number of the others.
 function placeRow(peers, y) {
     const step = PEER.width + PEER.gap;
     const room = Math.max(1, Math.floor((width - PEER.gap) / step));

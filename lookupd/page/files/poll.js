@@ -5,8 +5,9 @@
 //     polling.stop();
 //     polling.warning()      // after a failed read: a line that says how old the last answer is. Views keep their rows
 //
-// <round> counts from 0 after each start(). <problem> is a text that explains why there is no answer, or null. Answers that arrive
-// after stop() or another start() are dropped. A read that sends several requests gets isWanted() as second argument, to end early.
+// <round> counts from 0 after each start(). <problem> is a text that explains why there is no answer, or null. Answers
+// that arrive after stop() or another start() are dropped. A read that sends several requests gets isWanted() as second
+// argument, to end early.
 
 import { explain, get } from './api.js';
 import { cluster, redraw } from './cluster.js';
@@ -66,8 +67,8 @@ export function poll(read, show) {
 //     const watch = watched((path, round, last) => get(path), { pauseMs: () => 3000 });
 //     const { answer, problem, warning } = watch('clients?node=a');        // in view()
 //
-// <answer> is the last one for this key, or null. With <isSmooth>, that of the previous key stays until the next one arrives, and
-// reading begins a moment later, for keys that somebody types.
+// <answer> is the last one for this key, or null. With <isSmooth>, that of the previous key stays until the next one
+// arrives, and reading begins a moment later, for keys that somebody types.
 export function watched(read, { pauseMs, isSmooth = false }) {
     let state = { key: null, answer: null, problem: null };
     let isDrawn = false; // since the last answer

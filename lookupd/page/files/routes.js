@@ -24,7 +24,8 @@ export function allRoutes() {
 export function unknownRoutes() {
     const { answer, problem } = watch();
     const missing = answer?.missing_nodes.length ?? 0;
-    if (answer === null ? problem === null : missing < 2) return null; // the other end reports the routes of a single node
+    // The other end reports the routes of a single node.
+    if (answer === null ? problem === null : missing < 2) return null;
     return answer === null || missing >= cluster.nodes.length ? 'The routes are unknown, so none is drawn. This does not mean that the cluster is split.'
         : `The routes between ${whole(missing)} nodes that did not answer are unknown, and not drawn.`;
 }

@@ -1,4 +1,5 @@
-// services: NATS micro-services, with their instances and endpoints. Instances that do not answer are marked, not hidden.
+// services: NATS micro-services, with their instances and endpoints. Instances that do not answer are marked, not
+// hidden.
 
 import { accountField, accountOf } from './accounts.js';
 import { get } from './api.js';
@@ -22,7 +23,8 @@ export function leave() {
     search = '';
 }
 
-// Shows what the daemon knows, then lets it ask the services for their statistics again and again, which takes up to two seconds.
+// Shows what the daemon knows, then lets it ask the services for their statistics again and again, which takes up to
+// two seconds.
 const watch = watched(async (path, round) => {
     const answer = await get(round > 0 ? `${path}&refresh=1` : path)
         .catch((problem) => { if (problem.message === 'SERVICE_NOT_FOUND') return { instances: [] }; throw problem; });

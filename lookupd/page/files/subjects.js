@@ -228,7 +228,8 @@ function treeBox(selected) {
         rows.slice(first, last).map((row, i) => rowOf(row, first + i, selected))));
 }
 
-// --- opening a subject that somebody has typed: the tree may have only patterns that match it, or belong to another account
+// --- opening a subject that somebody has typed: the tree may have only patterns that match it, or belong to another
+// account
 
 const OFFERS_MAX = 5;
 

@@ -3,9 +3,9 @@
 //     const sorting = sortBy('cpu', true);
 //     table({ label: 'Nodes', columns, rows, sorting, keyOf: (node) => node.id })
 //
-// A column is { key, title, show(row), value(row)?, isNumber?, isLess?, isOnPhone? }. Without value() it cannot be sorted. isLess
-// columns disappear on narrow screens; on a phone, where rows are cards, isOnPhone brings them back. A column that the daemon sorts
-// has onchoose() instead of value().
+// A column is { key, title, show(row), value(row)?, isNumber?, isLess?, isOnPhone? }. Without value() it cannot be
+// sorted. isLess columns disappear on narrow screens; on a phone, where rows are cards, isOnPhone brings them back. A
+// column that the daemon sorts has onchoose() instead of value().
 
 import { redraw } from './cluster.js';
 import { h } from './dom.js';

@@ -1,4 +1,5 @@
-// talkers: the subjects and clients with the most messages in the last seconds, for the overview. The daemon asks the nodes.
+// talkers: the subjects and clients with the most messages in the last seconds, for the overview. The daemon asks the
+// nodes.
 
 import { GLOBAL_ACCOUNT } from './accounts.js';
 import { get } from './api.js';

@@ -134,7 +134,8 @@ bool history_advance(struct history *history, uint64_t now_ns, uint64_t wall_ns)
 
 /* --- samples ---------------------------------------------------------------------------------- */
 
-/* Two reports can follow each other closely, when a node has just registered. A rate between them would mean nothing. */
+/* Two reports can follow each other closely, when a node has just registered. A rate between them would mean
+ * nothing. */
 #define RATE_NS_MIN (HISTORY_INTERVAL_NS / 5)
 
 static void take_report(struct history_node *node, const struct history_report *report)

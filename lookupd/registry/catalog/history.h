@@ -3,8 +3,8 @@
  *     samples   | 0 | 1 | 2 | ... | 119 |     a ring with one sample each five seconds; all nodes share the position
  *     hour      |   0   |  ...  | 119 |     another ring; each sample is the mean of six from the first
  *
- * Ownership  The history owns its nodes. One that has left stays until its last sample is too old: for an hour, or for ten
- *            minutes while there are more than HISTORY_GONE_NODES_MAX nodes.
+ * Ownership  The history owns its nodes. One that has left stays until its last sample is too old: for an hour, or for
+ *            ten minutes while there are more than HISTORY_GONE_NODES_MAX nodes.
  * Threads    One.
  * Memory     10 KiB for each node. Without memory, or beyond HISTORY_NODES_MAX, a node has no history. */
 #ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_HISTORY_H
@@ -21,8 +21,8 @@
 #define HISTORY_HOUR_STEP 6 /* intervals in a sample of the hour */
 #define HISTORY_NODES_MAX 5000
 #define HISTORY_GONE_NODES_MAX 1000
-/* Reports come every 5 s from natter nodes, and every 10 or 30 s from nats-servers. After this time without one, the load is
- * unknown. */
+/* Reports come every 5 s from natter nodes, and every 10 or 30 s from nats-servers. After this time without one, the
+ * load is unknown. */
 #define HISTORY_STALE_NS (UINT64_C(40) * 1000 * 1000 * 1000)
 
 enum history_series {
@@ -67,11 +67,13 @@ struct history {
     uint64_t end_wall_ns; /* when the latest sample was taken */
 };
 
-/* Takes the first sample after HISTORY_INTERVAL_NS. Call it when the first node registers, while the history is empty. */
+/* Takes the first sample after HISTORY_INTERVAL_NS. Call it when the first node registers, while the history is
+ * empty. */
 void history_start(struct history *history, uint64_t now_ns);
 void history_fini(struct history *history);
 
-/* Begins the next sample if it is due: the load of each node is unknown until history_put(). Returns false if it is not due. */
+/* Begins the next sample if it is due: the load of each node is unknown until history_put(). Returns false if it is not
+ * due. */
 bool history_advance(struct history *history, uint64_t now_ns, uint64_t wall_ns);
 
 /* Stores a node's latest report in the current sample. */

@@ -88,7 +88,8 @@ static uint64_t time_between(const struct incident *a, const struct incident *b)
     return a->at_ns > b->at_ns ? a->at_ns - b->at_ns : b->at_ns - a->at_ns;
 }
 
-/* A client is cut off once, and a process starts once. A daemon that reports the other kinds twice has seen them twice. */
+/* A client is cut off once, and a process starts once. A daemon that reports the other kinds twice has seen them
+ * twice. */
 static bool is_same(const struct incident *a, const struct incident *b)
 {
     if (a->kind != b->kind || a->cid != b->cid ||

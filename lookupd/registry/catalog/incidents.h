@@ -4,8 +4,9 @@
  *
  * Ownership  The list owns its incidents. A pointer to one is valid until the next change.
  * Threads    One.
- * Limits     Incidents of nodes and those of clients have INCIDENTS_MAX and INCIDENTS_BYTES_MAX each, so neither can push out the
- *            other. At a limit, the account with the most incidents loses its oldest. For nodes, the most frequent kind does.
+ * Limits     Incidents of nodes and those of clients have INCIDENTS_MAX and INCIDENTS_BYTES_MAX each, so neither can
+ *            push out the other. At a limit, the account with the most incidents loses its oldest. For nodes, the most
+ *            frequent kind does.
  * Cost       Adding looks at each entry once. */
 #ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
 #define NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
@@ -83,8 +84,9 @@ struct incidents {
     bool is_saved;                     /* set by the runtime: its last write to a file worked */
 };
 
-/* Adds a copy of <incident>, whose texts may be NULL. Returns false if it is known already, too old, more than an hour ahead of
- * <wall_ns>, or if memory runs out. A known incident learns who caused it, if that was missing; then it gets a new number. */
+/* Adds a copy of <incident>, whose texts may be NULL. Returns false if it is known already, too old, more than an hour
+ * ahead of <wall_ns>, or if memory runs out. A known incident learns who caused it, if that was missing; then it gets a
+ * new number. */
 bool incidents_add(struct incidents *incidents, const struct incident *incident, uint64_t wall_ns);
 
 /* Removes those that are older than INCIDENTS_KEPT_NS. */

@@ -550,8 +550,8 @@ void subjects_reclaim(struct subjects *subjects)
         order_free_removed(&account->order);
 }
 
-/* Whether there is memory for one more holding, with a subject and an account of its own. Frees that of removed subjects only if
- * it is worth the time. */
+/* Whether there is memory for one more holding, with a subject and an account of its own. Frees that of removed
+ * subjects only if it is worth the time. */
 static bool has_room(struct subjects *subjects, const struct interest_update *want)
 {
     uint64_t needed = account_bytes(want->subject.account) + place_bytes(want->subject.cluster) +

@@ -77,8 +77,8 @@ struct subjects_place {
     char cluster[];
 };
 
-/* There may be millions, so each byte matters. If the pattern has wildcards, a struct interest_entry precedes the subject in
- * memory. */
+/* There may be millions, so each byte matters. If the pattern has wildcards, a struct interest_entry precedes the
+ * subject in memory. */
 struct subject {
     struct holding *holdings; /* NULL: removed, and soon freed by the order */
     struct subjects_place *place;
@@ -185,7 +185,8 @@ typedef void subjects_forget_fn(void *arg, const struct holding *holding,
 bool subjects_forget(struct subjects *subjects, struct table *holdings, uint32_t *at, uint32_t max,
                      subjects_forget_fn *each, void *arg);
 
-/* Frees the memory of removed subjects. Takes time in proportion to the number of subjects, if there are any removed ones. */
+/* Frees the memory of removed subjects. Takes time in proportion to the number of subjects, if there are any removed
+ * ones. */
 void subjects_reclaim(struct subjects *subjects);
 
 /* Frees a removed subject; for its order. */

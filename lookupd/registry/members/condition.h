@@ -1,7 +1,7 @@
 /* condition: what may be wrong with a node, by its own account.
  *
- * Read from the node's answer to VARZ, {"server":{...},"data":{"tls_cert_not_after",...,"natter":{...}}}. nats-servers report only
- * their certificates.
+ * Read from the node's answer to VARZ, {"server":{...},"data":{"tls_cert_not_after",...,"natter":{...}}}. nats-servers
+ * report only their certificates.
  *
  * Threads   Any. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_CONDITION_H

@@ -150,7 +150,8 @@ static void update_entry(struct other_daemon *daemon, const struct member *membe
     daemon->heard_wall_ns = registry->wall_ns;
 }
 
-/* A daemon whose own network fails loses all nodes. This one knows better if it was connected to the node all the time. */
+/* A daemon whose own network fails loses all nodes. This one knows better if it was connected to the node all the
+ * time. */
 static bool is_contradicted(const struct registry *registry, const struct incident *incident)
 {
     const struct member *m =
@@ -198,7 +199,8 @@ static void take_message(struct member *member, struct other_daemon *daemon, con
         daemon->has_news_of_nodes |= take_incidents(member, json_object_get(message, "incidents"));
         daemon->seen = upto;
     }
-    /* Only after the last batch: it looks at all incidents of a day, and a later one may end what an earlier one began. */
+    /* Only after the last batch: it looks at all incidents of a day, and a later one may end what an earlier one
+     * began. */
     if (daemon->has_news_of_nodes && daemon->seen >= json_read_number(message, "last")) {
         daemon->has_news_of_nodes = false;
         lost_nodes_restore(member->session->registry);
@@ -229,7 +231,8 @@ bool daemons_is_silent(const struct registry *registry, const struct other_daemo
     return registry->now_ns - daemon->heard_ns > DAEMONS_SILENT_NS;
 }
 
-/* Without a configured name, and in Kubernetes, the successor has another name. It appears when <old> falls silent, or later. */
+/* Without a configured name, and in Kubernetes, the successor has another name. It appears when <old> falls silent, or
+ * later. */
 static bool is_successor(const struct registry *registry, const struct other_daemon *new,
                          const struct other_daemon *old)
 {

@@ -1,8 +1,8 @@
 /* daemons: the other lookup daemons, and the incidents that they know.
  *
- * Daemons do not connect to each other. A natter node passes messages on SERVER_INFO_LOOKUPD_SUBJECT from one of its daemons to the
- * others, and no client can send or receive these. So a daemon needs no address and no password of another one. It only sends and
- * accepts incidents of the cluster of that node.
+ * Daemons do not connect to each other. A natter node passes messages on SERVER_INFO_LOOKUPD_SUBJECT from one of its
+ * daemons to the others, and no client can send or receive these. So a daemon needs no address and no password of
+ * another one. It only sends and accepts incidents of the cluster of that node.
  *
  *     {"id":A,"name":...,"last":17}            every few seconds: A exists, and its incidents have numbers up to 17
  *     {"id":B,"to":A,"after":12}               B asks for those that it has not seen
@@ -12,8 +12,8 @@
  *
  * Ownership  Owns its list.
  * Threads    The registry's thread.
- * Limits     DAEMONS_MAX pairs of daemon and cluster; then the one that is silent longest is forgotten. DAEMONS_BATCH numbers in one
- *            message. */
+ * Limits     DAEMONS_MAX pairs of daemon and cluster; then the one that is silent longest is forgotten. DAEMONS_BATCH
+ *            numbers in one message. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_DAEMONS_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_DAEMONS_H
 

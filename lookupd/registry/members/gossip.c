@@ -5,7 +5,8 @@
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/registry/members/server_session.h"
 
-/* Renders INFO about <peer>; a natter node receives only what it uses. Empty if <peer> has no URL or memory runs out. */
+/* Renders INFO about <peer>; a natter node receives only what it uses. Empty if <peer> has no URL or memory runs
+ * out. */
 static struct bytes render_info(const struct member *peer, bool is_for_natter,
                                 char line[SERVER_INFO_LINE_MAX])
 {

@@ -1,12 +1,13 @@
 /* ignored_interest: subjects of a server that the registry has no room for.
  *
- * Beyond max_subjects or max_subject_bytes, the registry ignores further subjects. It still tells nodes about each other and sends
- * clients to them, but its answers about subjects are incomplete, and say so.
+ * Beyond max_subjects or max_subject_bytes, the registry ignores further subjects. It still tells nodes about each
+ * other and sends clients to them, but its answers about subjects are incomplete, and say so.
  *
  *     COMPLETE --a subject is ignored--> INCOMPLETE --there is room--> ASKED --nothing ignored for a while--> COMPLETE
  *                                            ^-------a subject is ignored-----|
  *
- * When asked, natter nodes announce everything again. nats-servers do so only when they connect again, and stay INCOMPLETE until then.
+ * When asked, natter nodes announce everything again. nats-servers do so only when they connect again, and stay
+ * INCOMPLETE until then.
  *
  * Threads   The registry's thread. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_IGNORED_INTEREST_H

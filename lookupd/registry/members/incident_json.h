@@ -1,6 +1,7 @@
 /* incident_json: an incident as a JSON object, in the file, between daemons, and in the HTTP API.
  *
- *     {"at":"2026-11-30T22:55:26.123Z","kind":"node.lost","cluster":"shop","node":"n1","node_id":"NA..","reason":"silent","nodes":5}
+ *     {"at":"2026-11-30T22:55:26.123Z","kind":"node.lost","cluster":"shop","node":"n1","node_id":"NA..",
+ *      "reason":"silent","nodes":5}
  *
  * Empty texts and numbers that are 0 are left out.
  *
@@ -24,8 +25,8 @@ bool incident_json_read(const struct json_t *object, struct incident *out);
 void incident_json_write_lines(struct buffer *out, const struct incidents *incidents,
                                uint64_t after);
 
-/* Adds the incidents of such lines, and shows the nodes that are lost according to them. <lines> may be any bytes. Returns the
- * number of lines that are no incident, or too far ahead of the clock. */
+/* Adds the incidents of such lines, and shows the nodes that are lost according to them. <lines> may be any bytes.
+ * Returns the number of lines that are no incident, or too far ahead of the clock. */
 size_t incident_json_load_lines(struct registry *registry, struct bytes lines);
 
 #endif

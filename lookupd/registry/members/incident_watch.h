@@ -1,7 +1,7 @@
 /* incident_watch: notices incidents, and adds them to the registry's list (catalog/incidents.h).
  *
- * Nodes remember their closed clients. When a load report shows that there are new ones, the daemon asks for those that the node has
- * cut off. So it also learns what happened while it was not running.
+ * Nodes remember their closed clients. When a load report shows that there are new ones, the daemon asks for those that
+ * the node has cut off. So it also learns what happened while it was not running.
  *
  * Threads   The registry's thread.
  * Limits    INCIDENT_WATCH_CLIENTS_MAX from each node for each load report: the latest. */
@@ -35,8 +35,8 @@ struct incident incident_watch_about(const struct member *member, enum incident_
 /* Adds an incident that this daemon has seen itself. */
 void incident_watch_record(struct registry *registry, struct incident incident);
 
-/* Records that the node has joined, once. All nodes register again when a daemon restarts, so the time is that of the node's start.
- * Call it when that is known, or never will be. */
+/* Records that the node has joined, once. All nodes register again when a daemon restarts, so the time is that of the
+ * node's start. Call it when that is known, or never will be. */
 void incident_watch_joined(struct member *member);
 
 void incident_watch_load(struct member *member);  /* after each load report */

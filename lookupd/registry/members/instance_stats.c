@@ -1,7 +1,8 @@
 /* Reads the statistics of a micro-service, as described in NATS ADR-32:
  *
- *     {"type":"io.nats.micro.v1.stats_response","name":"adder","version":"1.0.0","endpoints":[{"name":"sum","subject":"sum",
- *      "num_requests":7,"num_errors":1,"last_error":"400:not a number","processing_time":1200000}]} */
+ *     {"type":"io.nats.micro.v1.stats_response","name":"adder","version":"1.0.0",
+ *      "endpoints":[{"name":"sum","subject":"sum","num_requests":7,"num_errors":1,
+ *                    "last_error":"400:not a number","processing_time":1200000}]} */
 #include "lib/base/buffer.h"
 #include "lib/base/json_text.h"
 #include "lookupd/registry/members/instances.h"

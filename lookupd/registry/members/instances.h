@@ -6,8 +6,9 @@
  *
  * Ownership  Owns the instances, which live as long as somebody subscribes to their subject.
  * Threads    The registry's thread.
- * Limits     INSTANCES_MAX instances, and INSTANCES_DETAILS_MAX bytes for the details of all. Further ones are listed without
- *            statistics. At most INSTANCES_ASKED_MAX of those that have just appeared are asked at the same time. */
+ * Limits     INSTANCES_MAX instances, and INSTANCES_DETAILS_MAX bytes for the details of all. Further ones are listed
+ *            without statistics. At most INSTANCES_ASKED_MAX of those that have just appeared are asked at the same
+ *            time. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_INSTANCES_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_INSTANCES_H
 
@@ -38,7 +39,8 @@ struct instance_stats {
     uint64_t requests;
     uint64_t errors;
     uint64_t processing_ns;
-    /* Members of a JSON object: "\"version\":...,\"endpoints\":[...]". Empty if they are too long, or memory ran out. */
+    /* Members of a JSON object: "\"version\":...,\"endpoints\":[...]". Empty if they are too long, or memory ran
+     * out. */
     struct bytes details;
 };
 
@@ -67,7 +69,8 @@ struct instances {
 const struct instance *instances_find(const struct registry *registry,
                                       const struct subject_name *name);
 
-/* Asks one instance for its statistics. Its subject is "$SRV.PING.<name>.<id>". <waiting> is that of struct request_text. */
+/* Asks one instance for its statistics. Its subject is "$SRV.PING.<name>.<id>". <waiting> is that of struct
+ * request_text. */
 void instances_ask(struct registry *registry, const struct subject_name *name, uint32_t *waiting);
 
 static inline const char *instance_status_name(enum instance_status status)
@@ -75,7 +78,8 @@ static inline const char *instance_status_name(enum instance_status status)
     return status == INSTANCE_OK ? "ok" : status == INSTANCE_SILENT ? "silent" : "new";
 }
 
-/* Reads the answer of an instance. The details are on the heap; the caller frees them. False if it is no such answer. */
+/* Reads the answer of an instance. The details are on the heap; the caller frees them. False if it is no such
+ * answer. */
 bool instance_stats_read(struct bytes json, struct instance_stats *out);
 
 /* --- for the registry's other modules --------------------------------------------------------- */

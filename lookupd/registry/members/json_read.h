@@ -8,8 +8,8 @@
 
 #include <jansson.h>
 
-/* NULL if <text> is empty or invalid, or memory runs out. The caller frees the result with json_decref(). A text with \u0000
- * ends there: clients choose their names, and one of them must not hide a whole answer. */
+/* NULL if <text> is empty or invalid, or memory runs out. The caller frees the result with json_decref(). A text with
+ * \u0000 ends there: clients choose their names, and one of them must not hide a whole answer. */
 static inline json_t *json_read(struct bytes text)
 {
     return text.len == 0 ? NULL : json_loadb(text.data, text.len, JSON_ALLOW_NUL, NULL);

@@ -87,7 +87,8 @@ static struct load read_statsz(const json_t *statsz, const struct load *last, ui
     return load;
 }
 
-/* Servers without routes leave out the list. Then active_servers shows that the server would name them: old ones do not have it. */
+/* Servers without routes leave out the list. Then active_servers shows that the server would name them: old ones do not
+ * have it. */
 static struct load_routes read_routes(const json_t *statsz)
 {
     const json_t *list = json_object_get(statsz, "routes");

@@ -3,9 +3,10 @@
  * Read from the standard event "$SYS.SERVER.<id>.STATSZ", {"server":{"id",...},"statsz":{...}}.
  * nats-server and natter nodes publish it regularly and on request.
  *
- * Each node that a message passes counts it, so only the clients' part can be added up over a cluster. nats-servers before 2.12.9
- * do not report this part: there it is what the routes have not carried. A report lists only open routes. When one has closed, its
- * last traffic is estimated: the other traffic that the report does not explain is assumed to be as before.
+ * Each node that a message passes counts it, so only the clients' part can be added up over a cluster. nats-servers
+ * before 2.12.9 do not report this part: there it is what the routes have not carried. A report lists only open routes.
+ * When one has closed, its last traffic is estimated: the other traffic that the report does not explain is assumed to
+ * be as before.
  *
  * Threads   Any. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_LOAD_H

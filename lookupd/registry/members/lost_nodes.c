@@ -22,8 +22,8 @@ void lost_nodes_expire(struct registry *registry)
     rearm_tombstones(registry);
 }
 
-/* The time of a step that follows <t>. lost_nodes_restore() needs them in order, also if the clock has gone back, or is behind that
- * of the daemon that saw the loss. */
+/* The time of a step that follows <t>. lost_nodes_restore() needs them in order, also if the clock has gone back, or is
+ * behind that of the daemon that saw the loss. */
 static uint64_t time_after(const struct registry *registry, const struct tombstone *t)
 {
     return registry->wall_ns > t->since_wall_ns ? registry->wall_ns : t->since_wall_ns;
@@ -133,8 +133,8 @@ static void find_replaced(struct registry *registry, const char *cluster,
     }
 }
 
-/* Includes <lost> and the nodes that are missing already. It takes seconds to notice that a node is silent, and its replacement may
- * have registered by then. */
+/* Includes <lost> and the nodes that are missing already. It takes seconds to notice that a node is silent, and its
+ * replacement may have registered by then. */
 static uint32_t count_nodes_before(const struct registry *registry, const struct member *lost,
                                    const char *reason)
 {

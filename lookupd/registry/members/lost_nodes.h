@@ -1,8 +1,8 @@
 /* lost_nodes: how long nodes that are gone are shown, and when they are a problem.
  *
- * A node that left in order has a tombstone for tombstone_for, a lost one for a day. It ends earlier when a node of the same name
- * and cluster registers, or an operator dismisses it. A lost node is *missing*, and so a problem, until its cluster has as many nodes
- * as before: Kubernetes replaces a pod under a new name.
+ * A node that left in order has a tombstone for tombstone_for, a lost one for a day. It ends earlier when a node of the
+ * same name and cluster registers, or an operator dismisses it. A lost node is *missing*, and so a problem, until its
+ * cluster has as many nodes as before: Kubernetes replaces a pod under a new name.
  *
  * Each step is an incident, so the file and other daemons can bring lost nodes back: see lost_nodes_restore().
  *

@@ -1,8 +1,8 @@
 /* registry: everything that a lookup daemon knows.
  *
  * It holds the registered servers, their clusters and interest, the running services, the
- * servers that left recently, the latest changes (event_log.h), and the load of the last minutes. Conversations with servers
- * (server_session.h) fill it; the gate (gate.h) and the HTTP API (lookupd/api) read it. After a restart,
+ * servers that left recently, the latest changes (event_log.h), and the load of the last minutes. Conversations with
+ * servers (server_session.h) fill it; the gate (gate.h) and the HTTP API (lookupd/api) read it. After a restart,
  * servers register again; only incidents (incidents.h) may be saved.
  *
  *     session --> member --interest--> subjects --"$SRV.PING.name.id"--> services
@@ -80,8 +80,9 @@ struct registry_counts {
     uint64_t gate_refused; /* connections to the gate that were rejected */
 };
 
-/* Servers whose login was refused. Anybody who reaches the port can cause this, so only the number and the last one are kept. A
- * node tries again at least once a second: after REFUSED_LOGINS_QUIET_NS without any, the next one counts from 1. */
+/* Servers whose login was refused. Anybody who reaches the port can cause this, so only the number and the last one are
+ * kept. A node tries again at least once a second: after REFUSED_LOGINS_QUIET_NS without any, the next one counts from
+ * 1. */
 #define REFUSED_LOGINS_QUIET_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 
 struct refused_logins {

@@ -38,8 +38,8 @@ static void remove_request(struct requests *requests, struct request *request)
     QUEUE_REMOVE(requests, request);
 }
 
-/* Sends RS+ or RS- for the inbox of a request outside the system account. In that account, the interest in all inboxes was announced
- * when the server registered (registration.c). */
+/* Sends RS+ or RS- for the inbox of a request outside the system account. In that account, the interest in all inboxes
+ * was announced when the server registered (registration.c). */
 static void send_interest(struct registry *registry, const struct request *request,
                           const char *operation)
 {

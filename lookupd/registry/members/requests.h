@@ -3,11 +3,13 @@
  *     requests_send(a, "$SYS", "$SYS.REQ.SERVER.<id>.VARZ")      --->  node a
  *     answered(json)                                             <---  RMSG $SYS $SYS._INBOX.<own id>.<token>
  *
- * Only the node that was asked can answer. A micro-service is asked in its account, through a node that it is connected to.
+ * Only the node that was asked can answer. A micro-service is asked in its account, through a node that it is connected
+ * to.
  *
  * Ownership  Owns the requests that wait for an answer.
  * Threads    The registry's thread.
- * Limits     REQUESTS_MAX wait at a time, each for REQUESTS_WAIT_NS. An answer has at most SERVER_SESSION_ANSWER_MAX bytes. */
+ * Limits     REQUESTS_MAX wait at a time, each for REQUESTS_WAIT_NS. An answer has at most SERVER_SESSION_ANSWER_MAX
+ *            bytes. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_REQUESTS_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_REQUESTS_H
 
@@ -25,8 +27,8 @@ struct server_session;
 #define REQUESTS_MAX 10000
 #define REQUESTS_WAIT_NS (UINT64_C(2) * 1000 * 1000 * 1000)
 
-/* Receives the payload of the answer, or <json> with data NULL if none came in time. Called exactly once for each request, by
- * server_session_input() or registry_tick(). It may send and cancel requests, but not free a session. */
+/* Receives the payload of the answer, or <json> with data NULL if none came in time. Called exactly once for each
+ * request, by server_session_input() or registry_tick(). It may send and cancel requests, but not free a session. */
 typedef void request_answered_fn(void *arg, uint32_t tag, struct bytes json);
 
 struct request {
@@ -57,8 +59,8 @@ struct request_text {
     uint32_t *waiting;
 };
 
-/* Sends a request to <member>. <arg> and <tag> are passed to <answered>. False if there are too many requests, or memory runs
- * out; then <answered> is not called. */
+/* Sends a request to <member>. <arg> and <tag> are passed to <answered>. False if there are too many requests, or
+ * memory runs out; then <answered> is not called. */
 bool requests_send(struct registry *registry, struct member *member,
                    const struct request_text *text, request_answered_fn *answered, void *arg,
                    uint32_t tag);

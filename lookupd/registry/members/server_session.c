@@ -434,7 +434,8 @@ static void skip_input(struct server_session *session, struct bytes *in)
     *in = bytes_after(*in, len);
 }
 
-/* Skips a message that is too large. A nats-server sends answers of any size, and its clients decide how many subscriptions they list. */
+/* Skips a message that is too large. A nats-server sends answers of any size, and its clients decide how many
+ * subscriptions they list. */
 static enum status next_operation(struct server_session *session, struct bytes *in,
                                   struct route_event *event)
 {

@@ -71,8 +71,8 @@ static inline uint64_t interest_origin(struct bytes cluster)
     return cluster.len == 0 ? 0 : bytes_digest(cluster, 0) | 1;
 }
 
-/* A connection to a leaf node or to a hub, as its account sees it: leafnode/leaf.h. It learns of the account's interest, except what
- * came from itself. */
+/* A connection to a leaf node or to a hub, as its account sees it: leafnode/leaf.h. It learns of the account's
+ * interest, except what came from itself. */
 struct account_link {
     struct account_link *next;
     uint64_t origin; /* identifies the other side's cluster */
@@ -96,7 +96,8 @@ struct account {
 
     struct work_budget work_budget;
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
-    /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept while memory is short */
+    /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept while memory
+     * is short */
     _Atomic uint64_t client_bytes;
     _Atomic uint64_t last_value_bytes;
     _Atomic uint32_t connections;        /* current clients */
@@ -206,8 +207,8 @@ enum status account_add_from(struct account *account, struct subscription *sub,
 void account_remove_from(struct account *account, struct subscription *sub,
                          const struct interest_source *source);
 
-/* Tells the account's links that there is interest, or that there is none any more. The caller holds the lock for writing. Does not
- * add the subscription itself: use it for those of other nodes. */
+/* Tells the account's links that there is interest, or that there is none any more. The caller holds the lock for
+ * writing. Does not add the subscription itself: use it for those of other nodes. */
 void account_tell_links(struct account *account, const struct subscription *sub,
                         const struct interest_source *source, bool is_added);
 
@@ -219,8 +220,9 @@ bool account_link_learns(const struct account_link *link, const struct interest_
 void account_link_tell(struct account_link *link, const struct interest_change *what,
                        bool is_added);
 
-/* Tells a link which subjects the configuration gives a meaning: the sources of mappings, and services of other accounts. Those for
- * streams are left out: leaf nodes and hubs may have streams themselves. The caller holds the lock for writing. */
+/* Tells a link which subjects the configuration gives a meaning: the sources of mappings, and services of other
+ * accounts. Those for streams are left out: leaf nodes and hubs may have streams themselves. The caller holds the lock
+ * for writing. */
 void account_link_tell_configured(struct account_link *link, const struct account *account,
                                   bool is_added);
 
@@ -228,8 +230,8 @@ void account_link_tell_configured(struct account_link *link, const struct accoun
 enum status account_add(struct account *account, struct subscription *sub);
 void account_remove(struct account *account, struct subscription *sub);
 
-/* Tells other nodes that this node itself receives messages to <pattern>, or no longer does. False when out of memory, or without a
- * cluster. Only withdraw what was announced. */
+/* Tells other nodes that this node itself receives messages to <pattern>, or no longer does. False when out of memory,
+ * or without a cluster. Only withdraw what was announced. */
 bool account_announce(struct account *account, struct bytes pattern);
 void account_withdraw(struct account *account, struct bytes pattern);
 

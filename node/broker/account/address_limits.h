@@ -1,7 +1,8 @@
 /* address_limits: connections and failed logins of each IP address.
  *
- * Both limits are off by default. They are for public nodes, where one machine could otherwise use up max_connections, or try
- * passwords without end. All addresses of an IPv6 /64 network count as one, since they usually belong to one customer.
+ * Both limits are off by default. They are for public nodes, where one machine could otherwise use up max_connections,
+ * or try passwords without end. All addresses of an IPv6 /64 network count as one, since they usually belong to one
+ * customer.
  *
  * Owns      an entry for each address with connections, or with recent failures.
  * Threads   any shard; a lock protects the entries. Nothing is locked while both limits are off.
@@ -33,16 +34,17 @@ struct address_limits {
 void address_limits_init(struct address_limits *limits, struct account_lock *lock);
 void address_limits_fini(struct address_limits *limits);
 
-/* Counts a connection from <network>. False if the address has too many, or too many failed logins; it is not counted then.
- * Sets *is_counted if address_limits_leave() must be called when it closes. */
+/* Counts a connection from <network>. False if the address has too many, or too many failed logins; it is not counted
+ * then. Sets *is_counted if address_limits_leave() must be called when it closes. */
 bool address_limits_enter(struct address_limits *limits, const struct options *options,
                           uint64_t network, uint64_t now_ns, bool *is_counted);
 
 /* A connection that was counted has closed. */
 void address_limits_leave(struct address_limits *limits, uint64_t network, uint64_t now_ns);
 
-/* False if <network> has too many failed logins. Ask before looking at a password, and again before using the result of a slow
- * check: others may have failed meanwhile. Each shard can look at one password between the last failure and its count. */
+/* False if <network> has too many failed logins. Ask before looking at a password, and again before using the result of
+ * a slow check: others may have failed meanwhile. Each shard can look at one password between the last failure and its
+ * count. */
 bool address_limits_allow_login(struct address_limits *limits, const struct options *options,
                                 uint64_t network, uint64_t now_ns);
 

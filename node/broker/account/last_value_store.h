@@ -53,7 +53,8 @@ struct store_rule {
     int64_t max_age_ns;   /* INT64_MAX: no limit */
     bool sweeps;          /* it is the first rule with this limit */
     struct age_key swept; /* no value up to here has this limit */
-    /* If a pattern returns before its former entries have been freed, these have missed messages. They are those up to this change. */
+    /* If a pattern returns before its former entries have been freed, these have missed messages. They are those up to
+     * this change. */
     uint64_t since;
 };
 

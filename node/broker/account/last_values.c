@@ -331,8 +331,8 @@ static bool fits_into(const struct stored_value *v, size_t payload_len)
            room - payload_len <= UINT16_MAX;
 }
 
-/* Returns a new entry in place of the old one, with room for the payload. It is not yet in the order of age. Returns NULL and sets *why
- * if there is no room; nothing has changed then. */
+/* Returns a new entry in place of the old one, with room for the payload. It is not yet in the order of age. Returns
+ * NULL and sets *why if there is no room; nothing has changed then. */
 static struct stored_value *allocate_entry(struct last_value_store *store, const struct change *c,
                                            size_t payload_len, const char **why)
 {
@@ -605,7 +605,8 @@ void last_values_add_stats(const struct account *account, struct last_value_stat
 
 /* --- work without traffic -------------------------------------------------------------------- */
 
-/* Gives entries their new rules after a reload, and frees those without one. These functions subtract from *work_ns, and stop at 0. */
+/* Gives entries their new rules after a reload, and frees those without one. These functions subtract from *work_ns,
+ * and stop at 0. */
 static void review_entries(struct last_value_store *store, int64_t *work_ns)
 {
     while (store->is_reviewed && *work_ns > 0) {
@@ -664,7 +665,8 @@ static void tick_store(struct last_value_store *store, int64_t *work_ns)
         *work_ns -= WORK_NS_A_REMOVAL;
 }
 
-/* Freed entries stay resident, and count as used memory. While that is short, entries that were replaced may be the reason. */
+/* Freed entries stay resident, and count as used memory. While that is short, entries that were replaced may be the
+ * reason. */
 static void ask_for_trim(struct last_values *all)
 {
     if (all->bytes > all->peak_bytes)

@@ -1,13 +1,16 @@
 /* last_values: the newest message of each subject that an account's option last_value names.
  *
- * The node subscribes to these subjects itself, so that other servers send their messages. Delivery stores them with last_values_put().
- * A message with an empty body deletes the value. The store remembers that for an hour, so that another node cannot bring the value back.
+ * The node subscribes to these subjects itself, so that other servers send their messages. Delivery stores them with
+ * last_values_put(). A message with an empty body deletes the value. The store remembers that for an hour, so that
+ * another node cannot bring the value back.
  *
- * Threads    Any, unless noted. The stores of all accounts share one lock, which each function takes for itself. Callbacks run under
- *            it, and must not call this module.
- * Memory     About 125 bytes for each value, besides subject and payload. Replacing a value by one of similar size allocates nothing.
- * Limits     Number and bytes for each account (last_value_option.h), and half of the node's memory for all accounts together, where the
- *            largest store gives way. Deletions count, too. At a limit the store evicts its deletions, then its oldest values. */
+ * Threads    Any, unless noted. The stores of all accounts share one lock, which each function takes for itself.
+ *            Callbacks run under it, and must not call this module.
+ * Memory     About 125 bytes for each value, besides subject and payload. Replacing a value by one of similar size
+ *            allocates nothing.
+ * Limits     Number and bytes for each account (last_value_option.h), and half of the node's memory for all accounts
+ *            together, where the largest store gives way. Deletions count, too. At a limit the store evicts its
+ *            deletions, then its oldest values. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LAST_VALUES_H
 #define NATTER_NODE_BROKER_ACCOUNT_LAST_VALUES_H
 
@@ -67,8 +70,8 @@ struct last_values {
 
 /* --- storing and reading --------------------------------------------------------------------- */
 
-/* Whether <sub> is one of the subscriptions by which the node itself receives these subjects. They have no sid, and their peer is of
- * type PEER_INTERNAL and has no shard. Call it while the account is locked for reading. */
+/* Whether <sub> is one of the subscriptions by which the node itself receives these subjects. They have no sid, and
+ * their peer is of type PEER_INTERNAL and has no shard. Call it while the account is locked for reading. */
 bool last_values_is_subscription(const struct subscription *sub);
 
 /* Whether the account has the option. Takes no lock. */
@@ -77,9 +80,10 @@ bool last_values_are_kept(const struct account *account);
 /* Whether a subject that matches <pattern> can have a value. Takes no lock for accounts without the option. */
 bool last_values_overlap(const struct account *account, struct bytes pattern);
 
-/* Stores a message that was just published, or deletes the value. Sets *number to the number of this change, also if it fails. Numbers
- * begin at 1, grow, and count the changes of all accounts of the node. False if the option does not name the subject, or if the message
- * cannot be stored, which is counted and logged. The subject then has no value, never an older one. */
+/* Stores a message that was just published, or deletes the value. Sets *number to the number of this change, also if it
+ * fails. Numbers begin at 1, grow, and count the changes of all accounts of the node. False if the option does not name
+ * the subject, or if the message cannot be stored, which is counted and logged. The subject then has no value, never an
+ * older one. */
 bool last_values_put(struct account *account, const struct last_value *value, uint64_t now_ns,
                      uint64_t *number);
 
@@ -93,34 +97,36 @@ typedef bool last_value_fn(void *arg, const struct last_value *value);
 bool last_values_get(struct account *account, struct bytes subject, uint64_t now_ns,
                      last_value_fn *take, void *arg);
 
-/* Begins to read the values that match <pattern>, the oldest first, each subject once. Subjects that get a message by last_values_put()
- * with a number above <number_max> are skipped from then on: the reader gets that message live.
+/* Begins to read the values that match <pattern>, the oldest first, each subject once. Subjects that get a message by
+ * last_values_put() with a number above <number_max> are skipped from then on: the reader gets that message live.
  *
- * With UINT64_MAX, every subject that has a value all the time is read exactly once, also if it changes all the time. That needs an order
- * that does not change. So the cursor takes LAST_VALUE_BATCH matches at a time in the order of their subjects, and sorts only these by age.
+ * With UINT64_MAX, every subject that has a value all the time is read exactly once, also if it changes all the time.
+ * That needs an order that does not change. So the cursor takes LAST_VALUE_BATCH matches at a time in the order of
+ * their subjects, and sorts only these by age.
  *
- * The pattern is copied. Returns NULL when out of memory. A cursor may change its thread between calls, and survives reloads. The store
- * does not know its cursors, so they cost others nothing. Its size is constant: about 100 bytes and the pattern, and 4 KiB more if it
- * has to sort. */
+ * The pattern is copied. Returns NULL when out of memory. A cursor may change its thread between calls, and survives
+ * reloads. The store does not know its cursors, so they cost others nothing. Its size is constant: about 100 bytes and
+ * the pattern, and 4 KiB more if it has to sort. */
 #define LAST_VALUE_BATCH 128
 struct last_value_cursor *last_values_open(struct account *account, struct bytes pattern,
                                            uint64_t number_max);
 size_t last_values_cursor_bytes(const struct last_value_cursor *cursor);
 void last_values_close(struct last_value_cursor *cursor);
 
-/* Calls take() for the next values, until it returns false (that value still counts as read), or *visits values have been looked at.
- * Decrements *visits. Leaves out deletions and expired values. Returns true if there is nothing more.
+/* Calls take() for the next values, until it returns false (that value still counts as read), or *visits values have
+ * been looked at. Decrements *visits. Leaves out deletions and expired values. Returns true if there is nothing more.
  *
- * A literal pattern takes one visit. Of many values, a pattern with wildcards visits only those that begin with the tokens before its first
- * wildcard, once for each LAST_VALUE_BATCH matches, unless visiting all values once is less work. */
+ * A literal pattern takes one visit. Of many values, a pattern with wildcards visits only those that begin with the
+ * tokens before its first wildcard, once for each LAST_VALUE_BATCH matches, unless visiting all values once is less
+ * work. */
 bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_t *visits,
                       last_value_fn *take, void *arg);
 
 /* --- for other nodes ------------------------------------------------------------------------- */
 
-/* Returns a cursor for all values and deletions, whose payload is empty, the oldest first. A subject that changes meanwhile is read at its
- * new place, so possibly twice. If changes come faster than they are read, the reading ends after as many of them as there were values.
- * <number_max> is as for last_values_open(). */
+/* Returns a cursor for all values and deletions, whose payload is empty, the oldest first. A subject that changes
+ * meanwhile is read at its new place, so possibly twice. If changes come faster than they are read, the reading ends
+ * after as many of them as there were values. <number_max> is as for last_values_open(). */
 struct last_value_cursor *last_values_open_all(struct account *account, uint64_t number_max);
 
 /* The values and deletions that have one origin. */
@@ -150,11 +156,11 @@ enum last_value_merge {
     LAST_VALUE_FAILED   /* as when last_values_put() cannot store a message */
 };
 
-/* Stores a value or a deletion of another node at its place by age, but never before the one that it replaces. Values may come in any
- * order. Calls wins() only if the subject has a value or a deletion.
+/* Stores a value or a deletion of another node at its place by age, but never before the one that it replaces. Values
+ * may come in any order. Calls wins() only if the subject has a value or a deletion.
  *
- * An open cursor reads the new value if its place is still ahead. So it misses no subject that had a value, and keeps the order of age. If it
- * has read the older value already, it may read the newer one, too. */
+ * An open cursor reads the new value if its place is still ahead. So it misses no subject that had a value, and keeps
+ * the order of age. If it has read the older value already, it may read the newer one, too. */
 enum last_value_merge last_values_merge(struct account *account, const struct last_value *value,
                                         uint64_t now_ns, last_value_wins_fn *wins, void *arg);
 
@@ -163,18 +169,20 @@ uint64_t last_values_option_digest(const struct account *account);
 
 /* --- for the node ---------------------------------------------------------------------------- */
 
-/* Applies the option, and copies what it needs. Subscribes to the new patterns before it unsubscribes from the old ones. Values of
- * other subjects are invisible at once, and last_values_tick() frees them. Returns false if memory runs out; the former patterns then stay.
- * One thread at a time, which holds no lock. */
+/* Applies the option, and copies what it needs. Subscribes to the new patterns before it unsubscribes from the old
+ * ones. Values of other subjects are invisible at once, and last_values_tick() frees them. Returns false if memory runs
+ * out; the former patterns then stay. One thread at a time, which holds no lock. */
 bool last_values_configure(struct account *account, const struct last_value_option *option);
 
-/* Takes the node's own subscriptions out of the account's interest, or adds them again. Call it before any shard runs. */
+/* Takes the node's own subscriptions out of the account's interest, or adds them again. Call it before any shard
+ * runs. */
 void last_values_set_subscribed(struct account *account, bool is_subscribed);
 
 /* Frees the account's store, when the node ends. */
 void last_values_fini(struct account *account);
 
-/* Sets the node's memory budget; 0: it has none. While memory is short, a store with more than a sixteenth of it does not grow. */
+/* Sets the node's memory budget; 0: it has none. While memory is short, a store with more than a sixteenth of it does
+ * not grow. */
 static inline void last_values_set_memory(struct last_values *all, uint64_t bytes, bool is_short)
 {
     if (atomic_load_explicit(&all->memory_bytes, memory_order_relaxed) != bytes)
@@ -188,7 +196,8 @@ static inline uint64_t last_values_next_due(const struct last_values *all)
     return atomic_load_explicit(&all->due_ns, memory_order_relaxed);
 }
 
-/* Frees what has expired, exceeds a limit, or is no longer named, for less than a millisecond. Call it at last_values_next_due(). */
+/* Frees what has expired, exceeds a limit, or is no longer named, for less than a millisecond. Call it at
+ * last_values_next_due(). */
 void last_values_tick(struct last_values *all, uint64_t now_ns);
 
 struct last_value_stats {

@@ -5,8 +5,8 @@
  * whose count differs from what other nodes know are listed as changed until local_interest_take_change()
  * returns them. Changes that cancel out are never sent.
  *
- * Subscriptions behind leaf nodes are also counted for each cluster of leaf nodes, their <origin>. Newer nodes learn these numbers
- * beside that of this node's own clients; others learn only the total.
+ * Subscriptions behind leaf nodes are also counted for each cluster of leaf nodes, their <origin>. Newer nodes learn
+ * these numbers beside that of this node's own clients; others learn only the total.
  *
  * Maintained only on nodes that can have routes.
  *
@@ -67,8 +67,9 @@ void interest_change_write(struct buffer *text, const struct interest_change *ch
 void local_interest_init(struct local_interest *interest);
 void local_interest_fini(struct local_interest *interest); /* frees remaining entries */
 
-/* Count <weight> subscriptions more or less: one of a client, or those behind a leaf node, with its cluster as <origin>. The other
- * fields do not matter. local_interest_add() returns false, without a change, if memory runs out. Only remove what was added. */
+/* Count <weight> subscriptions more or less: one of a client, or those behind a leaf node, with its cluster as
+ * <origin>. The other fields do not matter. local_interest_add() returns false, without a change, if memory runs out.
+ * Only remove what was added. */
 bool local_interest_add(struct local_interest *interest, const struct interest_change *what);
 void local_interest_remove(struct local_interest *interest, const struct interest_change *what);
 
@@ -81,8 +82,8 @@ static inline bool local_interest_has_changed(const struct local_interest *inter
  * none. The strings are valid until the next call. */
 bool local_interest_take_change(struct local_interest *interest, struct interest_change *out);
 
-/* Keep the strings of a change that local_interest_take_change() has returned, and release them. Only the shard that takes the changes
- * may do so. */
+/* Keep the strings of a change that local_interest_take_change() has returned, and release them. Only the shard that
+ * takes the changes may do so. */
 struct local_interest_entry *local_interest_keep(const struct interest_change *change);
 void local_interest_release(struct local_interest_entry *entry);
 

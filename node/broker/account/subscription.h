@@ -58,8 +58,8 @@ static inline struct bytes subscription_queue(const struct subscription *sub)
                     sub->entry.owned[SUBSCRIPTION_QUEUE_LEN]);
 }
 
-/* How many members of its queue group a subscription of a route or leaf node stands for; 1 without a group. Limited, so that sums
- * cannot overflow. */
+/* How many members of its queue group a subscription of a route or leaf node stands for; 1 without a group. Limited, so
+ * that sums cannot overflow. */
 #define SUBSCRIPTION_MEMBERS_MAX 4096
 static inline uint32_t subscription_members(const struct subscription *sub)
 {
@@ -75,8 +75,8 @@ static inline bool subscription_has_sid(const struct subscription *sub)
     return sub->entry.owned[SUBSCRIPTION_SID_LEN] > 0;
 }
 
-/* Whether a client's subscription ends within the next SUBSCRIPTION_SOON messages. Until then its maximum does not matter
- * to those who deliver, so a batch of messages has to be shorter than that. */
+/* Whether a client's subscription ends within the next SUBSCRIPTION_SOON messages. Until then its maximum does not
+ * matter to those who deliver, so a batch of messages has to be shorter than that. */
 #define SUBSCRIPTION_SOON 65536
 static inline bool subscription_ends_soon(const struct subscription *sub)
 {

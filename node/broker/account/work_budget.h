@@ -1,21 +1,23 @@
 /* work_budget: keeps one account from slowing down the others.
  *
- * Most operations are cheap. But some subjects have very many subscribers, or match wildcards in very many ways. Finding the
- * receivers of such a message can take milliseconds, during which its shard serves nobody else. And many cheap operations
- * take long, too.
+ * Most operations are cheap. But some subjects have very many subscribers, or match wildcards in very many ways.
+ * Finding the receivers of such a message can take milliseconds, during which its shard serves nobody else. And many
+ * cheap operations take long, too.
  *
- * Each input of a client has a budget of work. If it is used up, the rest of the input waits until others have had their turn.
- * Heavy work is charged to the account. Afterwards the account is throttled: the node does not read from its clients for at least
- * as long as the work took. So other accounts have at least half of the time, and wait for one piece of work at most.
+ * Each input of a client has a budget of work. If it is used up, the rest of the input waits until others have had
+ * their turn. Heavy work is charged to the account. Afterwards the account is throttled: the node does not read from
+ * its clients for at least as long as the work took. So other accounts have at least half of the time, and wait for one
+ * piece of work at most.
  *
  *     plan_find(), deliver_batch()    charge what they have done
  *     delivery_charge_collisions()    charges slow searches, if names collide in a table
  *     interest_sync_changes()         charges what other nodes will have to do
- *     enter_account()                 charges the login of a leaf node, which accept_leaf() delays if the account is throttled
+ *     enter_account()                 charges the login of a leaf node, which accept_leaf() delays if the account is
+ *                                     throttled
  *     client_session_input()          suspends the client
  *     route_session_input()           lets others have their turn, but charges nobody
- *     delivery_publish_routed()       drops messages if the account is throttled, since other accounts need the route, and asks the
- *                                     other node to throttle the account, too
+ *     delivery_publish_routed()       drops messages if the account is throttled, since other accounts need the route,
+ *                                     and asks the other node to throttle the account, too
  *
  * The work is estimated from counts, not measured, so it does not depend on the machine's load.
  *
@@ -46,8 +48,8 @@
 /* One piece of work of this size is heavy: the account is throttled afterwards. */
 #define WORK_HEAVY_NS UINT64_C(20000)
 
-/* After work of this length, the account is throttled for twice as long. That grows with the square: a long piece of work delays
- * others more than many short ones. */
+/* After work of this length, the account is throttled for twice as long. That grows with the square: a long piece of
+ * work delays others more than many short ones. */
 #define WORK_LONG_NS UINT64_C(2500000)
 
 /* The budget of one input. */
@@ -92,8 +94,8 @@ static inline uint64_t work_budget_throttled_ns(const struct work_budget *budget
     return until_ns >= now_ns + WORK_TOLERANCE_NS ? until_ns - now_ns : 0;
 }
 
-/* Returns how long the account's clients have to wait, also for other nodes. Clients that wait come back at a random time in the
- * last WORK_TOLERANCE_NS, so that each has its chance to be the first. */
+/* Returns how long the account's clients have to wait, also for other nodes. Clients that wait come back at a random
+ * time in the last WORK_TOLERANCE_NS, so that each has its chance to be the first. */
 static inline uint64_t work_budget_wait_ns(const struct work_budget *budget, uint64_t now_ns)
 {
     uint64_t until_ns =

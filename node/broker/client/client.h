@@ -93,14 +93,15 @@ struct client *client_new(const struct peer_setup *setup);
  *   STATUS_ACCOUNT_FULL  it stays in its account */
 enum status client_join(struct client *c, struct account *account);
 
-/* Its first CONNECT was accepted. Other connections may be anybody's, and are not counted among the clients of a node. */
+/* Its first CONNECT was accepted. Other connections may be anybody's, and are not counted among the clients of a
+ * node. */
 void client_count_login(struct client *c);
 
 /* Whether it has as many subscriptions as the node or its account allows. */
 bool client_is_at_subscription_limit(const struct client *c);
 
-/* Removes some subscriptions of a closing client: up to SHED_COUNT, or fewer if their patterns are long. This takes about half a
- * millisecond. True if only few are left. */
+/* Removes some subscriptions of a closing client: up to SHED_COUNT, or fewer if their patterns are long. This takes
+ * about half a millisecond. True if only few are left. */
 #define SHED_COUNT 250
 #define SHED_BYTES 8192
 bool client_shed(struct peer *p);
@@ -114,17 +115,18 @@ void client_deny(struct client *c, const struct denial *denial);
 /* Sends +OK if the client is in verbose mode. */
 void client_send_ok(struct client *c);
 
-/* Writes "INFO {...} CRLF", with the client's account or without. Returns its length, or 0 if it does not fit or memory runs out. */
+/* Writes "INFO {...} CRLF", with the client's account or without. Returns its length, or 0 if it does not fit or memory
+ * runs out. */
 size_t client_write_info(struct client *client, bool names_account, char *out, size_t cap);
 
 void client_send_info(struct client *c);
 
-/* Call this after each PONG. The first one after CONNECT is followed by an INFO that also names the client's account. Clients with
- * protocol 0 do not get it. */
+/* Call this after each PONG. The first one after CONNECT is followed by an INFO that also names the client's account.
+ * Clients with protocol 0 do not get it. */
 void client_send_due_info(struct client *c);
 
-/* From now on, INFO asks the client to use another server. Sends it. False if the client does not understand that, or has not
- * received its first PONG. */
+/* From now on, INFO asks the client to use another server. Sends it. False if the client does not understand that, or
+ * has not received its first PONG. */
 bool client_ask_to_move(struct client *c);
 
 /* Sends a changed INFO, but not before the client's first PONG. Clients with protocol 0 do not get it. */
@@ -157,12 +159,13 @@ size_t client_waiting_bytes(const struct client *c);
 /* Frees them, and counts them as lost. The client must be closing, and no batch may be pending. */
 void client_drop_waiting(struct client *c);
 
-/* Appends one such message for <sub> to the outbox, and counts it. <text> must be the room that writer_reserve() has just returned. Takes no
- * lock and closes nobody. False when out of memory. */
+/* Appends one such message for <sub> to the outbox, and counts it. <text> must be the room that writer_reserve() has
+ * just returned. Takes no lock and closes nobody. False when out of memory. */
 bool client_send_message(struct subscription *sub, struct bytes subject, struct bytes text,
                          size_t payload_bytes);
 
-/* Call this afterwards. Removes <sub> if it has received its maximum. <ended_soon> is what subscription_ends_soon() said before. */
+/* Call this afterwards. Removes <sub> if it has received its maximum. <ended_soon> is what subscription_ends_soon()
+ * said before. */
 void client_note_delivered(struct client *c, struct subscription *sub, bool ended_soon);
 
 /* The number of its subscriptions. */
@@ -184,8 +187,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
  * Immediately if that is already so, or if <max> is 0: then the messages that wait for it are sent. */
 void client_limit_subscription(struct client *c, struct subscription *sub, uint32_t max);
 
-/* Whether the client's permissions allow it to receive messages with this subject. It may have subscribed to a pattern of which only a
- * part is denied. Any shard, while the account is locked. */
+/* Whether the client's permissions allow it to receive messages with this subject. It may have subscribed to a pattern
+ * of which only a part is denied. Any shard, while the account is locked. */
 bool client_may_receive(const struct subscription *sub, struct bytes subject);
 
 /* Invalidates the plans that contain the subscription. */

@@ -20,8 +20,8 @@ struct client;
 
 #define CLIENT_USER_MAX 1024 /* bytes in a user name */
 
-/* Texts from CONNECT are cut to this many bytes once the client has closed. They can be as long as a line, so clients that come
- * and go could fill the memory with them. */
+/* Texts from CONNECT are cut to this many bytes once the client has closed. They can be as long as a line, so clients
+ * that come and go could fill the memory with them. */
 #define CLOSED_CLIENT_TEXT_MAX 256
 
 /* Strings are never NULL, but may be empty. */

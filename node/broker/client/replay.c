@@ -172,7 +172,8 @@ static void begin_in_account(struct beginning *b, struct account *account, struc
 
     if (b->has_failed || !last_values_overlap(account, pattern))
         return;
-    /* The subscription is in the interest by now. So it receives all messages with a higher number live: see store_batch(). */
+    /* The subscription is in the interest by now. So it receives all messages with a higher number live: see
+     * store_batch(). */
     if (!b->has_number)
         b->number = last_values_number(account);
     b->has_number = true;
@@ -283,7 +284,8 @@ struct reading {
     bool has_failed;
 };
 
-/* Returns up to which size the outbox takes stored messages now. They get their share of an outbox that others keep full. */
+/* Returns up to which size the outbox takes stored messages now. They get their share of an outbox that others keep
+ * full. */
 static size_t portion_end(const struct client *c)
 {
     size_t half = (size_t)c->peer.shard->options->max_pending / 2;

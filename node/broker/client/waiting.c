@@ -17,7 +17,8 @@
 /* A message that was sent keeps at most this much room for the next one of its subject. */
 #define SPARE_BYTES_MAX 1024
 
-/* A message as the client will receive it. With `every` it stays when it was sent, to take the next one of its subject. */
+/* A message as the client will receive it. With `every` it stays when it was sent, to take the next one of its
+ * subject. */
 struct entry {
     struct entry *older;
     struct entry *newer;
@@ -379,7 +380,8 @@ static size_t within_max_pending(const struct client *c, size_t bytes)
     return bytes < client_pending_max(c) / 2 ? bytes : client_pending_max(c) / 2;
 }
 
-/* Long queues leave an eighth of the client's limit to short ones. A single message may be larger than the rule's limit. */
+/* Long queues leave an eighth of the client's limit to short ones. A single message may be larger than the rule's
+ * limit. */
 static bool is_too_long(const struct client *c, const struct waiting_queue *q)
 {
     size_t max = client_pending_max(c);
@@ -546,8 +548,8 @@ static bool send_next(struct client *c, struct waiting_queue *q)
     return true;
 }
 
-/* Sends the messages of a queue at once, while the outbox stays within <pending_max>. Those after the subscription's maximum are
- * nobody's loss. */
+/* Sends the messages of a queue at once, while the outbox stays within <pending_max>. Those after the subscription's
+ * maximum are nobody's loss. */
 static void send_at_once(struct client *c, struct waiting_queue *q, size_t pending_max)
 {
     struct subscription *sub = q->state->sub;

@@ -1,7 +1,7 @@
 /* waiting: messages that wait at a subscription, before they are written into its client's outbox.
  *
- * A message in the outbox will be sent, or the client is closed. As long as it waits here, it can still be replaced or dropped.
- * Messages wait for one of two reasons:
+ * A message in the outbox will be sent, or the client is closed. As long as it waits here, it can still be replaced or
+ * dropped. Messages wait for one of two reasons:
  *
  *     a rule (slow_rules.h)    the socket is full, or the subject has had a message within `every`
  *     a hold                   the subscription receives stored messages first (replay.h)
@@ -9,14 +9,17 @@
  *     message --> outbox                                      (waiting_may_pass())
  *             --> queue of its subscription and rule --> outbox    (waiting_add(), waiting_refill())
  *
- * The queues of a client take turns. Messages of one subject stay in order. Under a rule, they can be overtaken by those of other subjects.
+ * The queues of a client take turns. Messages of one subject stay in order. Under a rule, they can be overtaken by
+ * those of other subjects.
  *
- * Ownership  The client owns its struct waiting, which it gets with the first such message. Queues own copies of their messages.
- *            They share the copy of a large payload with each other and with outboxes.
+ * Ownership  The client owns its struct waiting, which it gets with the first such message. Queues own copies of their
+ *            messages. They share the copy of a large payload with each other and with outboxes.
  * Threads    The client's shard.
- * Limits     max_pending of the rule for each queue, and max_pending of the node for all queues of a client together. Beyond either, a queue
- *            with a rule drops its oldest messages. Without a rule, the client is closed as a slow consumer.
- * Cost       One allocation and a copy for a message that waits, unless it replaces another one. Nothing for other clients. */
+ * Limits     max_pending of the rule for each queue, and max_pending of the node for all queues of a client together.
+ *            Beyond either, a queue with a rule drops its oldest messages. Without a rule, the client is closed as a
+ *            slow consumer.
+ * Cost       One allocation and a copy for a message that waits, unless it replaces another one. Nothing for other
+ *            clients. */
 #ifndef NATTER_NODE_BROKER_CLIENT_WAITING_H
 #define NATTER_NODE_BROKER_CLIENT_WAITING_H
 
@@ -33,11 +36,12 @@ struct slow_rule;
 struct subscription;
 struct waiting_queue;
 
-/* Messages under a rule go straight to the outbox while the socket takes everything, and the outbox stays below this. So a fast
- * subscriber loses nothing in a short burst. */
+/* Messages under a rule go straight to the outbox while the socket takes everything, and the outbox stays below this.
+ * So a fast subscriber loses nothing in a short burst. */
 #define WAITING_PASS_BYTES ((size_t)256 << 10)
 
-/* The kernel holds about this much that it cannot send. Once messages wait, they move to the outbox in portions of half this size. */
+/* The kernel holds about this much that it cannot send. Once messages wait, they move to the outbox in portions of half
+ * this size. */
 #define WAITING_READY_BYTES ((size_t)16 << 10)
 
 struct waiting {
@@ -61,7 +65,8 @@ struct waiting {
 /* Gives the client a struct waiting, unless it has one. False when out of memory. */
 bool waiting_begin(struct client *c);
 
-/* Counts the messages that still wait as lost, and frees them. Call it when a closing client is about to lose its subscriptions. */
+/* Counts the messages that still wait as lost, and frees them. Call it when a closing client is about to lose its
+ * subscriptions. */
 void waiting_clear(struct client *c);
 
 /* Messages of one subject for one subscription. */
@@ -77,30 +82,31 @@ struct waiting_messages {
     size_t bytes; /* about as many as they need in the outbox */
 };
 
-/* Whether the caller must now append the messages to the outbox; with `every`, only the last one. Otherwise it calls waiting_add(). */
+/* Whether the caller must now append the messages to the outbox; with `every`, only the last one. Otherwise it calls
+ * waiting_add(). */
 bool waiting_may_pass(struct client *c, const struct waiting_messages *what);
 
 /* Copies the messages into their queue, and counts what the rule drops. May close the client. */
 void waiting_add(struct client *c, const struct waiting_messages *what);
 
-/* Moves messages to the outbox. REFILL_SOME removes subscriptions that reach their maximum, so no batch may be pending. REFILL_LAST
- * ignores `every`, and moves up to WAITING_PASS_BYTES. May close the client. */
+/* Moves messages to the outbox. REFILL_SOME removes subscriptions that reach their maximum, so no batch may be pending.
+ * REFILL_LAST ignores `every`, and moves up to WAITING_PASS_BYTES. May close the client. */
 void waiting_refill(struct client *c, enum refill how);
 
 /* Returns a mark for the present end of the outbox. */
 uint64_t waiting_mark_outbox(const struct client *c);
 
-/* Whether the next portion is due, because the last one, which ends at <mark>, has been written. The outbox may never become empty, if
- * other messages come as fast as the client reads. */
+/* Whether the next portion is due, because the last one, which ends at <mark>, has been written. The outbox may never
+ * become empty, if other messages come as fast as the client reads. */
 bool waiting_portion_is_due(const struct client *c, uint64_t mark);
 
-/* Lets all messages for <sub> wait until waiting_release() has been called as often. <number> is for waiting_came_before(); 0 if no
- * older message can arrive any more. False when out of memory. */
+/* Lets all messages for <sub> wait until waiting_release() has been called as often. <number> is for
+ * waiting_came_before(); 0 if no older message can arrive any more. False when out of memory. */
 bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number);
 void waiting_release(struct client *c, struct subscription *sub);
 
-/* Whether a message with this number (last_values_put()) was stored before <sub> began. It may have been on its way from another
- * shard. */
+/* Whether a message with this number (last_values_put()) was stored before <sub> began. It may have been on its way
+ * from another shard. */
 bool waiting_came_before(const struct client *c, const struct subscription *sub, uint64_t number);
 
 /* Whether messages for <sub> that have no rule must wait. Its plans are invalidated when that ends. */

@@ -219,8 +219,8 @@ static bool is_alone(const struct admission *admission)
     return admission->state != ADMISSION_TRYING && admission->state != ADMISSION_ACCEPTED;
 }
 
-/* A node that has no clients yet says at once that it is alone. Later that must last for a while: a lookup daemon may just be
- * restarting. */
+/* A node that has no clients yet says at once that it is alone. Later that must last for a while: a lookup daemon may
+ * just be restarting. */
 static void log_state(struct admission *admission, const struct tally *tally, uint64_t now_ns)
 {
     static const char *const reasons[] = {[ADMISSION_REFUSED] = REFUSED_REASON,

@@ -10,17 +10,18 @@
  *     ready accepts it
  *     nobody answers                                        waits for ADMISSION_WAIT_NS, then serves clients alone
  *
- * An address has no node if nothing listens there, its name does not exist, or it leads to this node. A node that knows only
- * lookup daemons needs one that accepts it to be sure.
+ * An address has no node if nothing listens there, its name does not exist, or it leads to this node. A node that knows
+ * only lookup daemons needs one that accepts it to be sure.
  *
- * If all nodes restart with different passwords, each would wait for the others for ever. So after the same time, plus up to
- * ADMISSION_JITTER_NS at random, only nodes that are ready themselves can keep this one from clients. Lookup daemons can only
- * if they are all that it knows.
+ * If all nodes restart with different passwords, each would wait for the others for ever. So after the same time, plus
+ * up to ADMISSION_JITTER_NS at random, only nodes that are ready themselves can keep this one from clients. Lookup
+ * daemons can only if they are all that it knows.
  *
- * A node with the option last_value also waits until it has the values of the others, within the same ADMISSION_WAIT_NS.
+ * A node with the option last_value also waits until it has the values of the others, within the same
+ * ADMISSION_WAIT_NS.
  *
- * Once ready, a node stays ready: a broken network must not take away all nodes. But it logs that it is alone, and metrics
- * show it. Until it is ready, no node and no lookup daemon sends clients to it.
+ * Once ready, a node stays ready: a broken network must not take away all nodes. But it logs that it is alone, and
+ * metrics show it. Until it is ready, no node and no lookup daemon sends clients to it.
  *
  * Threads   The home shard's. Allocates nothing. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_ADMISSION_H
@@ -33,8 +34,8 @@ struct cluster;
 struct route;
 
 #define ADMISSION_WAIT_NS (UINT64_C(30) * 1000 * 1000 * 1000)
-/* Nodes that refuse each other do not start at the same moment, so that the others notice the first. Longer than the backoff
- * of a dial target. */
+/* Nodes that refuse each other do not start at the same moment, so that the others notice the first. Longer than the
+ * backoff of a dial target. */
 #define ADMISSION_JITTER_NS (UINT64_C(10) * 1000 * 1000 * 1000)
 /* How often the log repeats that the node is alone. */
 #define ADMISSION_LOG_NS (UINT64_C(60) * 1000 * 1000 * 1000)
@@ -66,11 +67,12 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns);
 /* Returns when to call admission_update() even if nothing changes; UINT64_MAX: never. */
 uint64_t admission_due_ns(const struct cluster *cluster);
 
-/* Stores whether the node at a route that is just registered serves clients itself. If it refuses this one, the route closes. */
+/* Stores whether the node at a route that is just registered serves clients itself. If it refuses this one, the route
+ * closes. */
 void admission_hear(const struct route *route);
 
-/* The other side of a registered route has accepted it. INFO does not prove that: a node sends its own before it checks the
- * password. */
+/* The other side of a registered route has accepted it. INFO does not prove that: a node sends its own before it checks
+ * the password. */
 void admission_accept(struct route *route);
 
 /* Returns a word for why the node is alone, for metrics; "" if it is not. */

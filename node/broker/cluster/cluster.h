@@ -78,7 +78,8 @@ static inline bool cluster_has_node(const struct route *route)
 void cluster_index_route(struct cluster *cluster, struct route *route);
 void cluster_unindex_route(struct cluster *cluster, const struct route *route);
 
-/* Returns the registered routes with this server id or name, one after another: begin with <previous> NULL, and stop at NULL. */
+/* Returns the registered routes with this server id or name, one after another: begin with <previous> NULL, and stop at
+ * NULL. */
 struct route *cluster_next_route(const struct cluster *cluster, enum route_key key,
                                  const char *text, const struct route *previous);
 

@@ -1,8 +1,8 @@
 /* cluster_name: the name of the cluster, and how nodes agree on it.
  *
  * The operator configures the name. A node without a configured name generates one, and adopts that of
- * another node: a configured name, or else the greater of two. Its INFO tells the other nodes, which adopt the name, too. A node
- * that cannot closes the route.
+ * another node: a configured name, or else the greater of two. Its INFO tells the other nodes, which adopt the name,
+ * too. A node that cannot closes the route.
  *
  * A node keeps an adopted name while it has a route to a node with this name configured. After that it adopts
  * the next one, so it follows a cluster that is renamed node by node. Nodes with different configured names

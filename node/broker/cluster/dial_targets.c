@@ -394,8 +394,8 @@ static uint32_t count_limited_due(const struct dial_targets *targets, uint64_t n
     return due;
 }
 
-/* Whether to dial the next of <due> targets, so that a random choice of <free> is dialled. Many nodes that know the same
- * addresses then do not all dial the same ones first. */
+/* Whether to dial the next of <due> targets, so that a random choice of <free> is dialled. Many nodes that know the
+ * same addresses then do not all dial the same ones first. */
 static bool is_chosen(struct random *random, uint32_t free, uint32_t due)
 {
     return free >= due || random_below(random, due) < free;

@@ -41,8 +41,8 @@
 #define DIAL_TARGETS_MAX 4096
 /* Gossip adds no targets beyond this number: the rest is for seeds. */
 #define DIAL_TARGETS_GOSSIP_MAX (DIAL_TARGETS_MAX / 2)
-/* New addresses from gossip that are dialled at the same time. If hundreds of nodes start together, each handshake would
- * otherwise wait for all others, and many would take too long. */
+/* New addresses from gossip that are dialled at the same time. If hundreds of nodes start together, each handshake
+ * would otherwise wait for all others, and many would take too long. */
 #define DIAL_TARGETS_AT_ONCE 32
 #define DIAL_TARGETS_BUCKETS 128
 /* Targets that stay when they may be the only way back to the cluster. */
@@ -153,8 +153,8 @@ void dial_targets_abandon(struct dial_targets *targets, const char *server_id);
 void dial_targets_route_opened(struct dial_targets *targets, const char *server_id,
                                uint64_t now_ns);
 
-/* Whether each seed has been resolved, and each address dialled, at least once. Can become false again when new addresses
- * appear. */
+/* Whether each seed has been resolved, and each address dialled, at least once. Can become false again when new
+ * addresses appear. */
 bool dial_targets_are_tried(const struct dial_targets *targets);
 
 /* Returns how many nodes should have a route but have none (dial_target_is_unreachable()), each once. A seed
@@ -170,9 +170,9 @@ struct dial_target *dial_targets_find(const struct dial_targets *targets, const 
                                       uint16_t port);
 
 /* Returns the names that the certificate of a node at this address may have: the host as configured, or as
- * known from gossip. If that is an IP address, the first host name in `routes` will do, too: certificates seldom contain
- * addresses. The first host name in `lookupd` will always do for a node, so that adding `routes` needs no new certificates.
- * Valid until the next reload, as long as the target exists. */
+ * known from gossip. If that is an IP address, the first host name in `routes` will do, too: certificates seldom
+ * contain addresses. The first host name in `lookupd` will always do for a node, so that adding `routes` needs no new
+ * certificates. Valid until the next reload, as long as the target exists. */
 struct dial_target_names dial_targets_names_of(const struct dial_targets *targets,
                                                const struct dial_target *target);
 

@@ -40,8 +40,8 @@ static bool leads_to_lookupd(const struct route *route)
            (dial_target != NULL && dial_target->seed != NULL && dial_target->seed->is_lookupd);
 }
 
-/* Returns the subjects in <list>. The caller frees <items>. When out of memory, there are none: other nodes may then choose a
- * queue member here for a message that we reject. */
+/* Returns the subjects in <list>. The caller frees <items>. When out of memory, there are none: other nodes may then
+ * choose a queue member here for a message that we reject. */
 static struct server_urls list_subjects(const struct permission_list *list)
 {
     const char **items = malloc(list->count * sizeof *items);
@@ -71,8 +71,9 @@ static bool write_own_info(struct route *to, struct server_info *info)
     return is_written || gossip_write_info(to, info);
 }
 
-/* With no_advertise, only lookup daemons learn the URLs for clients: their gate sends clients there. They learn them when this
- * node is ready. Nodes learn them at once, since nats-servers ignore later ones; natter nodes do not use them before.
+/* With no_advertise, only lookup daemons learn the URLs for clients: their gate sends clients there. They learn them
+ * when this node is ready. Nodes learn them at once, since nats-servers ignore later ones; natter nodes do not use them
+ * before.
  *
  * <export>: the interest that this node accepts; NULL: all. */
 static void send_own_info(struct cluster *cluster, struct route *route, const char *export)
@@ -180,7 +181,8 @@ static bool can_dial(const struct route *to, const struct route_url *url)
     return !server_info_is_loopback(url->host) || server_info_is_loopback(to->peer.ip);
 }
 
-/* Sends <to> the INFO of the node at <node>; if <to> is natter, only what it uses. False if <to> could not dial that node. */
+/* Sends <to> the INFO of the node at <node>; if <to> is natter, only what it uses. False if <to> could not dial that
+ * node. */
 static bool announce_to(const struct route *node, struct route *to)
 {
     struct server_info info = node->info;
@@ -408,8 +410,8 @@ static void add_urls(struct url_choice *choice, const struct server_urls *urls)
     }
 }
 
-/* Chooses at most GOSSIP_CLIENT_NODES_MAX nodes, or gates of lookup daemons: first those that clients know already, then others
- * from a random place in the list, so that the clients of all nodes do not know the same ones. */
+/* Chooses at most GOSSIP_CLIENT_NODES_MAX nodes, or gates of lookup daemons: first those that clients know already,
+ * then others from a random place in the list, so that the clients of all nodes do not know the same ones. */
 static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool of_gates,
                         struct url_choice *choice)
 {
@@ -444,8 +446,8 @@ static size_t count_missing(const struct client_urls *urls, const struct url_cho
     return missing;
 }
 
-/* Updates the URLs for one kind of port. New clients receive them. Returns whether the others must receive them, too: always in
- * a small cluster, otherwise when half of the URLs that they know have gone. */
+/* Updates the URLs for one kind of port. New clients receive them. Returns whether the others must receive them, too:
+ * always in a small cluster, otherwise when half of the URLs that they know have gone. */
 static bool update_urls(struct cluster *cluster, enum port_kind kind)
 {
     struct broker *broker = cluster->home->broker;

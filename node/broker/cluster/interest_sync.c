@@ -8,8 +8,8 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
-/* nats-servers ignore "import_allow" and "import_deny" in INFO, so they do not learn of a queue group that might reject many of
- * their messages. */
+/* nats-servers ignore "import_allow" and "import_deny" in INFO, so they do not learn of a queue group that might reject
+ * many of their messages. */
 enum receivers { ALL_NODES, NATTER_NODES, NATS_SERVERS, RECEIVER_KINDS, NO_NODES };
 
 /* Interest of leaf nodes is told with its origin to nodes that know origins, and without to others. */
@@ -173,9 +173,9 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
     }
 }
 
-/* Other nodes have to process the account's changes, so it is charged for them. Otherwise one that changes its subscriptions all the
- * time would delay the messages of others on the routes. It is never throttled for more than some milliseconds, since very many
- * changes at once are normal when clients leave and return. */
+/* Other nodes have to process the account's changes, so it is charged for them. Otherwise one that changes its
+ * subscriptions all the time would delay the messages of others on the routes. It is never throttled for more than some
+ * milliseconds, since very many changes at once are normal when clients leave and return. */
 static void charge_changes(const struct cluster *cluster, struct account *account, uint64_t count)
 {
     struct work_budget *budget = &account->work_budget;

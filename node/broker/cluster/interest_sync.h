@@ -25,7 +25,8 @@ void interest_sync_changes(struct cluster *cluster);
 /* Sends all interest to a route that has just been registered, or that asks for it again. */
 void interest_sync_all(struct cluster *cluster, struct route *route);
 
-/* Call this when cluster.permissions have changed. Announces all interest again that they allow, and withdraws the rest. */
+/* Call this when cluster.permissions have changed. Announces all interest again that they allow, and withdraws the
+ * rest. */
 void interest_sync_permissions(struct cluster *cluster);
 
 #endif

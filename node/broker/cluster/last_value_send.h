@@ -2,15 +2,19 @@
  *
  * A value must not overtake the message that it was made of, or an earlier one. So a transfer waits twice:
  *
- *     request --> until the other shards have passed on their messages --> until these have left the route's queue --> values, END
+ *     request --> until the other shards have passed on their messages
+ *             --> until these have left the route's queue --> values, END
  *
- * The first wait takes two fences (shard_messages.h). After the first, every shard knows the other node's interest, so later messages
- * reach that node live, and the transfer leaves them out. After the second, all earlier messages have arrived at the home shard.
+ * The first wait takes two fences (shard_messages.h). After the first, every shard knows the other node's interest, so
+ * later messages reach that node live, and the transfer leaves them out. After the second, all earlier messages have
+ * arrived at the home shard.
  *
- * Values are rendered when the route's outbox has room, and take turns with the messages that wait. So they are never dropped.
+ * Values are rendered when the route's outbox has room, and take turns with the messages that wait. So they are never
+ * dropped.
  *
  * Threads   the home shard's.
- * Limits    one step sends ROUTE_QUANTUM_BYTES and one more value, and looks at 2048 values. The accounts take turns. */
+ * Limits    one step sends ROUTE_QUANTUM_BYTES and one more value, and looks at 2048 values. The accounts take
+ *           turns. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_LAST_VALUE_SEND_H
 #define NATTER_NODE_BROKER_CLUSTER_LAST_VALUE_SEND_H
 
@@ -54,7 +58,8 @@ struct value_request {
     uint64_t base_ns; /* ages count from this time */
 };
 
-/* Begins a transfer. STATUS_BAD_ARGUMENTS: <digests> is invalid. STATUS_PROTOCOL_ORDER: the account has one. STATUS_OUT_OF_MEMORY. */
+/* Begins a transfer. STATUS_BAD_ARGUMENTS: <digests> is invalid. STATUS_PROTOCOL_ORDER: the account has one.
+ * STATUS_OUT_OF_MEMORY. */
 enum status last_value_send_begin(struct route *route, const struct value_request *request);
 
 /* Appends the next values to the route's outbox, if it has room. */

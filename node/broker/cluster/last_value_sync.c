@@ -20,7 +20,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The pause before a round is once to three times this, at random. So two nodes do not exchange their values again and again. */
+/* The pause before a round is once to three times this, at random. So two nodes do not exchange their values again and
+ * again. */
 #define ROUND_PAUSE_NS (50 * CLOCK_NS_A_MS)
 
 /* Nodes whose limits are reached may never agree. This many rounds follow a change of routes or options. */
@@ -64,8 +65,8 @@ struct value_link {
     struct synced_account *synced;
     struct route *route;
 
-    /* No message of the other server is missing after one that arrives later than this. Earlier ones may be from a former route, or from
-     * before a reload. */
+    /* No message of the other server is missing after one that arrives later than this. Earlier ones may be from a
+     * former route, or from before a reload. */
     uint64_t complete_ns;
     bool has_same_option; /* so the other node keeps all values that enter the cluster there */
     bool is_caught_up;    /* this node has those from before the route */
@@ -288,7 +289,8 @@ static bool advance_stage(struct synced_account *synced, enum round_stage from, 
     return has_some;
 }
 
-/* Whether all messages have arrived that were published at the other server before <time_ns>. If not, a PING finds out. */
+/* Whether all messages have arrived that were published at the other server before <time_ns>. If not, a PING finds
+ * out. */
 static bool settle(struct route *route, uint64_t time_ns)
 {
     struct route_last_values *state = &route->last_values;
@@ -336,7 +338,8 @@ static void continue_round(struct cluster *cluster)
     }
 }
 
-/* Tells nodes that may have lost messages of the account to ask again. Not while their route is full: it would add to the load. */
+/* Tells nodes that may have lost messages of the account to ask again. Not while their route is full: it would add to
+ * the load. */
 static void report_losses(struct synced_account *synced)
 {
     uint64_t lost = atomic_load(&synced->account->losses.by_reason[LOSS_ROUTE_FULL]);
@@ -445,8 +448,8 @@ static enum status on_time(struct route *route, struct bytes account, struct val
     return STATUS_OK;
 }
 
-/* Returns the latest time here at which the other node can have sent a NOW that has just arrived. This one may have waited behind
- * much data, so an earlier one can tell more. */
+/* Returns the latest time here at which the other node can have sent a NOW that has just arrived. This one may have
+ * waited behind much data, so an earlier one can tell more. */
 static uint64_t time_of_now(struct value_link *link, uint64_t clock_ns)
 {
     struct route_last_values *best = &link->route->last_values;
@@ -605,7 +608,8 @@ static bool note_if_current(void *arg, const struct last_value *value)
     return true;
 }
 
-/* The copy may only look young, and be from before the route. Unless the origin provides the value, a later round has to take it. */
+/* The copy may only look young, and be from before the route. Unless the origin provides the value, a later round has
+ * to take it. */
 static void note_too_young(struct value_link *link, struct value_link *source, struct bytes subject)
 {
     struct offer present = {.source = source};
@@ -716,8 +720,8 @@ void last_value_sync_route_opened(struct route *route)
     add_links(route);
 }
 
-/* The other nodes may have received different messages from that one. The links stay until the route is freed, since a loop over them
- * may have closed it. */
+/* The other nodes may have received different messages from that one. The links stay until the route is freed, since a
+ * loop over them may have closed it. */
 void last_value_sync_route_closed(struct route *route)
 {
     const struct route *duplicate = cluster_find(route->cluster, route->info.server_id);

@@ -1,10 +1,13 @@
-/* last_value_sync: fetches the last values that other natter nodes have and this one lacks. last_value_send.h answers them.
+/* last_value_sync: fetches the last values that other natter nodes have and this one lacks. last_value_send.h answers
+ * them.
  *
- * Messages have no version. So the node compares ages, and relies on a value's origin, the server where it entered the cluster.
+ * Messages have no version. So the node compares ages, and relies on a value's origin, the server where it entered the
+ * cluster.
  * docs/internals/cluster-protocol.md explains the rules. A node sends two kinds of request, each for one account:
  *
  *     OWN        the values that entered the cluster at the other node. It goes to all nodes at once.
- *     ALL, BOTH  the values of each origin whose digest differs. It goes to one node after another, so a value comes once.
+ *     ALL, BOTH  the values of each origin whose digest differs. It goes to one node after another, so a value comes
+ *                once.
  *
  * The second kind is a comparison. It is made in rounds, when routes or values have changed:
  *
@@ -66,19 +69,22 @@ void last_value_sync_written(struct route *route);
 /* Call this for each PONG. */
 void last_value_sync_pong(struct route *route);
 
-/* Whether to answer a comparison now. If not, last_value_send_continue() is called later. There are two reasons to wait:
- * - Messages of servers that do not keep the values may still be on their way. An earlier one must not be sent as the last value.
- * - Both nodes compare at the same time, and would swap values of the same age. The one with the greater origin waits. */
+/* Whether to answer a comparison now. If not, last_value_send_continue() is called later. There are two reasons to
+ * wait:
+ * - Messages of servers that do not keep the values may still be on their way. An earlier one must not be sent as the
+ *   last value.
+ * - Both nodes compare at the same time, and would swap values of the same age. The one with the greater origin
+ *   waits. */
 bool last_value_sync_may_answer(struct route *route, const struct account *account,
                                 uint64_t asked_ns);
 
-/* Whether the value came as a message from a server that does not keep it, on a route that is still open. Then it is that server's last one, however old
- * it looks. Does not use the store. */
+/* Whether the value came as a message from a server that does not keep it, on a route that is still open. Then it is
+ * that server's last one, however old it looks. Does not use the store. */
 bool last_value_sync_is_current(const struct cluster *cluster, const struct account *account,
                                 const struct last_value *value);
 
-/* Handle LVSYNC and LVAL of a registered route. STATUS_BAD_ARGUMENTS: the line is invalid. Unknown requests, values that nobody has
- * asked for, and subjects that may not be imported are ignored. */
+/* Handle LVSYNC and LVAL of a registered route. STATUS_BAD_ARGUMENTS: the line is invalid. Unknown requests, values
+ * that nobody has asked for, and subjects that may not be imported are ignored. */
 enum status last_value_sync_line(struct route *route, const struct route_event *e);
 enum status last_value_sync_value(struct route *route, const struct route_event *e);
 

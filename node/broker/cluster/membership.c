@@ -331,8 +331,8 @@ void membership_login_refused(struct route *route)
                                route->is_registered ? route->info.server_id : "");
 }
 
-/* Sends CONNECT with the credentials in the seed's URL, or else those of this cluster: the first password that the other
- * side has not refused. */
+/* Sends CONNECT with the credentials in the seed's URL, or else those of this cluster: the first password that the
+ * other side has not refused. */
 static void send_connect(struct cluster *cluster, struct route *route)
 {
     const struct options *options = options_of(cluster);

@@ -4,7 +4,8 @@
  * (gossip.h), and they dial the new node. It also tells a random node about another one from time to time,
  * which closes gaps. A new node gets all interest of this node's clients, then each change.
  *
- *     dial_targets --dial--> runtime --route_session_open()--> handshake --membership_register()--> interest and messages
+ *     dial_targets --dial--> runtime --route_session_open()--> handshake
+ *                  --membership_register()--> interest and messages
  *
  * If two nodes dial each other at the same time, they must keep the same route. Between two natter nodes the
  * one with the smaller id decides: it keeps the first route that it registers and closes the others. The
@@ -28,12 +29,14 @@
  * moment. Beyond that, one is closed: see peer_choose_excess(). */
 #define CLUSTER_UNAUTHENTICATED_MAX 1024
 
-/* Nodes that this one has dialled have so many times cluster.authorization.timeout for their greeting. When hundreds of nodes
- * start together, some wait for a processor for seconds. If their connections were closed, they would have even more to do. */
+/* Nodes that this one has dialled have so many times cluster.authorization.timeout for their greeting. When hundreds of
+ * nodes start together, some wait for a processor for seconds. If their connections were closed, they would have even
+ * more to do. */
 #define CLUSTER_PATIENCE 10
 
-/* A tick looks at all routes and dial targets. With more than CLUSTER_SMALL_MAX, changes wait for the next tick, and ticks are so far apart
- * for each of them. Otherwise the work of forming a cluster would grow with the cube of its nodes. */
+/* A tick looks at all routes and dial targets. With more than CLUSTER_SMALL_MAX, changes wait for the next tick, and
+ * ticks are so far apart for each of them. Otherwise the work of forming a cluster would grow with the cube of its
+ * nodes. */
 #define CLUSTER_SMALL_MAX 40
 #define CLUSTER_TICK_NS_A_NODE (UINT64_C(200) * 1000)
 
@@ -52,22 +55,24 @@ void membership_start(struct cluster *cluster, uint16_t port, uint64_t now_ns);
 /* Does what is due. A timer of the home shard calls it. */
 void membership_tick(struct cluster *cluster, uint64_t now_ns);
 
-/* Call it at the end of each turn. Some consequences of a change need a look at all routes and addresses, so this does them once for all
- * changes in a turn, or leaves them to the next tick: see CLUSTER_SMALL_MAX. */
+/* Call it at the end of each turn. Some consequences of a change need a look at all routes and addresses, so this does
+ * them once for all changes in a turn, or leaves them to the next tick: see CLUSTER_SMALL_MAX. */
 void membership_turn_end(struct cluster *cluster);
 
-/* Reports that a dial, which callbacks.dial() started, has failed. <answer>: DIAL_TARGET_ABSENT if nothing listens there, otherwise
- * DIAL_TARGET_SILENT. */
+/* Reports that a dial, which callbacks.dial() started, has failed. <answer>: DIAL_TARGET_ABSENT if nothing listens
+ * there, otherwise DIAL_TARGET_SILENT. */
 void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_target,
                             enum dial_target_answer answer, const char *reason, uint64_t now_ns);
 
 /* The same if there was a connection, <route>, which is about to be closed. */
 void membership_end_dial(struct route *route, const char *reason);
 
-/* The other side has refused the password of <route>, which this node has dialled. The next attempt uses the next one. */
+/* The other side has refused the password of <route>, which this node has dialled. The next attempt uses the next
+ * one. */
 void membership_login_refused(struct route *route);
 
-/* Reports the addresses of a seed. <count> 0: resolving has failed, and seed->is_unknown says whether the name exists. */
+/* Reports the addresses of a seed. <count> 0: resolving has failed, and seed->is_unknown says whether the name
+ * exists. */
 void membership_resolved(struct cluster *cluster, struct seed *seed, const char *const *addresses,
                          size_t count, uint64_t now_ns);
 

@@ -1,15 +1,16 @@
 /* node_sync: finds nodes that only one side of a route knows.
  *
- * A lookup daemon introduces the nodes that are registered with it. It may know only some of them, or stop before it has introduced
- * all. So a while after its routes have changed, each node compares what it knows with the introducer (gossip.h):
+ * A lookup daemon introduces the nodes that are registered with it. It may know only some of them, or stop before it
+ * has introduced all. So a while after its routes have changed, each node compares what it knows with the introducer
+ * (gossip.h):
  *
  *     node        INFO {"nodes_digest":"5f3a..."}   a hash of all ids --->  introducer
  *                                                   <--- nothing if it knows the same; otherwise INFO {"nodes":"..."}
  *     both        INFO of each node that the other side does not know
  *
- * `nodes` has 8 hexadecimal digits for each node, so the messages of a cluster that starts grow with the square of its nodes.
- * A new node in a cluster that is complete costs each other node one digest. Nodes that this one is about to dial for the
- * first time count as known.
+ * `nodes` has 8 hexadecimal digits for each node, so the messages of a cluster that starts grow with the square of its
+ * nodes. A new node in a cluster that is complete costs each other node one digest. Nodes that this one is about to
+ * dial for the first time count as known.
  *
  * Threads   the home shard's.
  * Memory    allocates temporarily; when out of memory, the next comparison repairs it. */

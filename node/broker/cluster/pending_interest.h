@@ -1,15 +1,15 @@
 /* pending_interest: what a slow route has yet to be told about the interest in one account.
  *
- * At first these are lines, whose text all routes share. But a client may subscribe and unsubscribe faster than another node reads,
- * and would fill the route. So if ROUTE_INTEREST_LINES_MAX wait, we note what has changed instead, with the weight that the other node
- * knows:
+ * At first these are lines, whose text all routes share. But a client may subscribe and unsubscribe faster than another
+ * node reads, and would fill the route. So if ROUTE_INTEREST_LINES_MAX wait, we note what has changed instead, with the
+ * weight that the other node knows:
  *
  *     SUB foo      foo: it knows 0, should know 1
  *     SUB bar      bar: it knows 0, should know 1
  *     UNSUB foo    nothing to say about foo any more
  *
- * The changes become lines when the route can take them. So no more of them wait than the difference between what the other node
- * knows and what is true.
+ * The changes become lines when the route can take them. So no more of them wait than the difference between what the
+ * other node knows and what is true.
  *
  * Owns      the changes, and references to their strings in local_interest.
  * Threads   the home shard's.
@@ -45,10 +45,12 @@ static inline bool pending_interest_is_empty(const struct pending_interest *pend
     return pending->lines.pending == 0 && pending->oldest == NULL;
 }
 
-/* Notes a change that local_interest_take_change() has returned. False when out of memory: the other node then misses a change. */
+/* Notes a change that local_interest_take_change() has returned. False when out of memory: the other node then misses a
+ * change. */
 bool pending_interest_note(struct pending_interest *pending, const struct interest_change *change);
 
-/* Writes the oldest changes as text until <lines> has at least <bytes>, or until none are left. False when out of memory. */
+/* Writes the oldest changes as text until <lines> has at least <bytes>, or until none are left. False when out of
+ * memory. */
 bool pending_interest_write(struct pending_interest *pending, const struct account *account,
                             struct shard *shard, size_t bytes);
 

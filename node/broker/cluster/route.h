@@ -34,7 +34,8 @@ struct dial_target;
 /* Maximum length of a line that we read: INFO with many URLs, messages with many queue groups. */
 #define ROUTE_LINE_MAX (100u << 10)
 
-/* Maximum length of a line that we send, without its operation: recent nats-servers close the route after a longer one. */
+/* Maximum length of a line that we send, without its operation: recent nats-servers close the route after a longer
+ * one. */
 #define ROUTE_SENT_LINE_MAX 65536
 
 /* Maximum payload, or max_payload if that is more: other nodes may allow more than this one. */
@@ -53,8 +54,8 @@ struct dial_target;
 /* Lines about interest that may wait for one route. Further changes are noted instead: see pending_interest.h. */
 #define ROUTE_INTEREST_LINES_MAX ((size_t)16 << 20)
 
-/* A message or a line of interest that is longer than we accept. We discard it as it arrives: otherwise one account could
- * close the route of all. */
+/* A message or a line of interest that is longer than we accept. We discard it as it arrives: otherwise one account
+ * could close the route of all. */
 #define ROUTE_SKIPPED_BYTES_MAX ((size_t)1 << 30)
 
 struct skipped_operation {
@@ -129,8 +130,8 @@ static inline struct route *route_of(struct peer *p)
 /* Whether the other side is natter, by the version in its INFO. */
 bool route_is_natter(const struct route *route);
 
-/* Whether the other side reads and writes the cluster of the leaf nodes that interest and messages come from. nats-servers before 2.10
- * do so only with messages: they mix up interest with and without this origin. */
+/* Whether the other side reads and writes the cluster of the leaf nodes that interest and messages come from.
+ * nats-servers before 2.10 do so only with messages: they mix up interest with and without this origin. */
 static inline bool route_reads_origins(const struct route *route)
 {
     return route->info.lnoc;
@@ -172,7 +173,8 @@ bool route_set_interest(struct route *route, struct account *account,
  * now. The other node must then announce it again. Returns true once for each time. */
 bool route_has_room_again(struct route *route);
 
-/* Counts a message or a line of interest that has arrived, and is ignored because it exceeds the limits. <account> may be NULL. */
+/* Counts a message or a line of interest that has arrived, and is ignored because it exceeds the limits. <account> may
+ * be NULL. */
 void route_count_oversized(struct route *route, enum status why, bool is_message,
                            struct account *account);
 

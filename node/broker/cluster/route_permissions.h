@@ -1,8 +1,8 @@
 /* route_permissions: the subjects that may pass between this node and others (cluster.permissions).
  *
  * A pattern may match both allowed and denied subjects. Its interest is then announced as it is, and each message is
- * checked. Other natter nodes learn from INFO which subjects this node does not import, so they choose another member of a
- * queue group. The system account is not restricted.
+ * checked. Other natter nodes learn from INFO which subjects this node does not import, so they choose another member
+ * of a queue group. The system account is not restricted.
  *
  * Threads   any. Reads only constant data in the options, and allocates nothing.
  * Costs     a branch without cluster.permissions. Otherwise a comparison with each entry for every message that

@@ -304,8 +304,8 @@ void route_queue_ping(struct route_queue *queue, struct peer *peer)
     route_queue_answer_pings(queue, peer);
 }
 
-/* Sends the next interest and messages of one account. Interest that came after a PING does not delay the PONG. False when out of
- * memory. */
+/* Sends the next interest and messages of one account. Interest that came after a PING does not delay the PONG. False
+ * when out of memory. */
 static bool move_quantum(struct route_queue *queue, struct peer *peer,
                          struct account_queue *waiting)
 {

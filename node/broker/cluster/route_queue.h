@@ -1,28 +1,29 @@
 /* route_queue: shares the connection to another node fairly between accounts.
  *
- * All messages to another node travel over one connection, with the lines about interest. While its outbox holds less than
- * ROUTE_READY_BYTES, they are appended there. Beyond that they wait in a queue for each account, and the accounts take turns. So an
- * account that sends more than the connection can carry delays its own messages, but hardly those of others.
+ * All messages to another node travel over one connection, with the lines about interest. While its outbox holds less
+ * than ROUTE_READY_BYTES, they are appended there. Beyond that they wait in a queue for each account, and the accounts
+ * take turns. So an account that sends more than the connection can carry delays its own messages, but hardly those of
+ * others.
  *
  *     message or RS+ --> outbox                               (little is waiting)
  *                    --> queue of its account --> outbox      (ROUTE_QUANTUM_BYTES in each turn)
  *
- * Messages of one account stay in order. Its interest goes before them: the reply to a message may come at once, and the other node must
- * know who receives it. pending_interest.h explains how changes of interest wait.
+ * Messages of one account stay in order. Its interest goes before them: the reply to a message may come at once, and
+ * the other node must know who receives it. pending_interest.h explains how changes of interest wait.
  *
- * Other protocol lines do not wait here, so they may overtake messages. Only PING and PONG must follow the messages before them: a
- * node that stops learns by them that everything has arrived.
+ * Other protocol lines do not wait here, so they may overtake messages. Only PING and PONG must follow the messages
+ * before them: a node that stops learns by them that everything has arrived.
  *
  * An account that changes its interest faster than the other node reads holds up its own messages.
  *
- * If there is no room for a message, the account with the longest queue loses its oldest messages; if that account has sent it, this one is lost. So an account that sends
- * little loses nothing, however many others fill the queue.
+ * If there is no room for a message, the account with the longest queue loses its oldest messages; if that account has
+ * sent it, this one is lost. So an account that sends little loses nothing, however many others fill the queue.
  *
  * Owns      the waiting messages and interest.
  * Threads   the home shard's.
  * Memory    one allocation for each account that has to wait. route_queue_make_room() limits the bytes.
- * Cost      constant for each message. A PING costs a visit to each account that waits, but only if the one before it has been
- *           answered. */
+ * Cost      constant for each message. A PING costs a visit to each account that waits, but only if the one before it
+ *           has been answered. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_ROUTE_QUEUE_H
 #define NATTER_NODE_BROKER_CLUSTER_ROUTE_QUEUE_H
 
@@ -56,8 +57,8 @@ struct route_queue {
     uint32_t pongs_behind; /* for PINGs that have arrived since: see route_queue_ping() */
 };
 
-/* Returns where to append a message of <account>: the outbox of <peer>, or the account's queue. When out of memory, it is the
- * outbox. Call route_queue_added() afterwards. */
+/* Returns where to append a message of <account>: the outbox of <peer>, or the account's queue. When out of memory, it
+ * is the outbox. Call route_queue_added() afterwards. */
 struct outbox *route_queue_outbox(struct route_queue *queue, struct peer *peer,
                                   const struct account *account);
 
@@ -72,11 +73,11 @@ bool route_queue_has_mark(const struct route_queue *queue, const struct account 
 void route_queue_added(struct route_queue *queue, const struct peer *peer, struct outbox *outbox,
                        size_t bytes);
 
-/* Whether <bytes> more may be appended to <outbox>, if all messages together may have <max> bytes. Moves the oldest messages of
- * other accounts to <dropped> if they use more. A single message may be larger than <max> if little waits.
+/* Whether <bytes> more may be appended to <outbox>, if all messages together may have <max> bytes. Moves the oldest
+ * messages of other accounts to <dropped> if they use more. A single message may be larger than <max> if little waits.
  *
- * Messages that wait have at least ROUTE_SHARE_BYTES, or an eighth of <max> if that is less, even if one large message fills the
- * outbox. */
+ * Messages that wait have at least ROUTE_SHARE_BYTES, or an eighth of <max> if that is less, even if one large message
+ * fills the outbox. */
 #define ROUTE_SHARE_BYTES ((size_t)8 << 20)
 bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
                            const struct outbox *outbox, size_t bytes, size_t max,
@@ -86,8 +87,8 @@ bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
 bool route_queue_takes_lines(const struct route_queue *queue, const struct peer *peer,
                              const struct account *account, size_t max);
 
-/* Appends whole lines about the interest of <account>, after those that wait. They are in the shard's writer. False when out of
- * memory. */
+/* Appends whole lines about the interest of <account>, after those that wait. They are in the shard's writer. False
+ * when out of memory. */
 bool route_queue_add_interest(struct route_queue *queue, struct peer *peer,
                               const struct account *account, struct bytes lines);
 
@@ -98,12 +99,12 @@ bool route_queue_note_interest(struct route_queue *queue, const struct account *
 /* Turns all changes noted so far into lines. False when out of memory. */
 bool route_queue_write_interest(struct route_queue *queue, const struct peer *peer);
 
-/* Moves messages and interest to the peer's outbox: until it has ROUTE_READY_BYTES, or all. REFILL_LAST discards the interest. Closes the
- * peer when out of memory. */
+/* Moves messages and interest to the peer's outbox: until it has ROUTE_READY_BYTES, or all. REFILL_LAST discards the
+ * interest. Closes the peer when out of memory. */
 void route_queue_refill(struct route_queue *queue, struct peer *peer, enum refill how);
 
-/* Answers a PING when all messages that wait now have been moved to the outbox. Call route_queue_answer_pings() after each
- * refill. */
+/* Answers a PING when all messages that wait now have been moved to the outbox. Call route_queue_answer_pings() after
+ * each refill. */
 void route_queue_ping(struct route_queue *queue, struct peer *peer);
 void route_queue_answer_pings(struct route_queue *queue, struct peer *peer);
 

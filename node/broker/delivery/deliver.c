@@ -185,7 +185,8 @@ static void store_batch(struct shard *shard)
     if (!tracing_note_node(shard) || d->stored_subject.len > 0)
         return;
     last_values_put(d->account, &value, shard->now_ns, &d->number);
-    /* A client on another shard may have subscribed since the plan was found, and read the store before this message. */
+    /* A client on another shard may have subscribed since the plan was found, and read the store before this
+     * message. */
     if (!plan_is_current(d->plan)) {
         d->plan->plain_shards |=
             atomic_load(&shard->broker->used_shards) & ~(UINT64_C(1) << shard->index);
@@ -265,8 +266,9 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
     return reached;
 }
 
-/* Handles a plan with <is_special>: stores the batch, and delivers it to the plain subscriptions if it may have to wait there. Returns the
- * number of receivers, and sets *is_delivered in that case. Not inlined, to keep deliver_batch() small. */
+/* Handles a plan with <is_special>: stores the batch, and delivers it to the plain subscriptions if it may have to wait
+ * there. Returns the number of receivers, and sets *is_delivered in that case. Not inlined, to keep deliver_batch()
+ * small. */
 __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, bool *is_delivered)
 {
     struct delivery *d = shard->delivery;
@@ -322,22 +324,24 @@ static uint32_t find_remote(const struct plan *p, const struct plan_queue *q, ui
     return at;
 }
 
-/* Whether members on other nodes may receive the batch. queue_reroute() sends on what has already been refused elsewhere: then the order
- * of the nodes matters. */
+/* Whether members on other nodes may receive the batch. queue_reroute() sends on what has already been refused
+ * elsewhere: then the order of the nodes matters. */
 static bool may_go_to_nodes(const struct delivery *d)
 {
     return d->scope == DELIVER_TO_ALL ||
            (d->scope == DELIVER_FROM_LEAF && (d->refused_by & REFUSED_BY_NODE) == 0);
 }
 
-/* Whether choose_leaf_member() has to choose among members at this distance: the cluster that the message comes from may have some. */
+/* Whether choose_leaf_member() has to choose among members at this distance: the cluster that the message comes from
+ * may have some. */
 static bool may_include_sender(const struct delivery *d, unsigned tier)
 {
     return tier == PLAN_LEAF_TIER && (d->scope != DELIVER_TO_ALL || d->leaf_origin != 0);
 }
 
 /* Counts the members on other shards and nodes that may receive the batch. Messages from another
- * node or from a hub do not go to another node. For messages from a leaf node, choose_leaf_member() chooses among the others. */
+ * node or from a hub do not go to another node. For messages from a leaf node, choose_leaf_member() chooses among the
+ * others. */
 static uint32_t remote_weight(const struct delivery *d, const struct plan_queue *q)
 {
     if (may_go_to_nodes(d) && !may_include_sender(d, q->tier))
@@ -345,8 +349,8 @@ static uint32_t remote_weight(const struct delivery *d, const struct plan_queue 
     return delivery_names_queues(d->scope) ? q->shard_weight : 0;
 }
 
-/* Whether members behind a leaf node or hub may receive a message from another server: not the cluster that it comes from. Only messages
- * from a leaf node may go to another node. */
+/* Whether members behind a leaf node or hub may receive a message from another server: not the cluster that it comes
+ * from. Only messages from a leaf node may go to another node. */
 static bool may_take(struct shard *shard, const struct plan_remote *remote)
 {
     const struct delivery *d = shard->delivery;
@@ -359,8 +363,8 @@ static bool may_take(struct shard *shard, const struct plan_remote *remote)
     return may_go_to_nodes(d) && remote->origin != d->leaf_origin;
 }
 
-/* Chooses a member behind a leaf node or hub, for a message from another server. Returns an index as choose_queue_member() does. These
- * connections, and those to other servers, belong to the same shard. */
+/* Chooses a member behind a leaf node or hub, for a message from another server. Returns an index as
+ * choose_queue_member() does. These connections, and those to other servers, belong to the same shard. */
 static uint32_t choose_leaf_member(struct shard *shard, const struct plan_queue *q)
 {
     uint32_t chosen = UINT32_MAX;
@@ -530,8 +534,8 @@ static bool is_on_route(const struct plan *p, const struct plan_queue *q, uint32
     return member >= q->local_count && p->remotes[q->remote_at + member - q->local_count].is_route;
 }
 
-/* Whether other nodes may get messages that no member here can receive. A hub has sent a mapped message to each node of this cluster:
- * there would be a copy for each. */
+/* Whether other nodes may get messages that no member here can receive. A hub has sent a mapped message to each node of
+ * this cluster: there would be a copy for each. */
 static bool may_reroute(const struct delivery *d)
 {
     return d->scope != DELIVER_TO_ALL && !(d->scope == DELIVER_FROM_HUB && d->is_mapped);

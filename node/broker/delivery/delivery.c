@@ -225,8 +225,8 @@ static void note_account(struct shard *shard, const struct account *account)
         flows_note(&shard->ready, FLOW_ACCOUNTS + account->index, shard->now_ns);
 }
 
-/* Delivers the current batch and starts one for <subject>. False when out of memory: the first message is lost. Inlined: clients that use many subjects begin one
- * with each message. */
+/* Delivers the current batch and starts one for <subject>. False when out of memory: the first message is lost.
+ * Inlined: clients that use many subjects begin one with each message. */
 __attribute__((always_inline)) static inline bool begin_batch(struct shard *shard,
                                                               const struct publisher *from,
                                                               struct bytes subject,
@@ -264,8 +264,8 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     return true;
 }
 
-/* To compare the receivers of two subjects takes a third of the time of a message. If that was in vain so often, do it only once for as
- * many subjects. */
+/* To compare the receivers of two subjects takes a third of the time of a message. If that was in vain so often, do it
+ * only once for as many subjects. */
 #define MISFITS_MAX 8
 
 static bool fits_plan(struct delivery *d, struct client *c, struct bytes subject)
@@ -280,8 +280,8 @@ static bool fits_plan(struct delivery *d, struct client *c, struct bytes subject
     return false;
 }
 
-/* Goes on with the current batch if the next message has another subject but the same receivers. Messages are then rendered with the
- * subject that precedes their tails, so a mapped subject begins a new batch. */
+/* Goes on with the current batch if the next message has another subject but the same receivers. Messages are then
+ * rendered with the subject that precedes their tails, so a mapped subject begins a new batch. */
 static inline bool continue_batch(struct client *c, const struct event *e)
 {
     struct delivery *d = c->peer.shard->delivery;
@@ -438,8 +438,8 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
     return d->batch.count < d->batch_limit || flush_full_batch(d);
 }
 
-/* Asks the other node to throttle the account, too: once each time. Otherwise it would go on sending messages that are dropped
- * here. */
+/* Asks the other node to throttle the account, too: once each time. Otherwise it would go on sending messages that are
+ * dropped here. */
 static void ask_to_throttle(struct route *route, struct account *account, uint64_t throttled_ns)
 {
     struct shard *shard = route->peer.shard;
@@ -458,8 +458,8 @@ static void ask_to_throttle(struct route *route, struct account *account, uint64
     }
 }
 
-/* Whether a message from another node has to be dropped: the account is still throttled, and the message would cause more
- * heavy work, or there have been too many of them in this input to find out. May deliver the current batch. */
+/* Whether a message from another node has to be dropped: the account is still throttled, and the message would cause
+ * more heavy work, or there have been too many of them in this input to find out. May deliver the current batch. */
 static bool is_too_much_work(struct route *route, struct account *account, struct bytes subject,
                              struct bytes origins)
 {
@@ -479,8 +479,8 @@ static bool is_too_much_work(struct route *route, struct account *account, struc
     return true;
 }
 
-/* Begins a batch with a message from another node. False if there is nothing left to do for the message. Not inlined, to keep
- * delivery_publish_routed() small. */
+/* Begins a batch with a message from another node. False if there is nothing left to do for the message. Not inlined,
+ * to keep delivery_publish_routed() small. */
 __attribute__((noinline)) static bool
 begin_routed_batch(const struct publisher *from, const struct event *m, struct block *holder)
 {

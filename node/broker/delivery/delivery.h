@@ -1,8 +1,8 @@
 /* delivery: from a publish to the outboxes.
  *
- * Consecutive messages to the same subject, or to subjects with the same receivers, form a batch. A batch has one plan (plan.h), which lists the
- * receivers. It is rendered once for each group of subscribers that receives the same bytes, and becomes one
- * slice in each outbox. Any other operation delivers the batch first, and so does the end of the input.
+ * Consecutive messages to the same subject, or to subjects with the same receivers, form a batch. A batch has one plan
+ * (plan.h), which lists the receivers. It is rendered once for each group of subscribers that receives the same bytes,
+ * and becomes one slice in each outbox. Any other operation delivers the batch first, and so does the end of the input.
  * So clients see the same as if each message were delivered at once.
  *
  *     delivery_begin(subject)   starts a batch: finds the plan
@@ -91,9 +91,11 @@ struct delivery {
     struct client_ref client_ref; /* the publisher, as other shards know it */
     bool is_from_other_account; /* the client published in another account: see service_import.h */
     struct bytes origins;       /* accounts the messages came through: see service_import.h */
-    /* the subject that clients see instead of the plan's, for messages of a JetStream consumer (jetstream.h); empty: none */
+    /* the subject that clients see instead of the plan's, for messages of a JetStream consumer (jetstream.h); empty:
+     * none */
     struct bytes stored_subject;
-    /* the cluster of leaf nodes that the messages come from, and its number (interest_origin()); empty and 0: none, or a hub */
+    /* the cluster of leaf nodes that the messages come from, and its number (interest_origin()); empty and 0: none, or
+     * a hub */
     struct bytes leaf_cluster;
     uint64_t leaf_origin;
     bool is_mapped; /* see struct publisher */
@@ -139,7 +141,8 @@ struct delivery {
     char *names; /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
 };
 
-/* Calls shard_init() with these arguments, and creates shard->delivery. False when out of memory; then do not call delivery_fini(). */
+/* Calls shard_init() with these arguments, and creates shard->delivery. False when out of memory; then do not call
+ * delivery_fini(). */
 bool delivery_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,
                    uint64_t seed);
 void delivery_fini(struct shard *shard); /* after every peer has been freed */
@@ -166,8 +169,8 @@ struct publisher {
     struct bytes queues;         /* as in struct delivery */
     struct bytes stored_subject; /* as in struct delivery */
     struct bytes leaf_cluster;   /* as in struct delivery */
-    /* Another server has sent it to a subject that this account maps, or imports as a service. So it could not name the queue groups
-     * there: all receive it. */
+    /* Another server has sent it to a subject that this account maps, or imports as a service. So it could not name the
+     * queue groups there: all receive it. */
     bool is_mapped;
 
     /* for a message that passes through several accounts: see service_import.h */
@@ -190,7 +193,8 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending)
         d->least_pending = pending;
 }
 
-/* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is about, or NULL. */
+/* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is
+ * about, or NULL. */
 void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const struct peer *p);
 
 /* Adds work to the budget of the current input, and charges it to the account if it is heavy. */
@@ -218,9 +222,9 @@ static inline bool delivery_has_batch_for(const struct delivery *d, struct bytes
     return d->plan != NULL && bytes_equal(d->subject, subject);
 }
 
-/* Prepares for a client's messages to another subject: delivers the current batch and starts another one, unless both subjects
- * have the same receivers. <event> is the first message, and <holder> the block that contains the messages, or NULL. False when out of
- * memory. */
+/* Prepares for a client's messages to another subject: delivers the current batch and starts another one, unless both
+ * subjects have the same receivers. <event> is the first message, and <holder> the block that contains the messages, or
+ * NULL. False when out of memory. */
 bool delivery_begin(struct client *from, const struct event *event, struct block *holder);
 
 /* Adds a client's message to the current batch. Views in <event> must stay valid until the batch is
@@ -228,16 +232,18 @@ bool delivery_begin(struct client *from, const struct event *event, struct block
  * when out of memory. */
 bool delivery_publish(struct client *from, const struct event *event, struct block *holder);
 
-/* The same for a message from another node, a leaf node or a hub; starts a new batch if needed. <scope> names its kind, or is
- * DELIVER_REROUTED for a message from another node that must not be delivered here. */
+/* The same for a message from another node, a leaf node or a hub; starts a new batch if needed. <scope> names its kind,
+ * or is DELIVER_REROUTED for a message from another node that must not be delivered here. */
 void delivery_publish_routed(struct peer *from, struct account *account, enum delivery_scope scope,
                              const struct route_event *event, struct block *holder);
 
-/* Counts a message from another server as lost, instead of publishing it. If it asks for a trace, that gives the reason. */
+/* Counts a message from another server as lost, instead of publishing it. If it asks for a trace, that gives the
+ * reason. */
 void delivery_refuse_routed(struct peer *from, struct account *account, enum loss reason,
                             const struct event *message);
 
-/* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it. Returns true. */
+/* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it.
+ * Returns true. */
 bool delivery_publish_alone(struct client *from, const struct event *event, struct block *holder);
 
 /* Delivers a message of the node itself. It does not slow down any publisher, and is no request to another account. */

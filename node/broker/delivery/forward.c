@@ -40,9 +40,9 @@ static size_t rendered_bytes(const struct batch *batch)
     return bytes;
 }
 
-/* Returns the account whose turn the messages wait for. Requests to the system account, such as those for streams, wait for the turn of
- * their client's account, or one account could delay the requests of all. But the other node must learn before them where to send the
- * responses. */
+/* Returns the account whose turn the messages wait for. Requests to the system account, such as those for streams, wait
+ * for the turn of their client's account, or one account could delay the requests of all. But the other node must learn
+ * before them where to send the responses. */
 static const struct account *waiting_account(const struct shard *shard, const struct route *route)
 {
     const struct delivery *d = shard->delivery;
@@ -321,7 +321,8 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     shard_messages_send(shard, &batch);
 }
 
-/* Returns the first of the plan's plain routes that may receive the batch. Leaf nodes and hubs follow the other nodes. */
+/* Returns the first of the plan's plain routes that may receive the batch. Leaf nodes and hubs follow the other
+ * nodes. */
 static uint32_t first_plain_route(const struct delivery *d)
 {
     bool skips_nodes = (d->scope == DELIVER_ROUTED || d->scope == DELIVER_FROM_HUB) &&
@@ -393,8 +394,8 @@ static size_t queue_names_max(const struct delivery *d)
 }
 
 /* Writes the names of as many groups as fit into one message, and removes these groups from
- * <queues>. With <needs_name>, writes the first name even if the line gets too long: then append_to_routes() counts the message as
- * dropped. */
+ * <queues>. With <needs_name>, writes the first name even if the line gets too long: then append_to_routes() counts the
+ * message as dropped. */
 static struct bytes write_queue_names(struct delivery *d, struct queue_set *queues, bool needs_name)
 {
     size_t max = queues->count > 0 ? queue_names_max(d) : 0;

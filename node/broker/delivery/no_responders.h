@@ -53,7 +53,8 @@ void no_responders_expect(struct client *c, struct bytes reply, uint32_t reports
 void no_responders_reported(struct shard *shard, const struct client_ref *client_ref,
                             struct bytes reply);
 
-/* Returns a subscription of the client without a queue group that matches <reply>. NULL if there is none, or the client is closing. */
+/* Returns a subscription of the client without a queue group that matches <reply>. NULL if there is none, or the client
+ * is closing. */
 struct subscription *no_responders_find_inbox(struct client *c, struct bytes reply);
 
 #endif

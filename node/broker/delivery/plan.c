@@ -485,8 +485,8 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
     return i;
 }
 
-/* If clients receive very many copies of each message, one message is much work. A client is recognized by one bit, so the
- * number of clients is an estimate. */
+/* If clients receive very many copies of each message, one message is much work. A client is recognized by one bit, so
+ * the number of clients is an estimate. */
 static void note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count)
 {
     uint64_t seen[COPIES_SEEN_BITS / 64] = {0};

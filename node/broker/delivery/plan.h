@@ -32,7 +32,8 @@ struct shard;
 struct slow_rule;
 struct subscription;
 
-/* The distance of queue members behind leaf nodes and hubs. They are further away than all nodes of the cluster: see queue_affinity. */
+/* The distance of queue members behind leaf nodes and hubs. They are further away than all nodes of the cluster: see
+ * queue_affinity. */
 #define PLAN_LEAF_TIER 3
 
 #define PLAN_CACHE_SLOTS 4096 /* a power of two */
@@ -95,7 +96,8 @@ struct plan_remote {
 /* Another node with interest, or a leaf node or hub. */
 struct plan_route {
     uint64_t cid;
-    /* The node has plain subscriptions only behind leaf nodes of this cluster, which needs no messages of its own. 0: others, too. */
+    /* The node has plain subscriptions only behind leaf nodes of this cluster, which needs no messages of its own. 0:
+     * others, too. */
     uint64_t origin;
 };
 
@@ -199,8 +201,8 @@ struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 /* Whether the plan is still up to date. */
 bool plan_is_current(const struct plan *plan);
 
-/* Whether <plan>, which plan_find() returned last, has the right receivers for a client's messages to <subject>, too. False also if that
- * would take long to find out. */
+/* Whether <plan>, which plan_find() returned last, has the right receivers for a client's messages to <subject>, too.
+ * False also if that would take long to find out. */
 bool plan_fits(const struct plan *plan, struct shard *shard, struct account *account,
                struct bytes subject);
 

@@ -142,9 +142,9 @@ struct leaf_search {
     bool has_client;    /* a client here belongs to the group, but cannot receive the message */
 };
 
-/* How well the message goes there; 0: it must not. natter delivers it only to the queue group, so it may go to a hub even from another
- * node of this cluster, and as a last resort back to the cluster that it comes from. It returns to its sender only once: the repeated name
- * shows that it has been there. */
+/* How well the message goes there; 0: it must not. natter delivers it only to the queue group, so it may go to a hub
+ * even from another node of this cluster, and as a last resort back to the cluster that it comes from. It returns to
+ * its sender only once: the repeated name shows that it has been there. */
 static int rank_of(const struct leaf_search *search, const struct leaf *leaf)
 {
     const struct delivery *d = search->delivery;
@@ -179,8 +179,9 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
     return true;
 }
 
-/* Returns a leaf node or hub with members of the group, or NULL. *<is_sender>: it is the one that the message came from. A message returns to where it came from only if this node has told the
- * other side that it has no members any more, so this ends. */
+/* Returns a leaf node or hub with members of the group, or NULL. *<is_sender>: it is the one that the message came
+ * from. A message returns to where it came from only if this node has told the other side that it has no members any
+ * more, so this ends. */
 static struct leaf *choose_leaf(struct shard *shard, struct bytes queue, bool *is_sender)
 {
     struct delivery *d = shard->delivery;
@@ -270,7 +271,8 @@ static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t f
     return batch.count;
 }
 
-/* Counts a chain of messages as lost. A mapped message goes to all groups, also to those whose only members are where it comes from. */
+/* Counts a chain of messages as lost. A mapped message goes to all groups, also to those whose only members are where
+ * it comes from. */
 static void lose_chain(struct shard *shard, enum loss reason, uint16_t first)
 {
     const struct delivery *d = shard->delivery;

@@ -12,8 +12,9 @@
  * first one, and from there only to later ones. nats-servers do not know the repeated name and may send the
  * message back, so they get it only from nodes without any matching member.
  *
- * If no other node has members, the message goes to a leaf node or hub that has, or back to the one that sent it. Clusters have no
- * such order. So the name is repeated once more for each leaf connection, and the message crosses at most QUEUE_REROUTE_CROSSINGS_MAX.
+ * If no other node has members, the message goes to a leaf node or hub that has, or back to the one that sent it.
+ * Clusters have no such order. So the name is repeated once more for each leaf connection, and the message crosses at
+ * most QUEUE_REROUTE_CROSSINGS_MAX.
  *
  * Threads   the shard's. Only the home shard knows the other nodes; other shards hand it the messages.
  * Costs     a search of the account's interest for each message. */
@@ -42,7 +43,8 @@ unsigned queue_reroute_read_mark(struct bytes queues);
 /* Whether the batch may cross another leaf connection. */
 bool queue_reroute_may_cross(const struct delivery *d);
 
-/* d->names begins with a name and a blank, <len> bytes together. Repeats them as <to> needs it, and returns all. Empty: too long. */
+/* d->names begins with a name and a blank, <len> bytes together. Repeats them as <to> needs it, and returns all. Empty:
+ * too long. */
 struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct peer *to);
 
 /* Sends on the whole batch, for each group in d->queues. */

@@ -30,8 +30,8 @@ static const struct import_list *services_of(const struct account *account)
     return imports == NULL ? NULL : &imports->of[IMPORT_SERVICE];
 }
 
-/* Whether a request to <subject> goes to this service. The system account does not answer all JetStream requests: those would wait
- * there in vain. */
+/* Whether a request to <subject> goes to this service. The system account does not answer all JetStream requests: those
+ * would wait there in vain. */
 static bool is_for_service(const struct import *import, struct bytes subject)
 {
     return subject_matches(subject_transform_source(import->outward), subject) &&
@@ -170,8 +170,8 @@ struct service_target {
 };
 
 /* Writes the request as the exporting account sees it. *held refers to the block that contains
- * it. False if that fails. Nothing leaves without the description of its client: nats-server takes such a request for one of the
- * system account, which may do anything. */
+ * it. False if that fails. Nothing leaves without the description of its client: nats-server takes such a request for
+ * one of the system account, which may do anything. */
 static bool write_request(struct shard *shard, const struct publisher *from, const struct event *e,
                           const struct service_target *target, struct event *out,
                           struct block **held)
@@ -206,8 +206,8 @@ static bool write_request(struct shard *shard, const struct publisher *from, con
     return text != NULL;
 }
 
-/* Sends the request to the exporting account. A hub has sent it to each node of this cluster, so each serves only its own clients and leaf
- * nodes. The system account is different: only some servers answer there. */
+/* Sends the request to the exporting account. A hub has sent it to each node of this cluster, so each serves only its
+ * own clients and leaf nodes. The system account is different: only some servers answer there. */
 static uint32_t send_request(struct shard *shard, const struct publisher *from,
                              const struct event *e, const struct service_target *target)
 {
@@ -296,7 +296,8 @@ static enum loss find_service(struct shard *shard, const struct import *import,
     return apply_exporter_mappings(shard, target, text) ? LOSS_NONE : LOSS_MAPPING;
 }
 
-/* Whether nats-servers would take the request for one of the system account: without headers they do not see where it comes from. */
+/* Whether nats-servers would take the request for one of the system account: without headers they do not see where it
+ * comes from. */
 static bool is_for_operators(const struct shard *shard, const struct service_target *target)
 {
     return target->account == &shard->broker->system &&
@@ -304,7 +305,8 @@ static bool is_for_operators(const struct shard *shard, const struct service_tar
            (shard->options->no_header_support || jetstream_is_for_operators(target->subject));
 }
 
-/* Whether a leaf node or hub must not publish to <subject>. As for clients, only "deny" counts: responses may go to any other subject. */
+/* Whether a leaf node or hub must not publish to <subject>. As for clients, only "deny" counts: responses may go to any
+ * other subject. */
 static bool is_denied_to_leaf(const struct leaf *leaf, struct bytes subject)
 {
     struct leaf_permissions denied = {.denied = leaf->sends.denied};
@@ -348,8 +350,8 @@ static bool reject_reply(const struct publisher *from, struct bytes reply)
     return true;
 }
 
-/* Every account imports requests about itself from the system account. All nodes may respond. The work that this causes there is
- * charged to the account. */
+/* Every account imports requests about itself from the system account. All nodes may respond. The work that this causes
+ * there is charged to the account. */
 static uint32_t request_about_account(struct shard *shard, const struct publisher *from,
                                       const struct event *e)
 {
@@ -431,8 +433,8 @@ static uint32_t forward_request(struct shard *shard, const struct publisher *fro
 /* --- responses -------------------------------------------------------------------------------- */
 
 /* Publishes a response in the account of its request. If the response has a reply subject
- * itself, that becomes a request in the other direction. Only that of a stored message stays as it is: clients read the message's
- * number from it. */
+ * itself, that becomes a request in the other direction. Only that of a stored message stays as it is: clients read the
+ * message's number from it. */
 static uint32_t publish_response(struct shard *shard, const struct publisher *from,
                                  const struct event *e, const struct service_reply *return_path)
 {

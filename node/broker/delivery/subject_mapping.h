@@ -23,7 +23,8 @@ struct shard;
 const struct mapped *subject_mapping_apply(struct shard *shard, const struct mappings *mappings,
                                            struct bytes subject);
 
-/* The same for a request to a service, by the exporter's mappings, and for unrouted.h. Writes to <out> and does not cache. */
+/* The same for a request to a service, by the exporter's mappings, and for unrouted.h. Writes to <out> and does not
+ * cache. */
 struct mapped subject_mapping_apply_once(struct shard *shard, const struct mappings *mappings,
                                          struct bytes subject, char out[TRANSFORM_RESULT_MAX]);
 

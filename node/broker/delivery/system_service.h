@@ -4,8 +4,8 @@
  *                             go to the home shard (system_account/system_requests.h)
  *     in every account        $SYS.REQ.USER.INFO is answered by the shard of the client
  *                             and so is $SYS.REQ.LAST_VALUE (client/replay.h)
- *     in all other accounts   $SYS.REQ.SERVER.PING.CONNZ, $SYS.REQ.ACCOUNT.PING.CONNZ and .STATZ become requests about this
- *                             account only, in the system account: $SYS.REQ.ACCOUNT.SHOP.CONNZ
+ *     in all other accounts   $SYS.REQ.SERVER.PING.CONNZ, $SYS.REQ.ACCOUNT.PING.CONNZ and .STATZ become requests about
+ *                             this account only, in the system account: $SYS.REQ.ACCOUNT.SHOP.CONNZ
  *
  * There are no subscriptions for them: plans note that a subject is one of these.
  *
@@ -36,15 +36,18 @@ enum system_service {
 enum system_service system_service_find(const struct broker *broker, const struct account *account,
                                         struct bytes subject);
 
-/* Passes on a message to the node. Returns 1, or 0 if there is no such request. Does nothing on other shards than the home. */
+/* Passes on a message to the node. Returns 1, or 0 if there is no such request. Does nothing on other shards than the
+ * home. */
 uint32_t system_service_receive(struct shard *shard, const struct publisher *from,
                                 const struct event *event);
 
-/* Sends the client a description of its user. Returns 1, or 0 if the request does not come from a client of this shard. */
+/* Sends the client a description of its user. Returns 1, or 0 if the request does not come from a client of this
+ * shard. */
 uint32_t system_service_describe_user(struct shard *shard, const struct publisher *from,
                                       const struct event *event);
 
-/* Answers a request for last values. Returns 1, or 0 if it does not come from a client of this shard. Only that client gets the answers. */
+/* Answers a request for last values. Returns 1, or 0 if it does not come from a client of this shard. Only that client
+ * gets the answers. */
 uint32_t system_service_send_values(struct shard *shard, const struct publisher *from,
                                     const struct event *event);
 

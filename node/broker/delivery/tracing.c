@@ -19,13 +19,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Estimated work, in nanoseconds: for an event, and for each of its entries and bytes. An event always counts as heavy: a route has no
- * other way to slow down the account. */
+/* Estimated work, in nanoseconds: for an event, and for each of its entries and bytes. An event always counts as heavy:
+ * a route has no other way to slow down the account. */
 #define WORK_NS_AN_EVENT WORK_HEAVY_NS
 #define WORK_NS_AN_ENTRY UINT64_C(1000)
 #define WORK_NS_AN_EVENT_BYTE UINT64_C(10)
 
-/* The most work for the copies of one message that have a hop. Untraced messages share their bytes among all receivers. */
+/* The most work for the copies of one message that have a hop. Untraced messages share their bytes among all
+ * receivers. */
 #define COPIES_WORK_MAX_NS (5 * (uint64_t)CLOCK_NS_A_MS)
 
 /* How long events of other servers can return from another account. */
@@ -101,7 +102,8 @@ static struct bytes headers_of(const struct event *e)
     return bytes_of(e->payload.data, e->header_len);
 }
 
-/* Replaces the payload of *<e> by a copy with this destination and hop. Returns its memory, to be freed; NULL when out of memory. */
+/* Replaces the payload of *<e> by a copy with this destination and hop. Returns its memory, to be freed; NULL when out
+ * of memory. */
 static char *rewrite(struct event *e, struct bytes dest, struct bytes hop)
 {
     struct bytes body = bytes_after(e->payload, e->header_len);
@@ -138,7 +140,8 @@ static const char *find_obstacle(struct peer *from, const struct account *accoun
         return "its destination is not a valid subject";
     if (headers->is_ambiguous)
         return "its destination is ambiguous";
-    /* It has not checked its client's permission, nor changed the destination if the message has entered another account. */
+    /* It has not checked its client's permission, nor changed the destination if the message has entered another
+     * account. */
     if (from->type == PEER_ROUTE && !is_tracing_server(from))
         return "it comes from a server that does not trace";
     if (from->type == PEER_LEAF && !leaf_permissions_allow(&leaf_of(from)->sends, headers->dest))
@@ -446,7 +449,8 @@ static void set_message(struct batch *batch, const struct message *m, struct blo
     batch->holder = holder;
 }
 
-/* Gives the message in the batch the header for this hop. Returns memory to free after it is sent. NULL: it stays as it is. */
+/* Gives the message in the batch the header for this hop. Returns memory to free after it is sent. NULL: it stays as it
+ * is. */
 static char *add_hop(struct shard *shard, const struct peer *to, struct bytes hop)
 {
     struct delivery *d = shard->delivery;
@@ -524,8 +528,8 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
 
 /* --- other accounts --------------------------------------------------------------------------- */
 
-/* Returns a destination in the other account, from which events come back to the one that tracing_begin() has checked. Empty when out of
- * memory. */
+/* Returns a destination in the other account, from which events come back to the one that tracing_begin() has checked.
+ * Empty when out of memory. */
 static struct bytes add_way_back(struct shard *shard, struct account *there,
                                  char out[SERVICE_REPLY_SUBJECT_LEN])
 {

@@ -1,7 +1,8 @@
 /* tracing: follows a message that asks for a trace (lib/nats/trace_headers.h), and reports what happens to it.
  *
- * The parsers mark such a message as EVENT_TRACED. It is delivered alone, by the same code as any other, while shard->trace is set. That
- * code calls the functions here, which add entries to the trace. Records for other shards take the trace with them.
+ * The parsers mark such a message as EVENT_TRACED. It is delivered alone, by the same code as any other, while
+ * shard->trace is set. That code calls the functions here, which add entries to the trace. Records for other shards
+ * take the trace with them.
  *
  *     tracing_begin()
  *         tracing_note_mapping(), tracing_note_denial()     on its way in
@@ -16,8 +17,8 @@
  * A trace shows nothing of another account, unless its export or import has allow_trace.
  *
  * Threads   the shard's.
- * Cost      Other messages pay one branch for each batch and receiver. A trace is charged to the account: see work_budget.h. While an
- *           account is throttled, its messages from other nodes are not traced. */
+ * Cost      Other messages pay one branch for each batch and receiver. A trace is charged to the account: see
+ *           work_budget.h. While an account is throttled, its messages from other nodes are not traced. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_TRACING_H
 #define NATTER_NODE_BROKER_DELIVERY_TRACING_H
 
@@ -37,8 +38,8 @@ struct publisher;
 struct subscription;
 
 /* Delivers the current batch, and begins to trace *<e>, which <from> has sent in <account>. If it cannot be traced, it
- * loses its destination, so that no other server traces it. False: drop it, since it was not meant to be delivered. Call tracing_end() in any case. A client's
- * permission for the destination is not checked here. */
+ * loses its destination, so that no other server traces it. False: drop it, since it was not meant to be delivered.
+ * Call tracing_end() in any case. A client's permission for the destination is not checked here. */
 bool tracing_begin(struct peer *from, struct account *account, struct event *e);
 
 /* Delivers the current batch, and ends this shard's part of the trace, if there is one. */
@@ -68,8 +69,8 @@ void tracing_note_others(struct shard *shard, const struct publisher *from, stru
 void tracing_note_subscriber(struct shard *shard, const struct subscription *sub,
                              struct bytes subject);
 
-/* Sends the current batch, which is the traced message, to another server by calling <send>: with a number for this hop in its headers.
- * <queues> are the groups that it names. Needs shard->trace, and the home shard. */
+/* Sends the current batch, which is the traced message, to another server by calling <send>: with a number for this hop
+ * in its headers. <queues> are the groups that it names. Needs shard->trace, and the home shard. */
 void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes queues,
                             void (*send)(struct shard *shard, const void *arg), const void *arg);
 
@@ -80,8 +81,8 @@ struct trace_crossing {
     bool allows_trace;    /* the other account does */
 };
 
-/* Calls delivery_publish_at_once() for a message from another account. All such messages must come here: other servers would otherwise
- * send events to the sender's destination, but in this account. */
+/* Calls delivery_publish_at_once() for a message from another account. All such messages must come here: other servers
+ * would otherwise send events to the sender's destination, but in this account. */
 uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing *crossing,
                                 const struct publisher *there, const struct event *e,
                                 struct block *holder);

@@ -2,23 +2,25 @@
  *
  *     client --> leaf node --> hub --> other leaf nodes, nodes and clients of the hub's cluster
  *
- * Either side can be nats-server or natter-node, and a node can be both at once. Each side tells the other which subjects its account is
- * interested in (LS+ and LS-), and sends only messages to these (LMSG). The names of the accounts may differ.
+ * Either side can be nats-server or natter-node, and a node can be both at once. Each side tells the other which
+ * subjects its account is interested in (LS+ and LS-), and sends only messages to these (LMSG). The names of the
+ * accounts may differ.
  *
- * A leaf node's interest counts like that of this node's own clients, so other nodes learn of it. A hub's does not: each node of a
- * cluster has its own connection to the hub. No side learns of interest that came from itself, or from another server of the same
- * cluster, nor receives such messages.
+ * A leaf node's interest counts like that of this node's own clients, so other nodes learn of it. A hub's does not:
+ * each node of a cluster has its own connection to the hub. No side learns of interest that came from itself, or from
+ * another server of the same cluster, nor receives such messages.
  *
- * Rings are found by interest that returns. The loop subject of NATS finds those that return to the same node. A node with a cluster or
- * several hubs also announces a ring subject (INTEREST_RING_PREFIX), which all nodes of its cluster recognize. That one also passes from
- * other nodes and hubs to hubs. nats-servers never learn of it: old ones return such subjects to the cluster that they come from.
+ * Rings are found by interest that returns. The loop subject of NATS finds those that return to the same node. A node
+ * with a cluster or several hubs also announces a ring subject (INTEREST_RING_PREFIX), which all nodes of its cluster
+ * recognize. That one also passes from other nodes and hubs to hubs. nats-servers never learn of it: old ones return
+ * such subjects to the cluster that they come from.
  *
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
  * Threads    The home shard's. <told> is changed by all shards, with the accounts locked for writing.
- * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond ROUTE_PROTOCOL_PENDING_MAX of
- *            changes the connection closes. */
+ * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
+ *            ROUTE_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_H
 
@@ -37,8 +39,8 @@ struct user;
 struct user_key;
 struct verification;
 
-/* "$LDS." and 22 characters. Each account of a server has one, and announces it on all its leaf connections. If it comes back, the
- * connections form a ring. */
+/* "$LDS." and 22 characters. Each account of a server has one, and announces it on all its leaf connections. If it
+ * comes back, the connections form a ring. */
 #define LEAF_LOOP_SUBJECT_LEN 27
 
 struct leaf {
@@ -71,7 +73,8 @@ struct leaf {
     char cluster[SERVER_INFO_NAME_MAX +
                  1]; /* of a leaf node, as other nodes know it; "" for a hub */
     char remote_account[ACCOUNT_NAME_MAX + 1]; /* the account on the other side, as far as known */
-    /* Subjects of messages that the other side accepts, and that it sends. Any shard may read them while the account is locked. */
+    /* Subjects of messages that the other side accepts, and that it sends. Any shard may read them while the account is
+     * locked. */
     struct leaf_permissions accepts;
     struct leaf_permissions sends;
     uint64_t dropped; /* messages */
@@ -101,7 +104,8 @@ struct leaf_callbacks {
     void (*learned)(void *arg, void *dial, const struct server_urls *urls);
     /* Starts TLS on this connection. False: leaf->failure says why not. */
     bool (*encrypt)(void *arg, void *dial, struct peer *peer);
-    /* <peer> is a WebSocket client that has asked for the path of leaf nodes: takes its socket, which becomes a leaf. Any thread. */
+    /* <peer> is a WebSocket client that has asked for the path of leaf nodes: takes its socket, which becomes a leaf.
+     * Any thread. */
     void (*adopt)(void *arg, struct peer *peer);
 };
 
@@ -117,7 +121,8 @@ struct leafnodes {
     _Atomic bool has_changes; /* a leaf has something to learn: see leafnodes_sync() */
 };
 
-/* Addresses of this cluster that a leaf node learns. Each change costs a line for every leaf node, so large clusters name only some. */
+/* Addresses of this cluster that a leaf node learns. Each change costs a line for every leaf node, so large clusters
+ * name only some. */
 #define LEAF_URLS_MAX 16
 
 /* Returns NULL if the peer is none. */
@@ -131,14 +136,15 @@ static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
     return bytes_of_str(leaf->cluster);
 }
 
-/* Whether the other side's interest in <subject> shows that the connections form a ring. Looks at each node of the cluster. */
+/* Whether the other side's interest in <subject> shows that the connections form a ring. Looks at each node of the
+ * cluster. */
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
 
 /* Whether a server of <cluster> is a leaf node of this one, in the account of <hub>. */
 bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster);
 
-/* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf node's cluster, or else
- * names this connection. False when out of memory. */
+/* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
+ * node's cluster, or else names this connection. False when out of memory. */
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster);
 
 /* Sets the other side's interest in a subject. <weight> 0: none.
@@ -156,8 +162,8 @@ void leaf_set_accepted(struct leaf *leaf, struct leaf_permissions *accepts);
 /* The same for what it sends. Tells it of the interest that it accepts now, and withdraws what it accepts no more. */
 void leaf_set_sent(struct leaf *leaf, struct leaf_permissions *sends);
 
-/* Whether the leaf may receive a message that came from <from>, or NULL, and from the cluster of leaf nodes <origin>, or 0. Its
- * permissions are checked by the plan. */
+/* Whether the leaf may receive a message that came from <from>, or NULL, and from the cluster of leaf nodes <origin>,
+ * or 0. Its permissions are checked by the plan. */
 bool leaf_may_receive(const struct leaf *leaf, const struct peer *from, uint64_t origin);
 
 /* Whether there is room for <bytes> of messages. If not, the caller drops them. */
@@ -166,7 +172,8 @@ bool leaf_has_room(struct leaf *leaf, size_t bytes);
 /* Returns the account whose messages the peer sends. NULL: a route, or it has not logged in. */
 struct account *leaf_or_client_account(struct peer *p);
 
-/* Returns how many leaf nodes and hubs are connected, and the traffic of all that ever were. <leafnodes> may be NULL. */
+/* Returns how many leaf nodes and hubs are connected, and the traffic of all that ever were. <leafnodes> may be
+ * NULL. */
 uint32_t leafnodes_count(const struct leafnodes *leafnodes);
 struct shard_stats leafnodes_traffic(const struct leafnodes *leafnodes);
 
@@ -174,13 +181,13 @@ struct shard_stats leafnodes_traffic(const struct leafnodes *leafnodes);
 const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
                                       const struct leaf_remote *remote);
 
-/* Lists where a leaf node at <ip> can connect to this cluster: this node, and those that it has known longest. The strings are valid until
- * a route changes. */
+/* Lists where a leaf node at <ip> can connect to this cluster: this node, and those that it has known longest. The
+ * strings are valid until a route changes. */
 struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const char *ip,
                                        const char *items[LEAF_URLS_MAX]);
 
-/* Sends what the leafs have to learn of their accounts' interest. Call it at the end of a turn, and before a message: the reply may come
- * at once. */
+/* Sends what the leafs have to learn of their accounts' interest. Call it at the end of a turn, and before a message:
+ * the reply may come at once. */
 void leafnodes_sync(struct leafnodes *leafnodes);
 
 void leaf_check(const struct peer *p);

@@ -167,7 +167,8 @@ static inline size_t unchanged_len(const struct form *form, const struct message
                : m->tail_len;
 }
 
-/* Writes the beginning of a stored message: "MSG subject sid reply ", without the stored subject at the end of the reply. */
+/* Writes the beginning of a stored message: "MSG subject sid reply ", without the stored subject at the end of the
+ * reply. */
 static char *put_stored_prefix(char *at, const struct form *form, const struct message *m,
                                bool has_headers)
 {

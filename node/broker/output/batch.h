@@ -66,12 +66,13 @@ struct batch {
  *     RMSG account subject [reply] size          RMSG account subject + reply queues size
  *                                                RMSG account subject | queues size
  *
- * Other nodes receive messages from leaf nodes as "LMSG cluster account subject ", always with two sizes: see <has_origin>. */
+ * Other nodes receive messages from leaf nodes as "LMSG cluster account subject ", always with two sizes: see
+ * <has_origin>. */
 struct form {
     struct bytes prefix;
     size_t sid_len; /* for messages with another subject than the one in <prefix> */
-    /* Bytes at the end of each reply that clients do not receive: "@" and the stored subject (jetstream.h). Then <prefix> has that
-     * subject. 0: none. */
+    /* Bytes at the end of each reply that clients do not receive: "@" and the stored subject (jetstream.h). Then
+     * <prefix> has that subject. 0: none. */
     size_t reply_cut;
     /* Queue groups that the other node must serve, each followed by a space. Empty: none. */
     struct bytes queues;
@@ -112,8 +113,8 @@ struct bytes batch_write_prefix(struct bytes subject, struct bytes sid, char *ou
 size_t batch_tail_room(const struct event *e);
 size_t batch_write_tail(const struct event *e, char *out);
 
-/* Renders the first line of a message for a client into <out>, which needs batch_line_room() bytes. Returns its length. The message must have the
- * subject of its batch. */
+/* Renders the first line of a message for a client into <out>, which needs batch_line_room() bytes. Returns its length.
+ * The message must have the subject of its batch. */
 size_t batch_line_room(const struct form *form, const struct message *m);
 size_t batch_write_line(const struct form *form, const struct message *m, char *out);
 

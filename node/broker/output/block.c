@@ -29,7 +29,8 @@ void block_pool_fini(struct block_pool *pool)
     block_pool_trim(pool);
 }
 
-/* Maps all pages of a new block at once, which is faster than one page fault for each. Optional: failures are ignored. */
+/* Maps all pages of a new block at once, which is faster than one page fault for each. Optional: failures are
+ * ignored. */
 static void populate_pages(struct block *b)
 {
 #ifdef MADV_POPULATE_WRITE

@@ -221,8 +221,9 @@ static bool message_fits(const struct slice *s, size_t room)
     return len <= room;
 }
 
-/* Copies the bytes of <s> behind those of <into>. Returns false if that block has other references or no room. A message joins others
- * only as a whole: outbox_move() stops between slices, so it needs some that end with a message. */
+/* Copies the bytes of <s> behind those of <into>. Returns false if that block has other references or no room. A
+ * message joins others only as a whole: outbox_move() stops between slices, so it needs some that end with a
+ * message. */
 static bool slice_merge(struct slice *into, const struct slice *s)
 {
     size_t end;

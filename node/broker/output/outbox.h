@@ -75,8 +75,8 @@ static inline void outbox_mark(struct outbox *o, uint64_t number)
     o->last->number = (uint32_t)number;
 }
 
-/* Returns how many messages are certainly unwritten: those from the first mark on. <next> is the number that the next message would get.
- * A slice that was written in part has lost its mark. Does not read the messages, so it is quick. */
+/* Returns how many messages are certainly unwritten: those from the first mark on. <next> is the number that the next
+ * message would get. A slice that was written in part has lost its mark. Does not read the messages, so it is quick. */
 uint32_t outbox_unwritten_messages(const struct outbox *o, uint64_t next);
 
 /* Copies <text> into the writer and appends it. Returns false, without a change, if memory runs out. */
@@ -92,8 +92,8 @@ size_t outbox_gather(const struct outbox *o, struct iovec *iov, size_t iov_max, 
 /* Removes the first <n> bytes after they were written. <n> is at most <pending>. */
 void outbox_consume(struct outbox *o, struct slice_pool *slices, size_t n);
 
-/* Moves the first messages of <from> behind those of <to>: at least <n> bytes, if there are as many. Both belong to the same
- * shard. Messages stay whole if <is_end> was set in their last slices. Returns the number of bytes moved. */
+/* Moves the first messages of <from> behind those of <to>: at least <n> bytes, if there are as many. Both belong to the
+ * same shard. Messages stay whole if <is_end> was set in their last slices. Returns the number of bytes moved. */
 size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
 
 /* Call this if the socket did not take everything. Copies small slices out of large blocks, which

@@ -17,10 +17,12 @@ struct outbox_reader {
     char line[OUTBOX_READER_LINE_MAX];
 };
 
-/* Skips the next RMSG, HMSG or LMSG. *<line> is its beginning, valid until the next call. False at the end of the outbox. */
+/* Skips the next RMSG, HMSG or LMSG. *<line> is its beginning, valid until the next call. False at the end of the
+ * outbox. */
 bool outbox_reader_next_message(struct outbox_reader *reader, struct bytes *line);
 
-/* Returns the number at the end of a line that comes in parts: <text> is the next part, <before> the result for the earlier ones. */
+/* Returns the number at the end of a line that comes in parts: <text> is the next part, <before> the result for the
+ * earlier ones. */
 size_t outbox_reader_last_number(size_t before, struct bytes text);
 
 /* Whether a payload follows the line between nodes that begins like this. */

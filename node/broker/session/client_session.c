@@ -270,7 +270,8 @@ __attribute__((noinline)) static bool on_sampled_publish(struct client *c, struc
     return goes_on;
 }
 
-/* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server does. */
+/* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
+ * does. */
 static bool may_trace(struct client *c, const struct event *e)
 {
     struct bytes dest = trace_headers_read(bytes_of(e->payload.data, e->header_len)).dest;
@@ -330,7 +331,8 @@ static enum status apply_connect_options(struct client *c)
     return STATUS_OK;
 }
 
-/* Until a PING measures the round trip time, nats-server takes the time from the start to CONNECT. A TLS handshake makes it too long. */
+/* Until a PING measures the round trip time, nats-server takes the time from the start to CONNECT. A TLS handshake
+ * makes it too long. */
 static void estimate_rtt(struct peer *p)
 {
     if (p->rtt_ns == 0 && p->shard->now_ns > p->started_ns)
@@ -460,8 +462,8 @@ static void throttle(struct client *c, uint64_t wait_ns)
         c, wait_ns == 0 ? 0 : wait_ns - random_below(random, (uint32_t)WORK_TOLERANCE_NS));
 }
 
-/* Lets the client wait if it has used up its budget of work: until its account is no longer throttled, at least until others have had
- * their turn. */
+/* Lets the client wait if it has used up its budget of work: until its account is no longer throttled, at least until
+ * others have had their turn. */
 static void suspend_if_over_budget(struct client *c)
 {
     if (delivery_is_over_budget(c->peer.shard->delivery))

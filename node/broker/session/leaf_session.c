@@ -180,8 +180,8 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
     return STATUS_OK;
 }
 
-/* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name their account: they
- * may have several connections that look alike. */
+/* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name
+ * their account: they may have several connections that look alike. */
 static void close_duplicates(const struct leaf *leaf)
 {
     for (struct leaf *l = leaf->leafnodes->first; l != NULL; l = l->next) {
@@ -345,7 +345,8 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     return STATUS_OK;
 }
 
-/* The hub tells its permissions when it has accepted this node, and after a change. Those of the configuration apply, too. */
+/* The hub tells its permissions when it has accepted this node, and after a change. Those of the configuration apply,
+ * too. */
 static enum status set_permissions(struct leaf *leaf, const struct server_info *info)
 {
     struct leaf_permissions accepts = {0};
@@ -479,8 +480,8 @@ static enum status on_no_interest(struct leaf *leaf, const struct route_event *e
     return set_interest(leaf, e, 0);
 }
 
-/* Counts a message in the rate limit of the account. One that would have to wait passes at once, and the connection waits afterwards.
- * False if the limit drops it. */
+/* Counts a message in the rate limit of the account. One that would have to wait passes at once, and the connection
+ * waits afterwards. False if the limit drops it. */
 static bool spend_rate_limit(struct leaf *leaf, size_t bytes)
 {
     struct shard *shard = leaf->peer.shard;
@@ -630,8 +631,8 @@ static void resume_leaf(struct deadline *deadline, uint64_t now_ns)
         peer_refuse(&leaf->peer, st);
 }
 
-/* The rest of the input waits until others have had their turn, and until the account is neither throttled nor above its rate limit: see
- * work_budget.h. */
+/* The rest of the input waits until others have had their turn, and until the account is neither throttled nor above
+ * its rate limit: see work_budget.h. */
 static bool suspend_if_over_budget(struct leaf *leaf)
 {
     struct shard *shard = leaf->peer.shard;

@@ -37,8 +37,8 @@ struct leaf_dialled {
     bool has_used_tls;          /* the hub has required TLS before, so it does so again */
 };
 
-/* Creates a leaf with its timers set. <dialled>: the hub that was dialled; NULL for a leaf node that has connected, whose INFO is then in
- * the outbox. NULL when out of memory. */
+/* Creates a leaf with its timers set. <dialled>: the hub that was dialled; NULL for a leaf node that has connected,
+ * whose INFO is then in the outbox. NULL when out of memory. */
 struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_setup *setup,
                                const struct leaf_dialled *dialled);
 
@@ -46,7 +46,8 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
 void leaf_session_await_greeting(struct leaf *leaf);
 void leaf_session_handshake_failed(struct leaf *leaf, const char *reason);
 
-/* Reports the result of a password check: STATUS_OK, STATUS_NOT_AUTHORIZED, or STATUS_VERIFIER_FULL if it was not completed. */
+/* Reports the result of a password check: STATUS_OK, STATUS_NOT_AUTHORIZED, or STATUS_VERIFIER_FULL if it was not
+ * completed. */
 void leaf_session_verified(struct leaf *leaf, enum status verdict);
 
 /* Call it when routes have changed. Tells the leaf nodes if they can connect to other addresses now. */

@@ -182,7 +182,8 @@ static enum status on_route_no_interest(struct route *route, const struct route_
     return update_interest(route, &event, 0);
 }
 
-/* Lookup daemons have no connections to each other: see lookupd/registry/members/daemons.h. One that is behind gets nothing. */
+/* Lookup daemons have no connections to each other: see lookupd/registry/members/daemons.h. One that is behind gets
+ * nothing. */
 static void pass_to_other_lookupds(const struct route *from, const struct route_event *e)
 {
     struct bytes payload = e->message.payload;
@@ -279,7 +280,8 @@ static enum status on_route_error(struct route *route, const struct route_event 
     return route->is_registered ? STATUS_OK : STATUS_PEER_ERROR;
 }
 
-/* The account is throttled on the other node. Its clients here wait as long, instead of sending messages that would be dropped there. */
+/* The account is throttled on the other node. Its clients here wait as long, instead of sending messages that would be
+ * dropped there. */
 static enum status on_route_throttle(struct route *route, const struct route_event *e,
                                      struct block *holder)
 {

@@ -38,8 +38,8 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
 
 /* --- serving peers ----------------------------------------------------------------------------- */
 
-/* After this time, ask which other sockets have become ready. While the clients of one account are alone, nobody else waits, and rare
- * reads make each write larger. */
+/* After this time, ask which other sockets have become ready. While the clients of one account are alone, nobody else
+ * waits, and rare reads make each write larger. */
 #define SERVE_SHARED_NS (CLOCK_NS_A_MS / 2)
 #define SERVE_ALONE_NS (10 * CLOCK_NS_A_MS)
 
@@ -83,8 +83,9 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
     }
 }
 
-/* Writing to a connection costs a system call, however little there is to write. So messages from busy publishers wait in
- * shard->unwritten, which is written in slices. The busier the node is, the more messages there are in each write. */
+/* Writing to a connection costs a system call, however little there is to write. So messages from busy publishers wait
+ * in shard->unwritten, which is written in slices. The busier the node is, the more messages there are in each
+ * write. */
 #define SLICE_SHARE 4 /* a slice takes at most a quarter of the time since the last one */
 #define SLICE_NS_MIN (CLOCK_NS_A_MS / 10) /* also if there was nothing */
 #define SLICE_NS_MAX CLOCK_NS_A_MS

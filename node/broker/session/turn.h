@@ -35,15 +35,17 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
 
 /* The part of the runtime in turn_serve(). */
 struct turn_callbacks {
-    /* It is the peer's turn: reads from its socket if that is ready, and writes its outbox if <is_dirty>. Both may free the peer. */
+    /* It is the peer's turn: reads from its socket if that is ready, and writes its outbox if <is_dirty>. Both may free
+     * the peer. */
     void (*serve)(struct peer *p, bool is_dirty);
     void (*write)(struct peer *p);        /* only writes its outbox */
     void (*publish)(struct shard *shard); /* shows the other shards what was sent to them */
     uint64_t (*now_ns)(const struct shard *shard);
 };
 
-/* Serves the peers that are ready (flows.h) until there are none, or others have waited long enough. Then writes some of the messages
- * that busy publishers have sent (peer_mark_unwritten()). <others_wait>: for something else than these peers. */
+/* Serves the peers that are ready (flows.h) until there are none, or others have waited long enough. Then writes some
+ * of the messages that busy publishers have sent (peer_mark_unwritten()). <others_wait>: for something else than these
+ * peers. */
 void turn_serve(struct shard *shard, const struct turn_callbacks *callbacks, bool others_wait);
 
 /* Runs the timers that are due. */
@@ -56,7 +58,8 @@ uint64_t turn_next_due(const struct shard *shard);
  * can give the routes something to write. */
 void turn_end(struct shard *shard);
 
-/* After turn_end(): whether the shard still has something to do, so that it must not sleep. Frees a part of what was discarded. */
+/* After turn_end(): whether the shard still has something to do, so that it must not sleep. Frees a part of what was
+ * discarded. */
 bool turn_goes_on(struct shard *shard);
 
 /* Sends the node's new INFO to the clients that support it. */

@@ -156,8 +156,8 @@ struct server_urls broker_urls_for(const struct client_urls *urls, const char *i
 /* Any shard: the time since 1970. */
 uint64_t broker_wall_ns(const struct shard *shard);
 
-/* Any shard: describes this node, with the next number and the current time. The name of the cluster is copied to <cluster>, because it can
- * change. */
+/* Any shard: describes this node, with the next number and the current time. The name of the cluster is copied to
+ * <cluster>, because it can change. */
 struct event_source broker_event_source(const struct shard *shard,
                                         char cluster[SERVER_INFO_NAME_MAX + 1]);
 

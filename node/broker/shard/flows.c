@@ -63,8 +63,8 @@ void flows_list(struct flows *flows, struct flow *flow)
     flow->left_ns = quantum_ns(flow);
 }
 
-/* A fresh flow without peers stays in the list for one more round. Otherwise it could always go first by having little to do
- * each time, and the others would never have their turn. */
+/* A fresh flow without peers stays in the list for one more round. Otherwise it could always go first by having little
+ * to do each time, and the others would never have their turn. */
 static bool has_peers(const struct flow_list *list)
 {
     const struct flow *flow = list->first;
@@ -117,9 +117,9 @@ static void rotate(struct flow_list *list, struct flow *last)
     last->next = NULL;
 }
 
-/* If the peer was the only one of its flow, the flow now has only what serving it has caused. Serving it may also have given
- * something to flows that had nothing to do. They go first: messages to a route come before the PONG to their publisher, as they
- * were sent in this order. */
+/* If the peer was the only one of its flow, the flow now has only what serving it has caused. Serving it may also have
+ * given something to flows that had nothing to do. They go first: messages to a route come before the PONG to their
+ * publisher, as they were sent in this order. */
 void flows_charge(struct flows *flows, uint64_t spent_ns, uint64_t now_ns)
 {
     struct flow *served = flows->served;

@@ -1,7 +1,8 @@
 /* flows: lets accounts take turns.
  *
- * A shard has a flow for each account, with the clients that have sent something or have output to write. It serves one flow
- * after another, each for a short time. So a thousand busy clients of one account delay other accounts no more than one does.
+ * A shard has a flow for each account, with the clients that have sent something or have output to write. It serves one
+ * flow after another, each for a short time. So a thousand busy clients of one account delay other accounts no more
+ * than one does.
  *
  *     unauthenticated client 12, client 13 ...     (they have not logged in)
  *     routes          route 1
@@ -69,8 +70,8 @@ struct flow *flows_get(struct flows *flows, uint32_t key);
 /* Call this after adding a peer to <flow>. */
 void flows_list(struct flows *flows, struct flow *flow);
 
-/* Notes that the clients with this key are active. Call it also for messages from other shards and nodes: those wait for this shard,
- * too. */
+/* Notes that the clients with this key are active. Call it also for messages from other shards and nodes: those wait
+ * for this shard, too. */
 static inline void flows_note(struct flows *flows, uint32_t key, uint64_t now_ns)
 {
     if (key == flows->last_key)
@@ -80,7 +81,8 @@ static inline void flows_note(struct flows *flows, uint32_t key, uint64_t now_ns
     flows->last_key = key;
 }
 
-/* Whether clients of several accounts, or of one account and unauthenticated ones, were active in the last FLOWS_SHARED_NS. */
+/* Whether clients of several accounts, or of one account and unauthenticated ones, were active in the last
+ * FLOWS_SHARED_NS. */
 #define FLOWS_SHARED_NS UINT64_C(1000000000)
 static inline bool flows_are_shared(const struct flows *flows, uint64_t now_ns)
 {

@@ -57,7 +57,8 @@ static bool is_alive(struct peer *p, uint64_t since_ns)
     return p->heard_ns >= since_ns || p->write_progress_ns > since_ns;
 }
 
-/* A busy connection to another server would get a PING once an hour. If it broke, all messages of that hour would be perhaps lost. */
+/* A busy connection to another server would get a PING once an hour. If it broke, all messages of that hour would be
+ * perhaps lost. */
 static bool needs_confirmation(const struct peer *p)
 {
     return p->type != PEER_CLIENT && p->pongs_due == 0 && p->out_msgs != p->confirmed_msgs;

@@ -28,15 +28,15 @@ struct shard;
  * deadlines do not count. */
 bool keepalive_was_stopped(struct shard *shard, uint64_t due_ns, uint64_t now_ns);
 
-/* Call these when the connection has started, and when its TLS or WebSocket handshake is done, if it has one. There are no
- * PINGs during a handshake. Afterwards, until keepalive_begin_pings(), they only find dead connections: the first one comes
- * after an interval of silence. */
+/* Call these when the connection has started, and when its TLS or WebSocket handshake is done, if it has one. There are
+ * no PINGs during a handshake. Afterwards, until keepalive_begin_pings(), they only find dead connections: the first
+ * one comes after an interval of silence. */
 void keepalive_start(struct peer *p, uint64_t now_ns);
 void keepalive_end_handshake(struct peer *p, uint64_t now_ns);
 
-/* Lets the first PING follow soon, to measure the round trip time. Call this when a client has sent CONNECT and when it gets
- * its first PONG, and when a route is registered. Clients expect PONG before any PING, and on a slow line CONNECT can arrive
- * seconds after the connection has started. */
+/* Lets the first PING follow soon, to measure the round trip time. Call this when a client has sent CONNECT and when it
+ * gets its first PONG, and when a route is registered. Clients expect PONG before any PING, and on a slow line CONNECT
+ * can arrive seconds after the connection has started. */
 void keepalive_begin_pings(struct peer *p, uint64_t now_ns);
 
 /* Sends a PING now. It does not count towards ping_max. */
@@ -45,8 +45,8 @@ void keepalive_ping(struct peer *p);
 /* Call this when PONG arrives. */
 void keepalive_pong(struct peer *p, uint64_t now_ns);
 
-/* Sends a PING. When keepalive_is_flushed() becomes true, the other side has read everything sent so far, and everything that it
- * sent before has arrived; or it was silent for PROBE_NS, and the peer is closed. */
+/* Sends a PING. When keepalive_is_flushed() becomes true, the other side has read everything sent so far, and
+ * everything that it sent before has arrived; or it was silent for PROBE_NS, and the peer is closed. */
 void keepalive_flush(struct peer *p);
 bool keepalive_is_flushed(const struct peer *p);
 

@@ -104,8 +104,8 @@ enum loss lost_reason_of_closing(const struct peer *p)
     }
 }
 
-/* A client that closes in order has read what it wanted, and one that the node closes in order can read to the end. Another server
- * may close at any time, for reasons of its own. */
+/* A client that closes in order has read what it wanted, and one that the node closes in order can read to the end.
+ * Another server may close at any time, for reasons of its own. */
 static bool is_broken(const struct peer *p)
 {
     if (p->type != PEER_CLIENT || p->status == STATUS_STALE)

@@ -1,11 +1,11 @@
 /* lost: counts and logs the messages that this node loses. lib/nats/loss.h lists the reasons.
  *
- * Each place that drops a message calls lost_count(). It counts copies: a message that three subscribers miss counts three times. One
- * that does not get to another node or shard counts once, since only that one knows its subscribers. A message without subscribers is
- * not lost, nor is one that a subscriber may not receive.
+ * Each place that drops a message calls lost_count(). It counts copies: a message that three subscribers miss counts
+ * three times. One that does not get to another node or shard counts once, since only that one knows its subscribers. A
+ * message without subscribers is not lost, nor is one that a subscriber may not receive.
  *
- * When a connection ends, messages that are still in its outbox are lost. If it breaks, nobody knows what the other side has read. The
- * messages written since its last PONG are then "perhaps lost", which is counted separately.
+ * When a connection ends, messages that are still in its outbox are lost. If it breaks, nobody knows what the other
+ * side has read. The messages written since its last PONG are then "perhaps lost", which is counted separately.
  *
  * Threads   the shard's. Any thread may read the counters: struct losses in account/usage.h.
  * Cost      a few atomic operations for each call, and at most one log line for each reason in LOG_WINDOW_SECONDS. */
@@ -28,8 +28,8 @@ struct lost {
     uint64_t cid;            /* instead of <peer>, if that has been freed */
 };
 
-/* Counts messages for the node and their account, logs "message.lost", and sets shard->last_loss. Does nothing if <count> is 0.
- * A message that is only traced was not to be delivered, so it only sets shard->last_loss. */
+/* Counts messages for the node and their account, logs "message.lost", and sets shard->last_loss. Does nothing if
+ * <count> is 0. A message that is only traced was not to be delivered, so it only sets shard->last_loss. */
 void lost_count(struct shard *shard, const struct lost *lost);
 
 /* The same for one message that <from> has sent. */
@@ -42,8 +42,8 @@ static inline void lost_count_one(const struct peer *from, enum loss reason,
             .reason = reason, .count = 1, .account = account, .subject = subject, .peer = from});
 }
 
-/* The same for the messages to another node in <outbox>, each in the account that it names. Ignores <count> and <account> of <lost>.
- * Reads all lines, up to <max> messages, and returns their number. */
+/* The same for the messages to another node in <outbox>, each in the account that it names. Ignores <count> and
+ * <account> of <lost>. Reads all lines, up to <max> messages, and returns their number. */
 uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
                            const struct outbox *outbox, uint64_t max);
 
@@ -62,8 +62,8 @@ struct unsent {
     uint64_t unconfirmed; /* messages since the last PONG, written or not */
 };
 
-/* Moves the output of a peer that is closing, or about to be freed, to *<out>. Call lost_drop_unsent() when nothing more can be
- * written. */
+/* Moves the output of a peer that is closing, or about to be freed, to *<out>. Call lost_drop_unsent() when nothing
+ * more can be written. */
 void lost_take_unsent(struct peer *p, struct unsent *out);
 
 /* Counts and discards what is left, and counts what is perhaps lost. Call it also if everything was written. */

@@ -1,15 +1,16 @@
 /* peer: one connection, to a client, another node, a leaf node or a hub.
  *
- * struct client, struct route and struct leaf begin with a struct peer, and <kind> tells them apart. It has what all need:
- * an outbox, timers, counters and the shard. The runtime only knows peers: it passes received bytes to
+ * struct client, struct route and struct leaf begin with a struct peer, and <kind> tells them apart. It has what all
+ * need: an outbox, timers, counters and the shard. The runtime only knows peers: it passes received bytes to
  * turn_input(), writes outboxes, and calls peer_free() when a closing peer has received the rest of its data.
  *
  * For two reasons, the runtime does not read from a peer for now:
  *
- *   suspended  Its next operation must not be processed yet: its password is being checked, or it has used up a rate limit
- *              or its account's time. Input that was read already is kept, and processed after peer_resume().
- *   paused     It publishes faster than others receive, or memory is short. Input that was read already is processed. The pause
- *              takes milliseconds, and the runtime ends it. /varz counts them as "stalled_clients", like nats-server.
+ *   suspended  Its next operation must not be processed yet: its password is being checked, or it has used up a rate
+ *              limit or its account's time. Input that was read already is kept, and processed after peer_resume().
+ *   paused     It publishes faster than others receive, or memory is short. Input that was read already is processed.
+ *              The pause takes milliseconds, and the runtime ends it. /varz counts them as "stalled_clients", like
+ *              nats-server.
  *
  * Ownership  Owns its outbox.
  * Threads    Its shard's. While an account's interest is locked, any shard may read <shard>, <kind> and <cid>.
@@ -199,8 +200,8 @@ struct peer_setup {
 /* Returns the traffic of the peer, and whether it was a slow consumer. */
 struct shard_stats peer_traffic(const struct peer *p);
 
-/* Lets the peer take turns with others: <key> is FLOW_ROUTES, or FLOW_ACCOUNTS and the index of its account. At first it is
- * among those that have not logged in. */
+/* Lets the peer take turns with others: <key> is FLOW_ROUTES, or FLOW_ACCOUNTS and the index of its account. At first
+ * it is among those that have not logged in. */
 void peer_set_flow(struct peer *p, uint32_t key);
 
 /* Initializes <p>, which must be zeroed, and adds it to its shard. Returns false if memory runs out. */
@@ -209,8 +210,8 @@ bool peer_init(struct peer *p, const struct peer_setup *setup);
 /* Removes the peer from its shard, and frees its outbox. For peer_kind.free(). */
 void peer_fini(struct peer *p);
 
-/* Returns which of these peers to close if they are too many: the oldest from the address with most of them. So an address that
- * opens very many connections cannot keep out others. Sorts <peers>; <count> must not be 0. */
+/* Returns which of these peers to close if they are too many: the oldest from the address with most of them. So an
+ * address that opens very many connections cannot keep out others. Sorts <peers>; <count> must not be 0. */
 struct peer *peer_choose_excess(struct peer **peers, size_t count);
 
 /* Frees the peer and everything it owns. Do not call it within turn_input(). */
@@ -296,8 +297,8 @@ void peer_mark_unwritten(struct peer *p);
 /* Takes all this back. */
 void peer_unmark(struct peer *p);
 
-/* Processes no operations of the peer until peer_resume(). The runtime keeps the bytes that have arrived, and passes them
- * afterwards. */
+/* Processes no operations of the peer until peer_resume(). The runtime keeps the bytes that have arrived, and passes
+ * them afterwards. */
 void peer_suspend(struct peer *p);
 void peer_resume(struct peer *p);
 

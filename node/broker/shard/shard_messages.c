@@ -129,8 +129,8 @@ void shard_messages_fini(struct shard_messages *shard_messages)
 
 /* --- sending --------------------------------------------------------------------------------- */
 
-/* Returns room for a record in the ring. If it has to wait, returns other memory and sets *waits. NULL if memory runs out. Commit it
- * before reserving another one. <account> may be NULL: see backlog.h. */
+/* Returns room for a record in the ring. If it has to wait, returns other memory and sets *waits. NULL if memory runs
+ * out. Commit it before reserving another one. <account> may be NULL: see backlog.h. */
 static char *reserve_record(struct shard *shard, unsigned to, const struct account *account,
                             size_t len, size_t block_bytes, bool *waits)
 {
@@ -189,8 +189,8 @@ static uint32_t next_message(const struct shard_batch *batch, uint32_t at)
     return batch->next == NULL ? at + 1 : batch->next[at];
 }
 
-/* Returns how many messages from <at> on fit into one record, and adds their size to *len. Those that travel in blocks add to
- * *block_bytes. */
+/* Returns how many messages from <at> on fit into one record, and adds their size to *len. Those that travel in blocks
+ * add to *block_bytes. */
 static uint32_t measure_record(const struct shard_batch *batch, uint32_t at, uint32_t left,
                                size_t *len, size_t *block_bytes)
 {

@@ -5,8 +5,8 @@
  * for other nodes go to the home shard, which has the routes, and name the routes. A message too long for a
  * record travels in a block of its own, which changes its owner.
  *
- * If the ring to a shard is full, records wait, and accounts take turns (backlog.h). Meanwhile the runtime does not read from
- * clients of an account that has records waiting. So each account has little more than one read waiting.
+ * If the ring to a shard is full, records wait, and accounts take turns (backlog.h). Meanwhile the runtime does not
+ * read from clients of an account that has records waiting. So each account has little more than one read waiting.
  *
  * Shards also tell the publisher's shard when all consumers that it reached are behind. This paces publishers
  * across shards.

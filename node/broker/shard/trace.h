@@ -19,7 +19,8 @@ static inline bool trace_is_on(void)
     return log_is_on(LOG_TRACE);
 }
 
-/* Log an operation of a client or a route, a mapped subject, a protocol line to <p>, and messages delivered to <sub>. */
+/* Log an operation of a client or a route, a mapped subject, a protocol line to <p>, and messages delivered to
+ * <sub>. */
 void trace_event(const struct peer *p, const struct event *event);
 void trace_route_event(const struct peer *p, const struct route_event *event);
 void trace_mapping(const struct peer *p, struct bytes from, struct bytes to);

@@ -22,8 +22,8 @@
 #define SAMPLE_IDLE_NS (25 * CLOCK_NS_A_US) /* idle time that pays for a sample */
 #define DEBT_NS_MAX (100 * CLOCK_NS_A_MS)   /* a busy phase is forgotten after so much idle time */
 #define SHIFT_MAX 8                         /* weights are powers of two */
-/* So many unpaid samples double the weight. The step grows with the recent samples: in lasting traffic, a short backlog would otherwise
- * cause a few samples of high weight, which decide the error. */
+/* So many unpaid samples double the weight. The step grows with the recent samples: in lasting traffic, a short backlog
+ * would otherwise cause a few samples of high weight, which decide the error. */
 #define SHARD_STEP_MIN 64
 #define SHARD_STEP_SHARE 64
 #define PEER_STEP 4 /* a peer's samples within a second that double its highest weight */
@@ -154,7 +154,8 @@ struct addition {
     struct tally tally;
 };
 
-/* Returns the account that has most cells, if it has more than half of them; otherwise one of the others (Boyer and Moore). */
+/* Returns the account that has most cells, if it has more than half of them; otherwise one of the others (Boyer and
+ * Moore). */
 static const struct account *find_majority(const struct bucket *bucket)
 {
     const struct account *account = NULL;
@@ -168,8 +169,8 @@ static const struct account *find_majority(const struct bucket *bucket)
     return account;
 }
 
-/* Chooses the cell for a new key: the least busy one of the account with most cells. If even that one is busy, or another cell is
- * free, the least busy one of all. */
+/* Chooses the cell for a new key: the least busy one of the account with most cells. If even that one is busy, or
+ * another cell is free, the least busy one of all. */
 static unsigned choose_victim(const struct bucket *bucket)
 {
     const struct account *account;
@@ -332,8 +333,8 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
 
 /* --- sampling --------------------------------------------------------------------------------- */
 
-/* Pays for a sample. Returns the weight that the shard can afford, as a power of two. Only idle time beyond half of the busy time
- * counts, so a shard that is busy for two thirds of its time takes the fewest samples. */
+/* Pays for a sample. Returns the weight that the shard can afford, as a power of two. Only idle time beyond half of the
+ * busy time counts, so a shard that is busy for two thirds of its time takes the fewest samples. */
 static unsigned pay_for_sample(struct traffic *t, const struct shard *shard)
 {
     uint64_t spare_ns = shard->now_ns - shard->busy_ns - shard->busy_ns / 2; /* may wrap around */
@@ -354,7 +355,8 @@ static unsigned pay_for_sample(struct traffic *t, const struct shard *shard)
     return t->unpaid < step ? 0 : t->unpaid / step - 1;
 }
 
-/* The next group of messages begins behind the current one. Its sample is at a random place, so that no rhythm of a publisher matters. */
+/* The next group of messages begins behind the current one. Its sample is at a random place, so that no rhythm of a
+ * publisher matters. */
 static void choose_next_sample(struct traffic *t, struct peer *p)
 {
     struct traffic_sampler *s = &p->sampler;

@@ -1,15 +1,18 @@
 /* traffic: the busiest accounts, subjects and clients of a shard, and messages without subscribers.
  *
- * It counts what clients, leaf nodes and hubs send, so each message counts on one node of a cluster. The subject is the one that was
- * published, before mappings.
+ * It counts what clients, leaf nodes and hubs send, so each message counts on one node of a cluster. The subject is the
+ * one that was published, before mappings.
  *
- * Sampling   A message only decrements a number in its peer. One message, at a random place among <weight> consecutive ones, is counted
- *            for all of them. The shard's idle time pays for samples: while that is enough, the weight is 1 and counts are exact.
- *            Otherwise it doubles, up to TRAFFIC_WEIGHT_MAX. Peers that send little keep a low weight in any case.
- * Lists      Each list is a Space-Saving sketch: a new key replaces the least busy one of its bucket. Counts begin when a key enters, so
- *            sharing a place never makes them too high. An account with very many keys leaves about a quarter of a list to the others.
+ * Sampling   A message only decrements a number in its peer. One message, at a random place among <weight> consecutive
+ *            ones, is counted for all of them. The shard's idle time pays for samples: while that is enough, the weight
+ *            is 1 and counts are exact. Otherwise it doubles, up to TRAFFIC_WEIGHT_MAX. Peers that send little keep a
+ *            low weight in any case.
+ * Lists      Each list is a Space-Saving sketch: a new key replaces the least busy one of its bucket. Counts begin when
+ *            a key enters, so sharing a place never makes them too high. An account with very many keys leaves about a
+ *            quarter of a list to the others.
  * Threads    Its shard's.
- * Memory     Less than TRAFFIC_BYTES_MAX, allocated for the first message. If that fails, the message is not counted. */
+ * Memory     Less than TRAFFIC_BYTES_MAX, allocated for the first message. If that fails, the message is not
+ *            counted. */
 #ifndef NATTER_NODE_BROKER_SHARD_TRAFFIC_H
 #define NATTER_NODE_BROKER_SHARD_TRAFFIC_H
 

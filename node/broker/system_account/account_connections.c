@@ -85,8 +85,8 @@ char *account_connections_write(struct system_account *system, struct account *a
     return text;
 }
 
-/* Like nats-server, tells people nothing about the global account. But natter nodes use its number for client_moves.h. False if
- * nobody subscribes. */
+/* Like nats-server, tells people nothing about the global account. But natter nodes use its number for client_moves.h.
+ * False if nobody subscribes. */
 static bool publish(struct system_account *system, struct account *account,
                     struct account_sums *traffic)
 {
@@ -118,7 +118,8 @@ static uint64_t read_interest_stamp(const struct broker *broker)
                           interest_stamp_at(subject, bytes_hash(subject)));
 }
 
-/* A nats-server publishes its numbers only when they change, and every 30 seconds. natter nodes also do it for new subscribers. */
+/* A nats-server publishes its numbers only when they change, and every 30 seconds. natter nodes also do it for new
+ * subscribers. */
 static bool has_nats_server(const struct broker *broker)
 {
     const struct route *r = broker->cluster == NULL ? NULL : broker->cluster->routes;
@@ -262,8 +263,8 @@ static int64_t count_excess(const struct account *account)
     return max < 0 || count <= max ? 0 : count - max;
 }
 
-/* Returns how many of them this node has to close: those that nodes with a higher id do not have. Clients that connected before a
- * reload set a lower limit may stay. */
+/* Returns how many of them this node has to close: those that nodes with a higher id do not have. Clients that
+ * connected before a reload set a lower limit may stay. */
 static uint32_t count_surplus(const struct broker *broker, struct account *account)
 {
     int64_t excess = count_excess(account);

@@ -1,22 +1,23 @@
 /* account_connections: how many clients each account has, here and on other nodes.
  *
- * Each node publishes the numbers of its own clients, and remembers those of the others. So an account's max_connections holds
- * for the whole cluster:
+ * Each node publishes the numbers of its own clients, and remembers those of the others. So an account's
+ * max_connections holds for the whole cluster:
  *
  *     $SYS.SERVER.ACCOUNT.SHOP.CONNS     for other servers
  *     $SYS.ACCOUNT.SHOP.SERVER.CONNS     the same, for people
  *
- * A client is refused if its account has max_connections clients on all nodes together. If several nodes accept the last client at
- * the same time, those with the highest server ids close their newest clients a second later.
+ * A client is refused if its account has max_connections clients on all nodes together. If several nodes accept the
+ * last client at the same time, those with the highest server ids close their newest clients a second later.
  *
- * Only connected nodes count. When a route closes, or a node begins to shut down, its clients are forgotten at once, so that they
- * can connect here.
+ * Only connected nodes count. When a route closes, or a node begins to shut down, its clients are forgotten at once, so
+ * that they can connect here.
  *
- * A node receives the numbers of others only if one of its accounts has max_connections, or after account_connections_follow().
+ * A node receives the numbers of others only if one of its accounts has max_connections, or after
+ * account_connections_follow().
  *
  * Threads   the home shard's.
- * Costs     A look at all accounts when clients have come or gone, at most every 100 ms; an event for each account that has
- *           changed, if there are subscribers. Many events are published in several turns. */
+ * Costs     A look at all accounts when clients have come or gone, at most every 100 ms; an event for each account that
+ *           has changed, if there are subscribers. Many events are published in several turns. */
 #ifndef NATTER_NODE_BROKER_SYSTEM_ACCOUNT_ACCOUNT_CONNECTIONS_H
 #define NATTER_NODE_BROKER_SYSTEM_ACCOUNT_ACCOUNT_CONNECTIONS_H
 
@@ -72,7 +73,8 @@ void account_connections_changed(struct system_account *system);
 /* Accounts may have other limits. */
 void account_connections_options_changed(struct system_account *system);
 
-/* From now on, this node needs the numbers of others. Returns whether it had them already; otherwise they arrive soon. */
+/* From now on, this node needs the numbers of others. Returns whether it had them already; otherwise they arrive
+ * soon. */
 bool account_connections_follow(struct system_account *system);
 
 /* Another server has published the number of its clients in an account. */

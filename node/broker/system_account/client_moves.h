@@ -1,7 +1,7 @@
 /* client_moves: chooses the clients that a lookup daemon moves to other nodes.
  *
- * Once a second the daemon says how many clients this node may keep. The node closes some of the others, which then connect
- * elsewhere. Only clients that have logged in count, so other connections cause nothing.
+ * Once a second the daemon says how many clients this node may keep. The node closes some of the others, which then
+ * connect elsewhere. Only clients that have logged in count, so other connections cause nothing.
  *
  * The clients are taken from the accounts that have more of them here than on the other nodes:
  *
@@ -9,7 +9,8 @@
  *     SHOP        500                   450      50
  *     WEB         300                     0     300    <- loses clients until the others have as many more
  *
- * So an account that connects to a single node disconnects nobody else. A drained node closes the clients of all accounts.
+ * So an account that connects to a single node disconnects nobody else. A drained node closes the clients of all
+ * accounts.
  *
  * The node learns the numbers of other nodes from account_connections.h, which it asks for at the first request.
  *

@@ -2,7 +2,8 @@
  *
  *     publishes   $SYS.SERVER.<id>.STATSZ                   its load, while anybody subscribes to it
  *                 $SYS.SERVER.<id>.LAMEDUCK, .SHUTDOWN      when it begins to leave, and when it stops in order
- *                 $SYS.ACCOUNT.<account>.CONNECT ...        events about clients: client_events.h, account_connections.h
+ *                 $SYS.ACCOUNT.<account>.CONNECT ...        events about clients: client_events.h,
+ *                                                           account_connections.h
  *     answers     $SYS.REQ.SERVER.PING ...                  requests: system_requests.h
  *
  * Users of the system account can do all of this, and so can every server that has a route.
@@ -37,17 +38,18 @@ struct system_callbacks {
     uint64_t (*wall_ns)(void); /* the time since 1970; any thread */
     /* Fills in the node's resource usage and traffic. */
     void (*measure)(void *arg, struct usage *out);
-    /* Answers a request that needs other shards, the configuration or sockets. If answer->unfinished is not NULL afterwards, the answer
-     * takes several steps. */
+    /* Answers a request that needs other shards, the configuration or sockets. If answer->unfinished is not NULL
+     * afterwards, the answer takes several steps. */
     void (*answer)(void *arg, const struct system_question *question, struct system_answer *answer);
     /* Does the next step soon, and then calls system_requests_continue(). */
     void (*continue_answer)(void *arg, struct system_answer *answer);
     /* Ends an unfinished answer, also during a step. */
     void (*abandon_answer)(void *arg, struct system_answer *answer);
-    /* Adds the traffic of all connected clients to <sums>, which has an element for each of the first <count> accounts. */
+    /* Adds the traffic of all connected clients to <sums>, which has an element for each of the first <count>
+     * accounts. */
     void (*add_traffic)(void *arg, struct shard_stats *sums, uint32_t count);
-    /* Closes clients, so that they use other nodes: counts[i] of those in the account with index i that have logged in, beginning
-     * with those connected longest. Changes <counts>. */
+    /* Closes clients, so that they use other nodes: counts[i] of those in the account with index i that have logged in,
+     * beginning with those connected longest. Changes <counts>. */
     void (*move_clients)(void *arg, uint32_t *counts, uint32_t accounts);
     /* Closes the newest clients of an account. */
     void (*close_newest)(void *arg, const struct account *account, uint32_t count);

@@ -26,7 +26,8 @@
 /* Some look at all accounts, or at all clients: this long for each. */
 #define ANSWER_NS_A_LOOK 150
 
-/* After an answer, wait this many times as long before the next one. But start with a credit, so that single requests never wait. */
+/* After an answer, wait this many times as long before the next one. But start with a credit, so that single requests
+ * never wait. */
 #define ANSWER_PAUSES 10
 #define ANSWER_CREDIT_NS (100 * CLOCK_NS_A_MS)
 
@@ -335,7 +336,8 @@ static bool is_given_up(const struct waiting_request *request, uint64_t now_ns)
     return !request->kind->is_command && now_ns - request->since_ns > SYSTEM_REQUEST_WAIT_NS;
 }
 
-/* Answers the next request at once, or when earlier answers have been paid for. If memory runs out, the next request tries again. */
+/* Answers the next request at once, or when earlier answers have been paid for. If memory runs out, the next request
+ * tries again. */
 static void schedule(struct system_account *system, uint64_t now_ns)
 {
     struct system_requests *requests = &system->requests;

@@ -7,16 +7,16 @@
  * The table in system_requests.c lists them. The broker answers some itself; the runtime answers the others by
  * system_callbacks.answer(), mostly with monitoring pages.
  *
- * Answers can take long. So requests wait in a queue, and large answers are written in steps of about a millisecond, between which
- * other connections have their turn. Answers take at most a tenth of the time; then requests wait longer. Commands such as DRAIN are
- * served first, so many requests for pages do not delay them. Requests that come from other accounts are served last, and these accounts
- * take turns, step by step.
+ * Answers can take long. So requests wait in a queue, and large answers are written in steps of about a millisecond,
+ * between which other connections have their turn. Answers take at most a tenth of the time; then requests wait longer.
+ * Commands such as DRAIN are served first, so many requests for pages do not delay them. Requests that come from other
+ * accounts are served last, and these accounts take turns, step by step.
  *
  * Owns      the waiting requests.
  * Threads   the home shard's.
- * Limits    SYSTEM_REQUESTS_MAX and SYSTEM_REQUESTS_BYTES_MAX in each queue, and a tenth of both for each other account. Further ones get
- *           no answer. Neither do those that wait longer than SYSTEM_REQUEST_WAIT_NS, except commands. Each queue has at most
- *           SYSTEM_ANSWERS_MAX unfinished answers. */
+ * Limits    SYSTEM_REQUESTS_MAX and SYSTEM_REQUESTS_BYTES_MAX in each queue, and a tenth of both for each other
+ *           account. Further ones get no answer. Neither do those that wait longer than SYSTEM_REQUEST_WAIT_NS, except
+ *           commands. Each queue has at most SYSTEM_ANSWERS_MAX unfinished answers. */
 #ifndef NATTER_NODE_BROKER_SYSTEM_ACCOUNT_SYSTEM_REQUESTS_H
 #define NATTER_NODE_BROKER_SYSTEM_ACCOUNT_SYSTEM_REQUESTS_H
 

@@ -53,7 +53,8 @@ static bool is_password_checked(const struct connection *conn)
     return client != NULL && client->verification != NULL;
 }
 
-/* While a client's password is being checked, its input is kept. Read a little of it, to notice when the client leaves. */
+/* While a client's password is being checked, its input is kept. Read a little of it, to notice when the client
+ * leaves. */
 static bool accepts_input(const struct connection *conn)
 {
     if (conn->peer->is_paused || peer_is_ending(conn->peer))
@@ -277,11 +278,13 @@ static bool pause_without_room(struct connection *conn)
 
 /* --- reading --------------------------------------------------------------------------------- */
 
-/* A busy publisher is read so often before its messages are written, unless somebody else would have to wait. So there are more messages
- * in each write, and receivers are woken less often, which takes longer than all that the node itself does. */
+/* A busy publisher is read so often before its messages are written, unless somebody else would have to wait. So there
+ * are more messages in each write, and receivers are woken less often, which takes longer than all that the node itself
+ * does. */
 #define READS_ALONE 4
 
-/* Reads until nothing is buffered in TLS or WebSocket. A publisher whose messages cause many deliveries gets one read a turn. */
+/* Reads until nothing is buffered in TLS or WebSocket. A publisher whose messages cause many deliveries gets one read a
+ * turn. */
 static void on_readable(struct connection *conn)
 {
     struct worker *worker = conn->worker;
@@ -320,7 +323,8 @@ ssize_t connection_write_front(struct connection *conn, const struct outbox *out
     return n;
 }
 
-/* Writes until the outbox is empty or the socket is full. After CONNECTION_WRITE_NS, the rest waits for the account's next turn. */
+/* Writes until the outbox is empty or the socket is full. After CONNECTION_WRITE_NS, the rest waits for the account's
+ * next turn. */
 static void write_outbox(struct connection *conn)
 {
     struct peer *p = conn->peer;
@@ -396,8 +400,8 @@ void connection_secured(struct connection *conn)
     on_readable(conn);
 }
 
-/* A connection whose events are noted already is waiting for its turn. Stop watching its socket until then: with thousands of
- * these, asking the kernel about them all would take most of the time. */
+/* A connection whose events are noted already is waiting for its turn. Stop watching its socket until then: with
+ * thousands of these, asking the kernel about them all would take most of the time. */
 static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int events)
 {
     struct connection *conn = watcher->data;

@@ -1,7 +1,7 @@
 /* connection: a socket and the peer behind it, which is a client or another node.
  *
- * It reads the socket when it is its turn (input.h), and writes the outbox. It knows nothing about messages. When the session
- * has ended, ending.h writes the rest.
+ * It reads the socket when it is its turn (input.h), and writes the outbox. It knows nothing about messages. When the
+ * session has ended, ending.h writes the rest.
  *
  * Threads   the connection's worker */
 #ifndef NATTER_NODE_RUNTIME_LOOP_CONNECTION_H
@@ -68,12 +68,13 @@ struct stream connection_take_stream(struct connection *connection);
 /* Call this when the handshake is done. Writes the outbox and processes input that arrived with the handshake. */
 void connection_secured(struct connection *connection);
 
-/* Handles the events of the socket, and writes the outbox if <is_dirty>. turn_serve() calls it when it is the peer's turn. May free
- * <connection>. */
+/* Handles the events of the socket, and writes the outbox if <is_dirty>. turn_serve() calls it when it is the peer's
+ * turn. May free <connection>. */
 void connection_serve(struct connection *connection, bool is_dirty);
 
 /* Processes input that is left over if its peer is no longer suspended, then writes the outbox. If the peer is closing,
- * ends the session; the rest of the output has write_deadline to go out. False if the peer was freed, and perhaps <connection>. */
+ * ends the session; the rest of the output has write_deadline to go out. False if the peer was freed, and perhaps
+ * <connection>. */
 bool connection_flush(struct connection *connection);
 
 /* Closes at once and drops unsent output. */
@@ -88,14 +89,15 @@ bool connection_has_write_progress(struct peer *peer);
 /* Closes ended connections that still have much to write. Used when memory is short. */
 void connection_drop_unsent(struct worker *worker);
 
-/* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or its peer is suspended. */
+/* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or its peer is
+ * suspended. */
 bool connection_move(struct connection *connection, struct worker *to);
 
 /* Starts watching the socket for input again. */
 void connection_resume(struct connection *connection);
 
-/* Whether not to read from it, because messages of its account wait for room in the ring to another shard. Otherwise thousands of
- * publishers could fill the memory. */
+/* Whether not to read from it, because messages of its account wait for room in the ring to another shard. Otherwise
+ * thousands of publishers could fill the memory. */
 bool connection_must_wait_for_room(const struct connection *connection);
 
 /* Reads from the peer again. */

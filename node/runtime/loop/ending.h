@@ -1,7 +1,7 @@
 /* ending: what is left of a connection after its session has ended.
  *
- * It writes the rest of the output, and then waits for the other side to close: closing a socket with unread input would
- * destroy the bytes written last.
+ * It writes the rest of the output, and then waits for the other side to close: closing a socket with unread input
+ * would destroy the bytes written last.
  *
  * Threads   the connection's worker
  * Limits    write_deadline for the output, then a second; LINGERING_MAX connections of unauthenticated peers */

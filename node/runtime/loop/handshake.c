@@ -51,7 +51,8 @@ struct tls_offer handshake_offer(const struct handshake_terms *terms)
     };
 }
 
-/* Logs the failure and closes the peer. Failed dials are reported to membership, as if the node had been unreachable. */
+/* Logs the failure and closes the peer. Failed dials are reported to membership, as if the node had been
+ * unreachable. */
 static bool fail_handshake(struct connection *conn, const char *reason)
 {
     const struct peer *p = conn->peer;

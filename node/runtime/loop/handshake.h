@@ -6,9 +6,9 @@
  *     plaintext INFO, then this node starts TLS, then operations      (hubs that this node has dialled)
  *     TLS if configured, then the HTTP upgrade, then INFO, operations (WebSocket: clients, leaf nodes and hubs)
  *
- * Until the handshake is done, only INFO is sent in plaintext and the rest of the outbox waits. If the other side breaks
- * the sequence, the node closes the connection without an -ERR. TLS state is allocated only after the first TLS record
- * has arrived completely, so idle or slow unauthenticated peers cost little.
+ * Until the handshake is done, only INFO is sent in plaintext and the rest of the outbox waits. If the other side
+ * breaks the sequence, the node closes the connection without an -ERR. TLS state is allocated only after the first TLS
+ * record has arrived completely, so idle or slow unauthenticated peers cost little.
  *
  * Handshakes continue at the end of a turn, after all other connections have been served.
  *
@@ -31,7 +31,8 @@ struct handshake_terms {
     bool is_optional;            /* the client may also continue in plaintext */
     int64_t first_ns; /* time to wait for TLS before INFO goes out in plaintext; TLS_FIRST_ALWAYS */
     bool by_websocket; /* the client must request a WebSocket upgrade */
-    /* only for dialled connections; <context> is a client context then, and with <by_websocket>, this node requests the upgrade */
+    /* only for dialled connections; <context> is a client context then, and with <by_websocket>, this node requests the
+     * upgrade */
     const char *server_name;       /* name expected in the server certificate */
     const char *server_other_name; /* accepted instead; may be NULL */
     const char *server_address;    /* IP address accepted instead of the name; may be NULL */
@@ -46,8 +47,8 @@ static inline bool handshake_is_needed(const struct handshake_terms *terms)
     return terms->context != NULL || terms->by_websocket;
 }
 
-/* Starts the handshake. The outbox of <connection> already contains INFO. False if memory runs out. Also for a connection that was opened
- * without one, if its outbox is empty. */
+/* Starts the handshake. The outbox of <connection> already contains INFO. False if memory runs out. Also for a
+ * connection that was opened without one, if its outbox is empty. */
 bool handshake_begin(struct connection *connection, const struct handshake_terms *terms);
 
 /* Call this when the socket is ready. True while the handshake continues.

@@ -19,8 +19,9 @@
 #define LONG_READ_BYTES_MIN 1024              /* from publishers whose messages take long */
 #define FULL_READ_BYTES_MIN (BLOCK_BYTES / 2) /* there is probably more */
 
-/* How long one read may take, with the messages in it. Others have to wait meanwhile, so it is less if clients of several accounts are
- * active. Messages to very many subscribers are much cheaper together, so these may take longer. */
+/* How long one read may take, with the messages in it. Others have to wait meanwhile, so it is less if clients of
+ * several accounts are active. Messages to very many subscribers are much cheaper together, so these may take
+ * longer. */
 #define READ_ALONE_NS (10 * CLOCK_NS_A_MS)
 #define READ_SHARED_NS (CLOCK_NS_A_MS / 4)
 #define READ_FANOUT_NS CLOCK_NS_A_MS
@@ -193,9 +194,9 @@ static void keep_more(struct connection *conn, struct bytes more)
     conn->cut_len += (uint32_t)more.len;
 }
 
-/* Reads the rest of a gathered operation into its own block, and the bytes behind it into <input>. Reads no further than
- * the operation if its peer may be suspended after it. The same holds if only one byte is known to be missing: it may be a
- * control line that goes on. */
+/* Reads the rest of a gathered operation into its own block, and the bytes behind it into <input>. Reads no further
+ * than the operation if its peer may be suspended after it. The same holds if only one byte is known to be missing: it
+ * may be a control line that goes on. */
 static ssize_t read_gathered(struct connection *conn, struct block *input)
 {
     size_t missing = conn->cut_need - conn->cut_len;
@@ -257,8 +258,8 @@ static void on_read_failure(struct connection *conn)
     peer_close(conn->peer, read_failure_status(&conn->stream));
 }
 
-/* The other side has closed, or has finished sending. If it sent messages before, and its password is still being checked, they
- * are processed first. Clients that have only sent CONNECT and PING have given up. */
+/* The other side has closed, or has finished sending. If it sent messages before, and its password is still being
+ * checked, they are processed first. Clients that have only sent CONNECT and PING have given up. */
 static void on_input_end(struct connection *conn)
 {
     if (conn->was_suspended && (!conn->peer->is_suspended || conn->cut_len >= MESSAGE_BYTES_MIN))

@@ -1,7 +1,8 @@
 /* input: reads from a connection's socket, and passes complete operations to turn_input().
  *
- * A read may end in the middle of an operation. A short remainder is copied in front of the next read. A large operation
- * gets a block of its own, and the next reads go directly into it. A connection without a remainder holds no buffer.
+ * A read may end in the middle of an operation. A short remainder is copied in front of the next read. A large
+ * operation gets a block of its own, and the next reads go directly into it. A connection without a remainder holds no
+ * buffer.
  *
  * Threads   the connection's worker */
 #ifndef NATTER_NODE_RUNTIME_LOOP_INPUT_H
@@ -15,8 +16,8 @@ struct worker;
 /* The most that is read at once from a client that has not logged in. */
 #define INPUT_UNAUTHENTICATED_BYTES 4096
 
-/* Reads once. Closes the peer if the other side has closed, or if reading fails. Returns whether so much was read that there is probably
- * more. */
+/* Reads once. Closes the peer if the other side has closed, or if reading fails. Returns whether so much was read that
+ * there is probably more. */
 bool input_read(struct connection *connection);
 
 /* Processes the input that was left over while the peer was suspended, and continues to read. */

@@ -1,11 +1,12 @@
 /* password_verifier: checks the passwords of clients against bcrypt hashes, on a thread of its own.
  *
- * Shards queue a check through their password_verifier. lib/login/password_thread.h does it, and posts the result to the worker
- * that asked. If the client disconnects while its check waits, the check is cancelled. A password that has fitted its hash before is
- * accepted without a new check.
+ * Shards queue a check through their password_verifier. lib/login/password_thread.h does it, and posts the result to
+ * the worker that asked. If the client disconnects while its check waits, the check is cancelled. A password that has
+ * fitted its hash before is accepted without a new check.
  *
  * Ownership  It owns its thread, which starts with the first password, and the queue.
- * Threads    Call password_verifier_init(), _stop() and _fini() on the main thread. Any worker may use the password_verifier.
+ * Threads    Call password_verifier_init(), _stop() and _fini() on the main thread. Any worker may use the
+ *            password_verifier.
  * Limits     The queue holds PASSWORD_VERIFIER_QUEUE_MAX passwords. Beyond that, the network with the most waiting
  *            passwords has one refused. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_PASSWORD_VERIFIER_H

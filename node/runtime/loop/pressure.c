@@ -93,8 +93,8 @@ uint64_t pressure_used_bytes(struct pressure *pressure)
 
 /* Reads from the system what the workers do not count themselves. One worker does it for all, every SAMPLE_NS.
  *
- * The allocator keeps the memory of freed blocks for the next ones. So it belongs to the blocks, as many as there were. Messages that
- * wait at subscriptions count as blocks. */
+ * The allocator keeps the memory of freed blocks for the next ones. So it belongs to the blocks, as many as there were.
+ * Messages that wait at subscriptions count as blocks. */
 static void sample_if_due(struct pressure *pressure, const struct shard *shard)
 {
     uint64_t blocks = atomic_load(&pressure->block_bytes_peak);
@@ -283,7 +283,8 @@ bool pressure_must_pause(const struct pressure_end *end, struct peer *p)
                            : end->budget.level >= MEMORY_SHORT && uses_much_memory(end, account);
 }
 
-/* Closes the client whose subscriptions use most memory, at most one a second: it takes time until memory is free again. */
+/* Closes the client whose subscriptions use most memory, at most one a second: it takes time until memory is free
+ * again. */
 static void close_largest_subscriber(struct pressure_end *end, struct shard *shard)
 {
     struct client *largest = NULL;
@@ -309,8 +310,8 @@ static void close_largest_subscriber(struct pressure_end *end, struct shard *sha
 
 /* --- closing connections ----------------------------------------------------------------------- */
 
-/* True if messages use most of the memory, here and in the kernel. Then very many clients with full sockets can be the reason,
- * although little waits for each of them. A few bytes can keep a whole block in use. */
+/* True if messages use most of the memory, here and in the kernel. Then very many clients with full sockets can be the
+ * reason, although little waits for each of them. A few bytes can keep a whole block in use. */
 static bool is_full_of_messages(const struct pressure_end *end)
 {
     uint64_t kernel_bytes = atomic_load(&end->pressure->kernel_bytes);
@@ -348,8 +349,8 @@ static uint64_t rank_of(const struct pressure_end *end, struct connection *conn,
     return rank;
 }
 
-/* Finds the connection to close: first those of accounts that use much memory, first among these those with an unfinished
- * message, and first among these the one that holds most. */
+/* Finds the connection to close: first those of accounts that use much memory, first among these those with an
+ * unfinished message, and first among these the one that holds most. */
 static struct connection *find_largest(const struct pressure_end *end, struct worker *worker)
 {
     bool is_any_slow = is_full_of_messages(end);

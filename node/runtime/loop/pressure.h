@@ -1,20 +1,20 @@
 /* pressure: keeps the node within its memory budget.
  *
- * Workers count the bytes in their blocks. Several times a second, one of them reads the rest of the process's memory from the
- * system, and what the kernel holds in sockets. The sum decides (memory_budget.h):
+ * Workers count the bytes in their blocks. Several times a second, one of them reads the rest of the process's memory
+ * from the system, and what the kernel holds in sockets. The sum decides (memory_budget.h):
  *
  *     from 85 %   clients that publish are read only every PRESSURE_PAUSE_MS, if their account uses much memory
- *     from 95 %   routes too, and the node closes connections that hold much of it: the unfinished part of a message, or
- *                 output that the other side does not read; or the client with the most subscriptions
+ *     from 95 %   routes too, and the node closes connections that hold much of it: the unfinished part of a message,
+ *                 or output that the other side does not read; or the client with the most subscriptions
  *
- * An account uses much memory if it uses at least half as much as the one that uses most. So accounts that did not cause the
- * shortage go on as before, and their connections are closed last.
+ * An account uses much memory if it uses at least half as much as the one that uses most. So accounts that did not
+ * cause the shortage go on as before, and their connections are closed last.
  *
  * Routes are slowed down last: a route carries the messages of all publishers on another node, and that node drops what
  * the route cannot take.
  *
- * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so 60
- * such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
+ * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so
+ * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
  *
  * The default budget follows the control group's limit when that changes.
  *
@@ -67,8 +67,8 @@ struct pressure {
     ev_timer follower;
 };
 
-/* Sets the budget to <max_memory_bytes>; 0 means the default for the control group's limit, and follows it. Call it again
- * after a reload. <loop> has a timer for that. */
+/* Sets the budget to <max_memory_bytes>; 0 means the default for the control group's limit, and follows it. Call it
+ * again after a reload. <loop> has a timer for that. */
 void pressure_choose(struct pressure *pressure, int64_t max_memory_bytes, struct ev_loop *loop);
 void pressure_stop(struct pressure *pressure, struct ev_loop *loop);
 
@@ -87,8 +87,8 @@ void pressure_update(struct pressure_end *end, struct shard *shard);
 /* True if much memory is free but still resident, and memory is short with it. */
 bool pressure_wants_trim(const struct pressure_end *end);
 
-/* Call these before and after returning the free memory of the process to the system. The first is false if another worker did so in the
- * last PRESSURE_TRIM_NS. */
+/* Call these before and after returning the free memory of the process to the system. The first is false if another
+ * worker did so in the last PRESSURE_TRIM_NS. */
 #define PRESSURE_TRIM_NS UINT64_C(250000000)
 bool pressure_begin_trim(struct pressure_end *end, uint64_t now_ns);
 void pressure_end_trim(struct pressure_end *end);
@@ -98,8 +98,8 @@ void pressure_end_fini(struct pressure_end *end);
 /* Call this at the end of each turn. Updates the sums, and closes connections if necessary. */
 void pressure_turn(struct pressure_end *end, struct worker *worker);
 
-/* Adds up the memory of the worker's clients for each account, in account->client_bytes. Without <is_wanted>, subtracts it
- * again. False if memory runs out. Call it for each worker on its own thread. */
+/* Adds up the memory of the worker's clients for each account, in account->client_bytes. Without <is_wanted>, subtracts
+ * it again. False if memory runs out. Call it for each worker on its own thread. */
 bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bool is_wanted);
 
 /* True if <p>, which has just published, must not be read for PRESSURE_PAUSE_MS. */

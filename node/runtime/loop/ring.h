@@ -50,9 +50,9 @@ void ring_bell_clear(struct ring_bell *bell);
 
 struct ring; /* opaque: the indices of each thread have cache lines of their own */
 
-/* <capacity> is a power of two from RING_CAPACITY_MIN to RING_CAPACITY_MAX. The ring is also full with <records_max> records, since
- * short records can take the reader as long as large ones. <bell> belongs to the reader and must outlive the ring. NULL if memory
- * runs out. */
+/* <capacity> is a power of two from RING_CAPACITY_MIN to RING_CAPACITY_MAX. The ring is also full with <records_max>
+ * records, since short records can take the reader as long as large ones. <bell> belongs to the reader and must outlive
+ * the ring. NULL if memory runs out. */
 struct ring *ring_open(size_t capacity, uint32_t records_max, struct ring_bell *bell);
 
 void ring_close(struct ring *ring); /* accepts NULL */

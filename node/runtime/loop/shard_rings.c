@@ -167,7 +167,8 @@ static bool has_records(const struct shard_rings_end *end)
     return false;
 }
 
-/* True if a message that waits for room can be sent now. Otherwise asks the readers of the full rings to wake this worker. */
+/* True if a message that waits for room can be sent now. Otherwise asks the readers of the full rings to wake this
+ * worker. */
 static bool has_room_for_waiting(const struct shard_rings_end *end)
 {
     const struct shard_messages *shard_messages = &end->shard->shard_messages;

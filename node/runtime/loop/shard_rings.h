@@ -42,8 +42,8 @@ void shard_rings_fini(struct shard_rings *shard_rings);
 struct shard_rings_end *shard_rings_attach(struct shard_rings *shard_rings, struct shard *shard,
                                            struct ev_loop *loop);
 
-/* Delivers what other shards have sent, for a millisecond or so, then retries what waited for room. True if anything was received:
- * there may be more. */
+/* Delivers what other shards have sent, for a millisecond or so, then retries what waited for room. True if anything
+ * was received: there may be more. */
 bool shard_rings_receive(struct shard_rings_end *end);
 
 /* Makes everything that this shard has sent visible to the receivers, and wakes those that sleep.

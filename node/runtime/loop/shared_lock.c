@@ -1,7 +1,7 @@
 #include "node/runtime/loop/shared_lock.h"
 
-/* Shards usually hold the lock for less than a microsecond, and a thread that sleeps needs much longer to wake up. So first try again
- * for some microseconds. */
+/* Shards usually hold the lock for less than a microsecond, and a thread that sleeps needs much longer to wake up. So
+ * first try again for some microseconds. */
 #define TRIES_MAX 1000
 
 static void pause_briefly(void)

@@ -110,7 +110,8 @@ static void run_posted_commands(struct ev_loop *loop, ev_async *watcher, int eve
 
 /* --- returning memory to the system ---------------------------------------------------------- */
 
-/* It stops all shards for up to 0.1 s, if half a million subscriptions have gone. So it waits, unless memory is short. */
+/* It stops all shards for up to 0.1 s, if half a million subscriptions have gone. So it waits, unless memory is
+ * short. */
 #define TRIM_SECONDS 10
 #define TRIM_SHARE 0.001 /* trimming may take this share of the time */
 #define TRIM_SECONDS_SHORT 0.5

@@ -1,7 +1,7 @@
 /* worker: the thread of one shard, with its event loop.
  *
- * One turn of the loop: find out which sockets are ready, then serve the accounts in turn (flows.h): read into the shard,
- * and write every outbox that has something in it.
+ * One turn of the loop: find out which sockets are ready, then serve the accounts in turn (flows.h): read into the
+ * shard, and write every outbox that has something in it.
  * node/broker decides which peers receive a message.
  *
  * Ownership  A worker owns its loop, its shard and its connections.
@@ -95,14 +95,15 @@ void worker_join(struct worker *worker);
 /* Any thread: runs <command> on the worker's thread soon. */
 void worker_post(struct worker *worker, struct command *command);
 
-/* Runs <command> on the worker's thread and returns when it has run. Only worker 0 may call it, also for itself: two workers
- * that wait for each other would stop forever. */
+/* Runs <command> on the worker's thread and returns when it has run. Only worker 0 may call it, also for itself: two
+ * workers that wait for each other would stop forever. */
 void worker_call(struct worker *worker, struct command *command);
 
 /* Leaves the loop after this turn. */
 void worker_stop(struct worker *worker);
 
-/* Ends the sessions of all closing peers now, without waiting for their turn. Their output is still written afterwards. */
+/* Ends the sessions of all closing peers now, without waiting for their turn. Their output is still written
+ * afterwards. */
 void worker_free_closing(struct worker *worker);
 
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */

@@ -11,8 +11,8 @@
 
 struct leaf_remote;
 
-/* Reads what <remote> names; the key is empty if it names none. False: *error says why, and the key is empty. The caller calls
- * user_key_fini(). */
+/* Reads what <remote> names; the key is empty if it names none. False: *error says why, and the key is empty. The
+ * caller calls user_key_fini(). */
 bool leaf_key_load(struct user_key *key, const struct leaf_remote *remote, struct net_error *error);
 
 #endif

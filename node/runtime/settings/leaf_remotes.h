@@ -1,4 +1,5 @@
-/* leaf_remotes: reads leafnodes.remotes, the hubs that a node connects to, and leafnodes.authorization, the users that leaf nodes log in as.
+/* leaf_remotes: reads leafnodes.remotes, the hubs that a node connects to, and leafnodes.authorization, the users that
+ * leaf nodes log in as.
  *
  *     remotes: [ { url: "nats-leaf://site:secret@hub.example.com", account: EDGE } ]
  *
@@ -11,7 +12,8 @@
 struct options;
 struct reading;
 
-/* Builds options->leaf_remotes and options->leaf_users. Call it after auth_build(). Reports errors; then there may be fewer. */
+/* Builds options->leaf_remotes and options->leaf_users. Call it after auth_build(). Reports errors; then there may be
+ * fewer. */
 void leaf_remotes_build(struct reading *reading, struct options *options);
 void leaf_remotes_free(struct options *options);
 

@@ -20,8 +20,8 @@
 #define PAYLOAD_ADVISED_MAX (INT64_C(8) << 20)
 #define MEMORY_MIN (INT64_C(8) << 20) /* a node needs this much for itself and a few clients */
 
-/* Checks the cluster's password, which takes as long as the cost factor of the hash says. A running node does that on its first
- * shard, so it remembers the last one: a reload that does not change it is quick. */
+/* Checks the cluster's password, which takes as long as the cost factor of the hash says. A running node does that on
+ * its first shard, so it remembers the last one: a reload that does not change it is quick. */
 static bool fits_cluster_hash(const char *hash, const char *password)
 {
     static struct known_passwords last;

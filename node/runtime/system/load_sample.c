@@ -85,8 +85,8 @@ void load_thread_close(struct load_thread *watched)
     watched->schedstat_fd = -1;
 }
 
-/* Adds up the columns user nice system idle iowait irq softirq steal. <user> already includes guest time. iowait counts as
- * idle, because a thread could run meanwhile. */
+/* Adds up the columns user nice system idle iowait irq softirq steal. <user> already includes guest time. iowait counts
+ * as idle, because a thread could run meanwhile. */
 static void add_cpu_ticks(struct bytes numbers, uint64_t *idle, uint64_t *all)
 {
     uint64_t ticks;

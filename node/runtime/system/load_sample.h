@@ -54,8 +54,8 @@ struct load_machine {
 void load_machine_open(struct load_machine *machine, const struct processor_set *processors,
                        const struct system_folders *folders);
 
-/* Returns how many processors were idle since the last sample, such as 1.5 of 4. Returns 0 if the system does not say, or
- * too little time has passed. */
+/* Returns how many processors were idle since the last sample, such as 1.5 of 4. Returns 0 if the system does not say,
+ * or too little time has passed. */
 double load_machine_sample_idle(struct load_machine *machine);
 
 void load_machine_close(struct load_machine *machine);

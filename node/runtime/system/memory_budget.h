@@ -1,7 +1,7 @@
 /* memory_budget: how close the node is to its memory budget.
  *
- * From 85 % of the budget the node slows publishers down, from 95 % it also closes the slowest consumers. Each level ends
- * 5 % below the point where it began, so that the node does not switch back and forth:
+ * From 85 % of the budget the node slows publishers down, from 95 % it also closes the slowest consumers. Each level
+ * ends 5 % below the point where it began, so that the node does not switch back and forth:
  *
  *       0 ................... 80 %      85 %      90 %      95 %      100 %
  *         NORMAL ------------------------>|
@@ -38,8 +38,8 @@ struct memory_budget {
     enum memory_level level;
 };
 
-/* The default budget: three quarters of the control group's limit, because the kernel counts socket buffers against that
- * limit too. MEMORY_BUDGET_NONE if there is no limit. */
+/* The default budget: three quarters of the control group's limit, because the kernel counts socket buffers against
+ * that limit too. MEMORY_BUDGET_NONE if there is no limit. */
 uint64_t memory_budget_default(uint64_t cgroup_limit_bytes);
 
 /* Returns the level for <used_bytes>. */

@@ -1,7 +1,7 @@
 /* meter: how much processor time and memory this process uses.
  *
- * Processor time is the share used since the previous reading. Readings less than METER_INTERVAL_MIN_NS apart return the
- * previous value, because a very short interval says little.
+ * Processor time is the share used since the previous reading. Readings less than METER_INTERVAL_MIN_NS apart return
+ * the previous value, because a very short interval says little.
  *
  * Threads   A meter belongs to one thread. It measures the whole process.
  * Cost      Reads some small files: tens of microseconds. */

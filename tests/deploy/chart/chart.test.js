@@ -354,7 +354,8 @@ function prepare(objects, pod) {
 
 const programs = { "/natter-node": process.env.NATTER_NODE, "/natter-lookupd": process.env.NATTER_LOOKUPD };
 
-/** Runs the containers of the pods that check their configuration. Returns the exit status of each, and what it printed. */
+/** Runs the containers of the pods that check their configuration. Returns the exit status of each, and what it
+ * printed. */
 function runChecks(objects) {
   return pods(objects).flatMap((pod) => {
     const container = [...pod.spec.initContainers ?? [], ...pod.spec.containers].find(({ name }) => name === "check-configuration");
@@ -402,7 +403,8 @@ describe("configuration", () => {
     assert.deepEqual(find(objects, "Job", "shop-natter-check-node").spec.template.spec.initContainers, [value]);
   });
 
-  /** Starts a node as in the pod, but on free ports, and connects as another node. Returns the addresses that clients are told. */
+  /** Starts a node as in the pod, but on free ports, and connects as another node. Returns the addresses that clients
+   * are told. */
   async function advertised(set) {
     const { root, env } = prepare(rendered[set], pods(rendered[set]).find(({ name }) => name === "shop-natter"));
     const node = spawn(process.env.NATTER_NODE, ["-c", `${root}/etc/natter/configuration/node.conf`, "--port", "-1", "-m", "-1",

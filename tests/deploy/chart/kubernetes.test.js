@@ -126,7 +126,8 @@ it("refuses invalid options before anything changes", { timeout: 300_000 }, () =
   helm("rollback", "shop", String(revision), "--wait"); // until then, Helm refuses upgrades
 });
 
-/** Clients that send requests to each other all the time: half of them connect through the Service of the nodes, and half through the
+/** Clients that send requests to each other all the time: half of them connect through the Service of the nodes, and
+ * half through the
  *  gate of the lookup daemons. */
 class Clients {
   static services = ["shop-natter", "shop-natter-gate"];
@@ -141,7 +142,8 @@ class Clients {
     for (const { output } of this.programs) assert.equal((await output.next()).value, "ready");
   }
 
-  /** No request got "No responders" so far, and none failed twice in a row, unless the client's own node had closed the connection. */
+  /** No request got "No responders" so far, and none failed twice in a row, unless the client's own node had closed the
+   * connection. */
   async expectReplies() {
     for (const [i, { program, output }] of this.programs.entries()) {
       program.kill("SIGUSR2");
@@ -187,7 +189,8 @@ async function untilNobodyMoves() {
   });
 }
 
-/** Something has split the cluster at the time `begun`. Within 30 seconds, the metrics of the node `alone` and all lookup daemons have to
+/** Something has split the cluster at the time `begun`. Within 30 seconds, the metrics of the node `alone` and all
+ * lookup daemons have to
  *  say so. `kind` is that of the daemons' problem. */
 async function expectReport(begun, alone, kind) {
   const daemons = pods("lookupd");

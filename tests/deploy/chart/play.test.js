@@ -1,7 +1,7 @@
 // The pods of deploy/kubernetes/natter.yaml, started by `podman kube play`. `run` sets the variables NATTER_*.
 //
-// podman knows no Services, probes, Secrets in variables, or addresses of pods. So this script resolves variables and volumes, as
-// the other tests do, and gives each pod an address. See render.js.
+// podman knows no Services, probes, Secrets in variables, or addresses of pods. So this script resolves variables and
+// volumes, as the other tests do, and gives each pod an address. See render.js.
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -25,7 +25,8 @@ export function template(set, ...args) {
     "--values", join(here, "values", `${set}.yaml`), ...args], { encoding: "utf8", stdio: "pipe" });
 }
 
-/** Returns the objects of the release, with the Jobs that check an upgrade. Its passwords exist already, since the chart generates none
+/** Returns the objects of the release, with the Jobs that check an upgrade. Its passwords exist already, since the
+ * chart generates none
  *  without Kubernetes. */
 export function render(set, ...args) {
   return parse(template(set, "--set", "existingSecret=passwords,checkConfig=always", ...args));
@@ -51,7 +52,8 @@ const downwardApi = {
   "status.hostIP": "192.0.2.7",
 };
 
-/** The environment of a container. Keys of Secrets that the chart does not create have the value `secret`. `missing(name)` returns the
+/** The environment of a container. Keys of Secrets that the chart does not create have the value `secret`.
+ * `missing(name)` returns the
  *  data of the objects in `envFrom`. */
 export function environment(container, secret, missing) {
   const variables = {};
@@ -64,7 +66,8 @@ export function environment(container, secret, missing) {
 }
 
 /** Writes the files that the volumes of a pod contain below `root`. `missing(name)` returns the data of a Secret or
- *  ConfigMap that the chart does not create. Absolute paths in the files then begin with `seen`, where the pod finds `root`. */
+ *  ConfigMap that the chart does not create. Absolute paths in the files then begin with `seen`, where the pod finds
+ *  `root`. */
 export function mount(objects, pod, root, missing, seen = root) {
   for (const { name, mountPath } of pod.spec.containers[0].volumeMounts) {
     const volume = pod.spec.volumes.find((volume) => volume.name === name);

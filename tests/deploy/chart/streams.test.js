@@ -1,5 +1,6 @@
-// Streams on a real Kubernetes: nodes of the chart, and the nats-servers of deploy/kubernetes/streams.yaml. `run` sets the
-// variables NATTER_*. The cluster cannot show whether network policies let the servers connect: chart.test.js checks their rules.
+// Streams on a real Kubernetes: nodes of the chart, and the nats-servers of deploy/kubernetes/streams.yaml. `run` sets
+// the variables NATTER_*. The cluster cannot show whether network policies let the servers connect: chart.test.js
+// checks their rules.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";

@@ -2,8 +2,8 @@
  *
  *     overload PORT SECONDS        the last line is "published_mib=N disconnected=N"
  *
- * Four kinds of traffic run at the same time: see <loads>. Each publisher also has one subscriber that keeps up, so that
- * the node does not slow down the publisher for the others. Disconnected clients connect again. At the end every
+ * Four kinds of traffic run at the same time: see <loads>. Each publisher also has one subscriber that keeps up, so
+ * that the node does not slow down the publisher for the others. Disconnected clients connect again. At the end every
  * subscriber reads all that is left, so none is missing in the count. The exit status is 1 if the node does not
  * answer. */
 #include "tests/system/process.h"

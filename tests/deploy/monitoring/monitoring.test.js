@@ -1,6 +1,6 @@
 'use strict';
-// A real Prometheus scrapes real nodes and lookup daemons. Every metric of the alerts and of the dashboard must exist, and each
-// alert must fire when its cause is produced. timing.yaml tests how long alerts wait.
+// A real Prometheus scrapes real nodes and lookup daemons. Every metric of the alerts and of the dashboard must exist,
+// and each alert must fire when its cause is produced. timing.yaml tests how long alerts wait.
 
 const { after, before, describe, it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -121,7 +121,8 @@ describe('monitoring', { timeout: 280_000 }, () => {
         const stranger = net.connect(nodes.a.port, '127.0.0.1', () => stranger.end('what?\r\n')).on('error', () => {});
         const fill = (text) => text.replaceAll(/\$__(rate_interval|interval|range)/g, RATE_WINDOW).replaceAll(/\$(instance|namespace|cluster)/g, '.*');
         let count = 0;
-        for (const { title, targets = [] } of dashboard.panels.flatMap((panel) => [panel, ...panel.panels ?? []])) { // rows have panels
+        // Rows have panels.
+        for (const { title, targets = [] } of dashboard.panels.flatMap((panel) => [panel, ...panel.panels ?? []])) {
             for (const { expr } of targets) {
                 await until(async () => (await prometheus.query(fill(expr))).length > 0, `"${title}" has data: ${fill(expr)}`);
                 count++;

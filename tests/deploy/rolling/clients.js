@@ -3,17 +3,18 @@
 //
 //     node clients.js URL FIRST OFFICIAL RAW        ids begin with FIRST
 //
-// OFFICIAL clients use the official library for Node.js, with its default options. RAW ones speak the protocol themselves.
-// Each client
+// OFFICIAL clients use the official library for Node.js, with its default options. RAW ones speak the protocol
+// themselves. Each client
 //
 //   - answers on the subject "all" with its id,
 //   - is a member of the queue group that answers requests on "work",
 //   - sends a request to "work" every second. If the request fails, it tries again until it succeeds.
 //
-// Prints "ready" when all have connected. After SIGUSR2 prints a line of JSON, see `totals`; after SIGTERM too, and ends.
+// Prints "ready" when all have connected. After SIGUSR2 prints a line of JSON, see `totals`; after SIGTERM too, and
+// ends.
 //
-// A client that loses its node loses its requests, too, and tries again at another node. `failed_twice` counts requests that failed
-// for no such reason, twice in a row.
+// A client that loses its node loses its requests, too, and tries again at another node. `failed_twice` counts requests
+// that failed for no such reason, twice in a row.
 
 const net = require('node:net');
 const { connect, StringCodec } = require('nats');
@@ -27,7 +28,8 @@ const NO_RESPONDERS = '503';
 const totals = { requests: 0, retried: 0, failed: 0, failed_twice: 0, no_responders: 0, slowest_ms: 0, reconnects: 0 };
 let isEnding = false;
 
-// <request> resolves when the reply has arrived. <connection> returns what stands for the client's present connection; null: none.
+// <request> resolves when the reply has arrived. <connection> returns what stands for the client's present connection;
+// null: none.
 async function sendRequests(request, connection) {
     await pause(Math.random() * PAUSE_MS);
     while (!isEnding) {
@@ -88,8 +90,8 @@ class RawClient {
         this.hello = new Promise((resolve) => { this.onConnected = resolve; });
     }
 
-    // A gate names a node and closes the connection. A node that closes it sends the client back to the service. If nobody answers
-    // there, the client tries one of the nodes that its last one has named.
+    // A gate names a node and closes the connection. A node that closes it sends the client back to the service. If
+    // nobody answers there, the client tries one of the nodes that its last one has named.
     open(url) {
         const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(url ?? this.service.host);
         const socket = net.connect({ host, port });

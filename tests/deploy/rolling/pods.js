@@ -7,9 +7,9 @@
 //     await pods.update('node');           // replaces all pods, one after another
 //     await pods.end();
 //
-// A pod gets traffic when it is ready. To end it, the runtime sends SIGTERM; PROPAGATION_MS later the Service forgets it; and
-// after GRACE_MS it is killed, which fails the test. The Service is a fixed address. nftables sends each new connection to a
-// random ready pod, as kube-proxy does. Pods of a deployment find each other under its name.
+// A pod gets traffic when it is ready. To end it, the runtime sends SIGTERM; PROPAGATION_MS later the Service forgets
+// it; and after GRACE_MS it is killed, which fails the test. The Service is a fixed address. nftables sends each new
+// connection to a random ready pod, as kube-proxy does. Pods of a deployment find each other under its name.
 
 const { execFile, execFileSync } = require('node:child_process');
 const http = require('node:http');
@@ -100,7 +100,8 @@ class Pods {
         return Promise.all(this.running(name).slice(count).map((pod) => this.stop(pod)));
     }
 
-    // Replaces all pods. Like Kubernetes with maxSurge 1 and maxUnavailable 0, it starts the next pod while the old one ends.
+    // Replaces all pods. Like Kubernetes with maxSurge 1 and maxUnavailable 0, it starts the next pod while the old one
+    // ends.
     async update(name) {
         const ending = [];
         for (const old of this.running(name)) {

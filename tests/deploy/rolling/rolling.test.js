@@ -1,8 +1,8 @@
 'use strict';
 // A cluster is updated and scaled under load. No request fails for good, and no subscription is lost.
 //
-// The environment variable NATTER_IMAGE has the image, NATTER_IMAGE_BEFORE the one to begin with (default: the same), and
-// NATTER_ROLLING_CLIENTS the program clients.c.
+// The environment variable NATTER_IMAGE has the image, NATTER_IMAGE_BEFORE the one to begin with (default: the same),
+// and NATTER_ROLLING_CLIENTS the program clients.c.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');

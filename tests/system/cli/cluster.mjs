@@ -1,4 +1,5 @@
-// cluster: two servers with a system account, for tests of `natter server` and `natter events`; and a node with a lookup daemon.
+// cluster: two servers with a system account, for tests of `natter server` and `natter events`; and a node with a
+// lookup daemon.
 //
 // Users: admin of the system account SYS, ann of SHOP (also clients without a login), both with the password `pw`.
 // The servers choose free ports themselves, and write them to a file.
@@ -16,7 +17,8 @@ export const natterNode = path.join(bin, 'natter-node')
 /** Debian's nats-server. NULL if it is not installed. */
 export const natsServer = ['/usr/sbin/nats-server', '/usr/local/bin/nats-server'].find((file) => fs.existsSync(file)) ?? null
 
-/** nats-server 2.10 opens several routes to each server, unless an option says one. Version 2.9 does not know the option. */
+/** nats-server 2.10 opens several routes to each server, unless an option says one. Version 2.9 does not know the
+ * option. */
 function routePool(program) {
     const version = /nats-server: v2\.(\d+)/.exec(execFileSync(program, ['--version'], { encoding: 'utf8' }))
     return version && Number(version[1]) >= 10 ? 'pool_size: -1' : ''

@@ -17,7 +17,8 @@ after(() => broker.stop().finally(endAll))
 test('rtt shows average, minimum and maximum for each address', async () => {
     const { stdout, status } = await broker.run(['rtt', '20', '-s', `nats://localhost:${broker.port},127.0.0.1:${broker.port}`, '--json'])
     assert.equal(status, 0)
-    const rows = JSON.parse(stdout).filter((row) => !row.address.startsWith('[::1]')) // the server does not listen there
+    // The server does not listen there.
+    const rows = JSON.parse(stdout).filter((row) => !row.address.startsWith('[::1]'))
     assert.deepEqual([...new Set(rows.map((row) => row.server))], [`localhost:${broker.port}`, `127.0.0.1:${broker.port}`])
     for (const row of rows) {
         assert.equal(row.address, `127.0.0.1:${broker.port}`)

@@ -1,8 +1,9 @@
 'use strict';
-// No message is lost that a nats-server has stored, and none is stored twice, while applications keep publishing and servers of the
-// cluster are replaced.
+// No message is lost that a nats-server has stored, and none is stored twice, while applications keep publishing and
+// servers of the cluster are replaced.
 //
-// Publishers do as real applications: each message has an id, and is published again with the same id until it is acknowledged.
+// Publishers do as real applications: each message has an id, and is published again with the same id until it is
+// acknowledged.
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
@@ -69,7 +70,8 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, {
 
     before(async () => {
         cluster = await StorageCluster.start({
-            ofNodes: isReference ? '' : 'lame_duck_duration: "1s"\nlame_duck_grace_period: "0s"', // nats-server takes 30 seconds or more
+            // nats-server takes 30 seconds or more.
+            ofNodes: isReference ? '' : 'lame_duck_duration: "1s"\nlame_duck_grace_period: "0s"',
         });
         await cluster.settle();
         const [first, second] = cluster.nodes;
@@ -80,7 +82,8 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, {
         await manager.consumers.add('ORDERS', { durable_name: 'push', deliver_subject: 'deliver.push', ...config });
         const pull = await jetstream(await open(first)).consumers.get('ORDERS', 'pull');
         const push = await jetstream(await open(second)).consumers.getPushConsumer('ORDERS', 'push');
-        consumers.pull = receive(await pull.consume({ expires: 2000 })); // how soon the client notices that its request was lost
+        // How soon the client notices that its request was lost.
+        consumers.pull = receive(await pull.consume({ expires: 2000 }));
         consumers.push = receive(await push.consume());
     });
     after(async () => {

@@ -1,6 +1,6 @@
 'use strict';
-// A natter-node and a nats-server in one cluster: both answer the requests of tools, and count the clients of an account together.
-// NATTER_NATS_SERVER is the path of the nats-server.
+// A natter-node and a nats-server in one cluster: both answer the requests of tools, and count the clients of an
+// account together. NATTER_NATS_SERVER is the path of the nats-server.
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');

@@ -3,7 +3,8 @@
 //
 //     client --> east-1 --route--> east-2 --leaf--> shop
 //
-// NATTER_NATS_SERVER is the path of the nats-server. From version 2.11 on, every mix of servers must give the same trace.
+// NATTER_NATS_SERVER is the path of the nats-server. From version 2.11 on, every mix of servers must give the same
+// trace.
 
 const { describe, it, after } = require('node:test');
 const assert = require('node:assert/strict');

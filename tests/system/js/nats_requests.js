@@ -37,8 +37,8 @@ function expectedServers(request, place) {
 
 // Sends <request> byte for byte, and returns the answers by the name of the server. Fails if others answer than should.
 //
-// <place> describes the cluster: { server, id, account, homes, servers }: the name and id of the server that <nc> uses, an account, the
-// servers with clients of this account, and all servers.
+// <place> describes the cluster: { server, id, account, homes, servers }: the name and id of the server that <nc> uses,
+// an account, the servers with clients of this account, and all servers.
 async function ask(nc, request, place) {
     const fill = (text) => text.replace('<server>', place.server).replace('<id>', place.id).replace('<account>', place.account);
     const expected = expectedServers(request, place);

@@ -1,6 +1,6 @@
 'use strict';
-// server: the node under test, as a child process. NATTER_NODE, NATTER_NODE_ARGS and NATTER_SHARDS choose it, as in the C
-// tests (../node.h).
+// server: the node under test, as a child process. NATTER_NODE, NATTER_NODE_ARGS and NATTER_SHARDS choose it, as in the
+// C tests (../node.h).
 
 const { execFileSync, spawn } = require('node:child_process');
 const net = require('node:net');
@@ -37,7 +37,8 @@ async function onFreePorts(start) {
 }
 
 class Server {
-    // Starts a node on <port>, or on a free port, with <more> arguments, and waits until it accepts clients. <file>: another program.
+    // Starts a node on <port>, or on a free port, with <more> arguments, and waits until it accepts clients. <file>:
+    // another program.
     static async start(port, more = [], file = program) {
         return port === undefined ? onFreePorts(async () => Server.startAt(await freePort(), more, file)) : Server.startAt(port, more, file);
     }

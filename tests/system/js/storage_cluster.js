@@ -1,6 +1,6 @@
 'use strict';
-// storage_cluster: nats-servers that store streams, and natter-nodes, in one cluster. NATTER_NATS_SERVER is the path of the
-// nats-server. With NATTER_NODE=/usr/sbin/nats-server the natter-nodes are nats-servers that store nothing.
+// storage_cluster: nats-servers that store streams, and natter-nodes, in one cluster. NATTER_NATS_SERVER is the path of
+// the nats-server. With NATTER_NODE=/usr/sbin/nats-server the natter-nodes are nats-servers that store nothing.
 
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
@@ -17,9 +17,9 @@ const natsServerMinor = Number(/v2\.(\d+)/.exec(execFileSync(program, ['--versio
 const pool = isReference && natsServerMinor >= 10 ? 'pool_size: -1, ' : '';
 
 class StorageCluster {
-    // <stores>, <nodes>: how many nats-servers and natter-nodes. Streams need a majority of the nats-servers, so one of three may fail.
-    // <configuration> is a part of every server's file, for example its accounts. <ofStores> is only for nats-servers, <ofNodes> only
-    // for natter-nodes.
+    // <stores>, <nodes>: how many nats-servers and natter-nodes. Streams need a majority of the nats-servers, so one of
+    // three may fail. <configuration> is a part of every server's file, for example its accounts. <ofStores> is only
+    // for nats-servers, <ofNodes> only for natter-nodes.
     static start({ stores = 3, nodes = 2, configuration = '', ofStores = 'jetstream: enabled', ofNodes = '' } = {}) {
         return onFreePorts(async () => {
             const cluster = new StorageCluster();

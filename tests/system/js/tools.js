@@ -1,6 +1,6 @@
 'use strict';
-// tools: the fields without which the tools of NATS cannot use an answer. Read in the sources of the `nats` command and nats-surveyor.
-// nats_requests.js has their requests.
+// tools: the fields without which the tools of NATS cannot use an answer. Read in the sources of the `nats` command and
+// nats-surveyor. nats_requests.js has their requests.
 //
 // Tools are written in Go: they reject an answer in which one field has another type.
 

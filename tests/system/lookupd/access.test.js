@@ -6,7 +6,8 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { programs, run, until, withCluster } = require('./cluster.js');
 
-const HASH = '$2b$11$W2zko751pH1Yk0aO8hvQ2u2J6h5NZcBttBNYqMiZUtx2Y6gwwdSlG'; // of "sesame", as slow as nats-server makes them
+// The hash of "sesame", with the cost that nats-server uses.
+const HASH = '$2b$11$W2zko751pH1Yk0aO8hvQ2u2J6h5NZcBttBNYqMiZUtx2Y6gwwdSlG';
 const TOKEN = '3f2a9c01b7d54e68';
 const USERS = `users = [
     { user: admin, password: "${HASH}", role: operator }

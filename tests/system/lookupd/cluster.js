@@ -7,8 +7,8 @@
 //     await until(async () => (await daemon.nodes()).length === 1);
 //     await cluster.end();                                      // fails if a process did not stop cleanly
 //
-// Every wait is for something visible from outside, for at most TIMEOUT_MS. Each process gets its ports as arguments, so it
-// can restart on the same ones.
+// Every wait is for something visible from outside, for at most TIMEOUT_MS. Each process gets its ports as arguments,
+// so it can restart on the same ones.
 
 const { spawn, execFile } = require('node:child_process');
 const fs = require('node:fs');
@@ -95,7 +95,8 @@ class Process {
         this.child = null;
     }
 
-    // Stops the program by SIGTERM. Throws if its exit status is wrong, or if it does not stop in time and must be killed.
+    // Stops the program by SIGTERM. Throws if its exit status is wrong, or if it does not stop in time and must be
+    // killed.
     async stop() {
         this.signal('SIGCONT');
         this.signal('SIGTERM');
@@ -171,8 +172,8 @@ class Cluster {
         this.namesGiven = 0;
     }
 
-    // Starts a daemon on free ports. <lines> are added to its configuration, <gate>, <websocket> and <http> to the blocks of
-    // that name.
+    // Starts a daemon on free ports. <lines> are added to its configuration, <gate>, <websocket> and <http> to the
+    // blocks of that name.
     async daemon({ lines = '', gate = '', websocket = 'no_tls: true', http = OPEN_HTTP, isAwaited = true } = {}) {
         const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
         const daemon = new Daemon(this, ports, { lines, gate, websocket, http });
@@ -181,8 +182,8 @@ class Cluster {
         return isAwaited ? daemon.isUp() : daemon;
     }
 
-    // Starts a node that knows only the addresses of <daemons>. <hasWebsocket> gives it a WebSocket port, and <config> is the text
-    // of its configuration file.
+    // Starts a node that knows only the addresses of <daemons>. <hasWebsocket> gives it a WebSocket port, and <config>
+    // is the text of its configuration file.
     async node({ name, args = [], zone, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, config = '',
         isAwaited = true } = {}) {
         const defaultName = `n${this.namesGiven++}`; // before the first await, because several nodes may start at once
@@ -205,8 +206,8 @@ class Cluster {
         return isAwaited ? node.isUp() : node;
     }
 
-    // Starts a nats-server that has <daemons> among its routes. <hasWebsocket> gives it a WebSocket port, and <lines> are added to
-    // its configuration.
+    // Starts a nats-server that has <daemons> among its routes. <hasWebsocket> gives it a WebSocket port, and <lines>
+    // are added to its configuration.
     async natsServer({ name, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, lines = '', isAwaited = true } = {}) {
         const ports = [await freePort(), await freePort(), ...(hasWebsocket ? [await freePort()] : [])];
         const server = new Node(this, programs.nats, name ?? `s${this.namesGiven++}`, ports);

@@ -61,7 +61,8 @@ describe('a client that knows only a lookup daemon', { timeout: 240_000 }, () =>
         const client = await nats.connect({ servers: `127.0.0.1:${daemon.gatePort}`, waitOnFirstConnect: true,
             reconnectTimeWait: 50, maxReconnectAttempts: -1 });
         await until(() => client.getServer() === `127.0.0.1:${first.port}`);
-        const second = await cluster.node({ cluster: 'b' }); // in another cluster, so the first node does not announce it
+        // In another cluster, so the first node does not announce it.
+        const second = await cluster.node({ cluster: 'b' });
         await until(async () => (await daemon.readyNodes()).length === 2);
         await first.kill();
         await until(() => client.getServer() === `127.0.0.1:${second.port}`);

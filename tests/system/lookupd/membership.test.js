@@ -8,7 +8,8 @@ const { isSanitized, until, withCluster } = require('./cluster.js');
 
 const TIME_FACTOR = isSanitized ? 10 : 1; // time limits are multiplied by this
 
-// Sends numbered messages from a client of <from> to a client of <to>. Both nodes stay up, so every message must arrive once, in order.
+// Sends numbered messages from a client of <from> to a client of <to>. Both nodes stay up, so every message must arrive
+// once, in order.
 class NumberedMessages {
     static async start(from, to) {
         const messages = new NumberedMessages();

@@ -43,7 +43,8 @@ describe('a WebSocket client that knows only a lookup daemon', { timeout: 240_00
         const client = await wsconnect({ servers: `ws://127.0.0.1:${daemon.websocketPort}`, waitOnFirstConnect: true,
             reconnectTimeWait: 50, maxReconnectAttempts: -1 });
         await until(() => client.getServer() === `127.0.0.1:${first.websocketPort}`);
-        const second = await cluster.natsServer({ cluster: 'b', hasWebsocket: true }); // in another cluster, so the first node does not announce it
+        // In another cluster, so the first node does not announce it.
+        const second = await cluster.natsServer({ cluster: 'b', hasWebsocket: true });
         await waitForNodes(daemon, 2);
         await first.kill();
         await until(() => client.getServer() === `127.0.0.1:${second.websocketPort}`);

@@ -1,7 +1,7 @@
 /* delay: a TCP proxy that simulates a slow line.
  *
- * It connects to the target for each incoming connection, and forwards bytes in both directions after a fixed delay, in order and
- * unchanged. Without a rate, it limits only the latency, not the throughput.
+ * It connects to the target for each incoming connection, and forwards bytes in both directions after a fixed delay, in
+ * order and unchanged. Without a rate, it limits only the latency, not the throughput.
  *
  * Threads  One of its own from start to stop, in the network namespace where it was started. */
 #ifndef NATTER_TESTS_SYSTEM_NETWORK_DELAY_H

@@ -1,8 +1,8 @@
 /* network: nodes in network namespaces, as if each ran on its own machine.
  *
- * Each place is a namespace with one address: 10.99.0.1, 10.99.0.2, ... A bridge in another namespace connects them. The
- * namespaces have no names, so the kernel removes them with the test's last process. Each place runs one natter-node. Its
- * clients connect from the same place. Its packet filter can cut connections.
+ * Each place is a namespace with one address: 10.99.0.1, 10.99.0.2, ... A bridge in another namespace connects them.
+ * The namespaces have no names, so the kernel removes them with the test's last process. Each place runs one
+ * natter-node. Its clients connect from the same place. Its packet filter can cut connections.
  *
  *     network_new(3);
  *     for (size_t at = 0; at < 3; at++)
@@ -13,8 +13,8 @@
  *     network_heal(2);
  *     network_end();
  *
- * Threads  The test's thread, which is always in one of the namespaces. New threads and processes stay in the namespace where
- *          they start. A helper that fails also fails the test. */
+ * Threads  The test's thread, which is always in one of the namespaces. New threads and processes stay in the namespace
+ *          where they start. A helper that fails also fails the test. */
 #ifndef NATTER_TESTS_SYSTEM_NETWORK_NETWORK_H
 #define NATTER_TESTS_SYSTEM_NETWORK_NETWORK_H
 

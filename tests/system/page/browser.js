@@ -2,7 +2,7 @@
 // browser: a Chromium that looks at the web page of a lookup daemon.
 //
 //     const browser = await openBrowser();
-//     const page = await browser.look(daemon, 'nodes');            // waits until the view is there; closes the page before
+//     const page = await browser.look(daemon, 'nodes');            // closes the last page, and waits for the view
 //     await page.sees('n1');                                       // text anywhere on the page
 //     await page.press('Drain…');                                  // a button, by its name
 //     await browser.close();                                       // fails if the page had errors
@@ -65,14 +65,16 @@ class Look {
 
     // Waits until nothing is missing that the page reads after its frame: rates, pictures, lists.
     async isDrawn() {
-        await this.page.evaluate(async () => { for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame); }); // after a resize
+        // After a resize.
+        await this.page.evaluate(async () => { for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame); });
         await until(() => this.page.evaluate(() => {
             const main = document.querySelector('main');
             return !/–\s*\/s/.test(main.innerText) && ![...main.querySelectorAll('.empty')].some((note) => note.innerText.endsWith('…'));
         }), 'the view is complete');
     }
 
-    // Returns the milliseconds of processor time that the page needs until act() is done. Other work on the machine does not count.
+    // Returns the milliseconds of processor time that the page needs until act() is done. Other work on the machine
+    // does not count.
     async busyMs(act) {
         const session = await this.page.createCDPSession();
         const now = async () => (await session.send('Performance.getMetrics')).metrics.find(({ name }) => name === 'TaskDuration').value * 1000;

@@ -3,7 +3,8 @@
 
 const axe = require('axe-core');
 
-// Elements whose content is wider than they are: they scroll sideways, or cut it off. Names that end in "…" are meant to.
+// Elements whose content is wider than they are: they scroll sideways, or cut it off. Names that end in "…" are meant
+// to.
 const tooWide = (page) => page.evaluate(() => [document.documentElement, ...document.querySelectorAll('body *')].filter((element) => {
     const { overflowX, textOverflow } = getComputedStyle(element);
     const isEdge = element === document.documentElement || (overflowX !== 'visible' && textOverflow !== 'ellipsis');

@@ -14,7 +14,8 @@ let page;
 
 before(async () => {
     [scene, browser] = await Promise.all([startTenants(cluster), openBrowser()]);
-    page = await browser.look(scene.daemon, '', { expected: /status of (404|503)/ }); // nobody subscribes; no responders
+    // Nobody subscribes; no responders.
+    page = await browser.look(scene.daemon, '', { expected: /status of (404|503)/ });
 });
 
 after(async () => {
@@ -76,7 +77,8 @@ test('service with many errors is not shown as ok', async () => {
     await page.sees(/pay\s+failing: 67% errors/, 'tbody');
     const verdicts = await page.evaluate(async () => {
         const { addFailures } = await import('./failing.js');
-        return [[1000, 0], [1030, 20], [30, 20], [130, 20]].map(([requests, errors]) => { // begins to fail, restarts, recovers
+        // Begins to fail, restarts, recovers.
+        return [[1000, 0], [1030, 20], [30, 20], [130, 20]].map(([requests, errors]) => {
             const service = { name: 'ship', requests, errors };
             addFailures('FAILING', [service], true);
             return service.failure?.errors ?? 'ok';

@@ -1,8 +1,9 @@
 'use strict';
-// compare: the figures on the page against the nodes. Messages of clients come from /connz, traffic between nodes from /routez and
-// /leafz, and the rest from /varz.
+// compare: the figures on the page against the nodes. Messages of clients come from /connz, traffic between nodes from
+// /routez and /leafz, and the rest from /varz.
 //
-// The page and the nodes measure at other moments, and a busy machine delays both. So each figure has to agree once, in some time.
+// The page and the nodes measure at other moments, and a busy machine delays both. So each figure has to agree once, in
+// some time.
 
 const assert = require('node:assert/strict');
 const { until } = require('../lookupd/cluster');
@@ -20,7 +21,8 @@ function numberOf(text) {
 
 const milliseconds = (text) => parseFloat(text) * (text.endsWith('ms') ? 1 : /[µu]s$/.test(text) ? 1e-3 : text.endsWith('ns') ? 1e-6 : 1e3);
 
-// An expectation has a value, and how far the page may be from it. The lookup daemon and the nodes exchange a few messages, too.
+// An expectation has a value, and how far the page may be from it. The lookup daemon and the nodes exchange a few
+// messages, too.
 const exactly = (value) => ({ value, slack: 0 });
 const about = (value, more = 0) => ({ value, slack: value * 0.1 + more });
 

@@ -48,7 +48,8 @@ async function listen(page) {
         await page.isDrawn();
         const file = path.join(FOLDER, `${name}.png`);
         await page.page.screenshot({ path: file });
-        execFileSync('pngquant', ['--speed', '1', '--quality', '80-98', '--force', '--output', file, file]); // a third of the size
+        // pngquant makes the file 3x smaller.
+        execFileSync('pngquant', ['--speed', '1', '--quality', '80-98', '--force', '--output', file, file]);
         console.log(path.relative(process.cwd(), file));
     }
     await browser.close();

@@ -28,7 +28,8 @@ const CONFIG = `
     }
     system_account: SYS, no_auth_user: shop`;
 
-// A terminal with a shell, or with two above each other, and the frames seen there so far. <lowerRows> is the height of the second shell.
+// A terminal with a shell, or with two above each other, and the frames seen there so far. <lowerRows> is the height of
+// the second shell.
 class Terminal {
     constructor(variables, lowerRows) {
         this.folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-recording-'));

@@ -3,7 +3,8 @@
 //
 //     draw([{ lines: ['\x1b[1mbold\x1b[0m'], ms: 1000 }], { title, columns: 80, rows: 24 })
 //
-// Lines contain text and SGR sequences, as `tmux capture-pane -e` prints them. Viewers that prefer no motion see the last frame.
+// Lines contain text and SGR sequences, as `tmux capture-pane -e` prints them. Viewers that prefer no motion see the
+// last frame.
 
 const CELL_WIDTH = 8.4;
 const CELL_HEIGHT = 18;

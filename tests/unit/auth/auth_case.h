@@ -50,8 +50,8 @@ static inline const char *string_at(const char *key)
 }
 
 /* Builds <auth> from configuration text. "flag_user", "flag_pass" and "flag_token" stand for
- * command line flags, and "verify_and_map" for the TLS option. A "cluster" block puts the node into a cluster. On failure it returns NULL, and the
- * errors are in <complaints>. <warnings> has the warnings. */
+ * command line flags, and "verify_and_map" for the TLS option. A "cluster" block puts the node into a cluster. On
+ * failure it returns NULL, and the errors are in <complaints>. <warnings> has the warnings. */
 static inline struct auth *build_auth(const char *text)
 {
     struct auth_listener listener = {.complain = complain, .warn = warn};

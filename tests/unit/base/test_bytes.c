@@ -123,9 +123,9 @@ Test(bytes, hash_depends_only_on_content)
     cr_expect_eq(bytes_hash((struct bytes){0}), bytes_hash(text("")));
 }
 
-/* Names that have the same hash under one in 60 seeds of XXH3, from a client that does not know the seed. They differ at two places.
- * XXH3 multiplies each with a number that depends on the four bytes before it and on the seed. These are chosen so that the
- * numbers are often equal. Then the differences cancel. */
+/* Names that have the same hash under one in 60 seeds of XXH3, from a client that does not know the seed. They differ
+ * at two places. XXH3 multiplies each with a number that depends on the four bytes before it and on the seed. These are
+ * chosen so that the numbers are often equal. Then the differences cancel. */
 #define COLLIDING_NAMES 8 /* H to O */
 static struct bytes colliding_name(unsigned i)
 {

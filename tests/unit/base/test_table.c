@@ -209,7 +209,8 @@ static unsigned used_pages(const struct table *t)
     return pages;
 }
 
-/* The first touch of a page is expensive. If all pages were touched at once, each resize would take ten milliseconds. */
+/* The first touch of a page is expensive. If all pages were touched at once, each resize would take ten
+ * milliseconds. */
 Test(table, resized_table_touches_few_pages_at_a_time)
 {
     enum { ITEMS = 400000, LATER = 100 };

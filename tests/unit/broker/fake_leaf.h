@@ -37,8 +37,8 @@ struct leaf *fake_leaf_connects(void);
 /* The same, with CONNECT. It belongs to this cluster, and has read everything. */
 struct leaf *fake_leaf_joins(const char *cluster);
 
-/* The node has connected to a hub, which has not sent anything yet, or has accepted it with further members in its INFO:
- * ",\"import\":{}". NULL when out of memory. */
+/* The node has connected to a hub, which has not sent anything yet, or has accepted it with further members in its
+ * INFO: ",\"import\":{}". NULL when out of memory. */
 struct leaf *fake_hub_is_reached(void);
 struct leaf *fake_hub_accepts(const char *permissions);
 

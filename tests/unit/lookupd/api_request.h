@@ -36,7 +36,8 @@ const char *part_of(const char *question, const char *path);
 /* The postponed answer to the last request. Fails if the request was answered at once. */
 const struct api_later *ask_later(void);
 
-/* The JSON at <path> in the answer that the last ask() has postponed. Fails if it is not ready. <question> is the same. */
+/* The JSON at <path> in the answer that the last ask() has postponed. Fails if it is not ready. <question> is the
+ * same. */
 const char *later_part(const char *question, const char *path);
 
 /* Frees the last answer. Call it at the end of a test. */

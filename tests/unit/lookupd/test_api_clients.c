@@ -14,7 +14,8 @@ static void close_fixture(void)
 
 TestSuite(api_clients, .init = fixture_open, .fini = close_fixture);
 
-/* A page of a node with <count> clients. The first one has <pending> bytes waiting, the next ones less. Valid until the next call. */
+/* A page of a node with <count> clients. The first one has <pending> bytes waiting, the next ones less. Valid until the
+ * next call. */
 static const char *page_of(unsigned total, unsigned offset, unsigned count, unsigned pending)
 {
     static char page[8192];

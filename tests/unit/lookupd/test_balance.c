@@ -93,7 +93,8 @@ Test(balance, nodes_count_when_they_have_reported_their_load)
     cr_expect_eq(count_of(hears(a), "MOVE"), 1);
 }
 
-/* The number of times that <server> is asked to move clients in <seconds>. It always has 300 clients, and <other> has 5. */
+/* The number of times that <server> is asked to move clients in <seconds>. It always has 300 clients, and <other> has
+ * 5. */
 static size_t asked_in_vain(struct server *server, struct server *other, int seconds)
 {
     size_t count = 0;

@@ -65,7 +65,8 @@ static void expect_about(const json_t *page, const char *subject, const char *na
               found, wanted);
 }
 
-/* Counts a message as a session does, without the time that parsing and delivering take. The subject is "<letter>.<number>". */
+/* Counts a message as a session does, without the time that parsing and delivering take. The subject is
+ * "<letter>.<number>". */
 static void count_message(struct client *c, char letter, uint64_t number, size_t size)
 {
     char subject[2 + BYTES_U64_MAX] = {letter, '.'};
@@ -212,8 +213,8 @@ Test(trafficz, option_switches_counting_off_and_on)
 
 /* --- heavy traffic ----------------------------------------------------------------------------- */
 
-/* 100,000 messages a second for a minute, in groups of 100, but each second a tenth of them at once. A fixed rhythm of 1000 messages has one for each of 20 subjects, and
- * 100 for another one. The rest goes to a million subjects. */
+/* 100,000 messages a second for a minute, in groups of 100, but each second a tenth of them at once. A fixed rhythm of
+ * 1000 messages has one for each of 20 subjects, and 100 for another one. The rest goes to a million subjects. */
 Test(trafficz, finds_each_subject_with_a_thousandth_of_the_traffic_among_a_million)
 {
     struct client *c = join(0);

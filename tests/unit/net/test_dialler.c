@@ -413,9 +413,9 @@ Test(dialler, callback_can_free_the_dialler)
     listener_close(listener);
 }
 
-/* The kernel assigns local ports in turn: odd ones for bind() and even ones for connect(), or the other way round. With more
- * attempts than ports, one of them gets the port that it dials. Another process may listen there meanwhile, and is a peer
- * like any other. */
+/* The kernel assigns local ports in turn: odd ones for bind() and even ones for connect(), or the other way round. With
+ * more attempts than ports, one of them gets the port that it dials. Another process may listen there meanwhile, and is
+ * a peer like any other. */
 Test(dialler, never_connects_to_itself)
 {
     struct sockaddr_in in;

@@ -46,8 +46,8 @@ static void add_request_event(const struct http_parse *parse, const struct http_
               manner.keeps_alive ? "" : " (last)");
 }
 
-/* Parses one piece, from a heap block of exactly its size so that sanitizers notice reads beyond it. Returns whether more
- * input is allowed. */
+/* Parses one piece, from a heap block of exactly its size so that sanitizers notice reads beyond it. Returns whether
+ * more input is allowed. */
 static bool feed(struct http_parse *parse, const char *data, size_t len)
 {
     struct http_request request;

@@ -8,8 +8,8 @@
 #define HOST "Host: a\r\n"
 #define MIB ((size_t)1 << 20)
 
-/* The program: "/N" returns N bytes, "/none" has no body, "/only" rejects the method, "/work" takes two milliseconds. Other
- * paths return the request as text. */
+/* The program: "/N" returns N bytes, "/none" has no body, "/only" rejects the method, "/work" takes two milliseconds.
+ * Other paths return the request as text. */
 static void serve(void *arg, const struct http_request *request, struct http_exchange *exchange)
 {
     static char text[65 * MIB];

@@ -1,4 +1,5 @@
-/* A listener on a host name with several addresses. The test replaces getaddrinfo(), so it needs neither DNS nor IPv6. */
+/* A listener on a host name with several addresses. The test replaces getaddrinfo(), so it needs neither DNS nor
+ * IPv6. */
 #include "lib/net/acceptor.h"
 
 #include "lib/base/log.h"

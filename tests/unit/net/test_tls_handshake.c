@@ -282,7 +282,8 @@ Test(tls_handshake, alert_before_the_end_is_reported)
         reason, "the other side refused: it does not trust the CA that signed our certificate");
 }
 
-/* The server has answered the ClientHello, and then receives only warnings. Each call must return. TLS 1.3 has no warnings. */
+/* The server has answered the ClientHello, and then receives only warnings. Each call must return. TLS 1.3 has no
+ * warnings. */
 Test(tls_handshake, endless_alerts_do_not_block_a_call)
 {
     static const char warning[] = {0x15, 3, 3, 0, 2, 1, 90};

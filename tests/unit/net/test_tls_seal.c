@@ -76,8 +76,8 @@ Test(tls_seal, aes_gcm_matches_the_specification)
     expect_sealed(&how, aes_text, sizeof aes_text, aes_128_tag);
 }
 
-/* One library encrypts short records, and another one long ones. A record in pieces of any length has the same result as in
- * one piece; and what follows from one more byte shows that both libraries compute the same. */
+/* One library encrypts short records, and another one long ones. A record in pieces of any length has the same result
+ * as in one piece; and what follows from one more byte shows that both libraries compute the same. */
 Test(tls_seal, short_and_long_records_are_encrypted_alike)
 {
     static unsigned char text[3000];

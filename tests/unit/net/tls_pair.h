@@ -1,4 +1,5 @@
-/* tls_pair: both ends of a TLS connection. The test carries the bytes between them, so it can split, delay or forge them.
+/* tls_pair: both ends of a TLS connection. The test carries the bytes between them, so it can split, delay or forge
+ * them.
  *
  * Test suites use close_both() as their .fini. Each test runs in a process of its own. */
 #ifndef NATTER_TESTS_UNIT_NET_TLS_PAIR_H

@@ -1,7 +1,8 @@
 /* running_node: a complete node inside the test's process, with clients that connect over real sockets.
  *
- * A test can run functions on a worker's thread, block a worker, and move connections between the two workers. Clients use
- * plain TCP or TLS. If the node does not respond within TIMEOUT_MS, the test prints the state of all connections and fails.
+ * A test can run functions on a worker's thread, block a worker, and move connections between the two workers. Clients
+ * use plain TCP or TLS. If the node does not respond within TIMEOUT_MS, the test prints the state of all connections
+ * and fails.
  *
  * Ownership  It owns the node and its settings. Each test is a separate process.
  * Threads    Call start_node() and stop_node() on the test's thread, everything else on any thread. */

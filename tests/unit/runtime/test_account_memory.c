@@ -1,5 +1,5 @@
-/* Accounts are charged for the memory that their clients cause. Each test causes much of one kind, and compares what the accounts
- * are charged with what the process has allocated. */
+/* Accounts are charged for the memory that their clients cause. Each test causes much of one kind, and compares what
+ * the accounts are charged with what the process has allocated. */
 #include "tests/unit/runtime/running_node.h"
 
 #include "tests/unit/support/tls_keys.h"
@@ -59,8 +59,8 @@ static struct memory measure(void)
     return memory;
 }
 
-/* Expects that clients have caused at least <bytes_min>, and that most of it is charged. The process has allocated <copies> times
- * as much. */
+/* Expects that clients have caused at least <bytes_min>, and that most of it is charged. The process has allocated
+ * <copies> times as much. */
 static void expect_charged_since(struct memory before, unsigned copies, size_t bytes_min)
 {
     struct memory now = measure();

@@ -86,7 +86,8 @@ static void wait_until_suspended(unsigned worker)
         run_on_worker(worker, read_is_suspended, &is_suspended);
 }
 
-/* The only client waits on worker 1 for its rate limit. Behind the message are pings, some of them already decrypted. */
+/* The only client waits on worker 1 for its rate limit. Behind the message are pings, some of them already
+ * decrypted. */
 static void suspend_client_with_pings(struct stream *client)
 {
     static char text[SECOND_BYTES + PINGS * 6];
@@ -390,7 +391,8 @@ static void read_is_gathering(struct worker *worker, void *is_gathering)
     *(bool *)is_gathering = connection_at(worker, 2)->cut_need > 0;
 }
 
-/* The account works so hard that a large message has to wait when it is complete. The next message in the same read must not replace it. */
+/* The account works so hard that a large message has to wait when it is complete. The next message in the same read
+ * must not replace it. */
 Test(connection, large_message_that_has_to_wait_is_kept, .timeout = TIMEOUT)
 {
     static char text[MEMBERS * 32];

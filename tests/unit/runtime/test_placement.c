@@ -3,8 +3,8 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-/* A simulated machine: its processors, other programs that use some of them, and connections that each need a share of a
- * processor. Each step is one sample, and the decisions of placement take effect at once. */
+/* A simulated machine: its processors, other programs that use some of them, and connections that each need a share of
+ * a processor. Each step is one sample, and the decisions of placement take effect at once. */
 #define STEP_NS (250 * CLOCK_NS_A_MS)
 #define SECONDS(n) ((n) * 4) /* in steps */
 #define CONNECTIONS_MAX 4000
@@ -58,8 +58,8 @@ static double at_most_one(double demand)
     return demand < 1 ? demand : 1;
 }
 
-/* Fills in the load of each shard's thread. If all programs together need more processors than there are, each thread gets
- * its share and waits for the rest. Returns the number of idle processors. */
+/* Fills in the load of each shard's thread. If all programs together need more processors than there are, each thread
+ * gets its share and waits for the rest. Returns the number of idle processors. */
 static double share_processors(void)
 {
     double wanted = busy_elsewhere;

@@ -413,9 +413,9 @@ Test(ring, two_threads_exchange_a_million_records)
 }
 
 /* --- sleeping ----------------------------------------------------------------------------------
- * A sleeping thread spins on a counter that only a wake-up changes. That is much faster than sleeping in the kernel, so the
- * threads meet in the critical moment very often. In each round, one thread falls asleep while the other acts once. If a
- * wake-up is lost, both wait for ever, and the deadline reports it. */
+ * A sleeping thread spins on a counter that only a wake-up changes. That is much faster than sleeping in the kernel, so
+ * the threads meet in the critical moment very often. In each round, one thread falls asleep while the other acts once.
+ * If a wake-up is lost, both wait for ever, and the deadline reports it. */
 
 #define ROUNDS 300000
 

@@ -1,5 +1,5 @@
-/* Connections move between workers while messages flow. No message may be lost, repeated or reordered, and no publisher may
- * get stuck. */
+/* Connections move between workers while messages flow. No message may be lost, repeated or reordered, and no publisher
+ * may get stuck. */
 #include "tests/unit/runtime/running_node.h"
 
 #include "lib/base/clock.h"

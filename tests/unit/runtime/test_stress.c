@@ -1,7 +1,7 @@
-/* A whole node under stress. Clients publish as fast as they can, with and without TLS and rate limits. Subscribers read
- * slowly, and other clients connect and disconnect. Meanwhile connections move, options are reloaded, memory is short, and a
- * worker is delayed. Then these events stop, so that none of them can wake a connection that is stuck. Every subscriber must
- * still receive every message. */
+/* A whole node under stress. Clients publish as fast as they can, with and without TLS and rate limits. Subscribers
+ * read slowly, and other clients connect and disconnect. Meanwhile connections move, options are reloaded, memory is
+ * short, and a worker is delayed. Then these events stop, so that none of them can wake a connection that is stuck.
+ * Every subscriber must still receive every message. */
 #include "tests/unit/runtime/running_node.h"
 
 #include "lib/base/random.h"

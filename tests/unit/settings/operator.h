@@ -126,8 +126,8 @@ static inline void record_change(void *arg, const struct settings_change *change
              change->from, change->to, change->needs_restart ? " (restart)" : "");
 }
 
-/* Writes <text> to the configuration file, or keeps the file if it is NULL, and reloads. Returns the new options, or NULL
- * if the reload failed. reload_text has what it reported. */
+/* Writes <text> to the configuration file, or keeps the file if it is NULL, and reloads. Returns the new options, or
+ * NULL if the reload failed. reload_text has what it reported. */
 static inline const struct options *reload(const char *text)
 {
     struct settings_listener listener = {.problem = record_problem, .change = record_change};

@@ -116,8 +116,8 @@ static pid_t start_child(void)
     return start_child_called("natter-node");
 }
 
-/* Whether "ldm" without a process ID finds <child>. If other processes with the same name are running, the error message
- * must list it. */
+/* Whether "ldm" without a process ID finds <child>. If other processes with the same name are running, the error
+ * message must list it. */
 static bool finds(pid_t child)
 {
     const char *at = problem;

@@ -7,7 +7,8 @@
  *             break;
  *     }
  *
- * The linker redirects malloc(), calloc() and realloc() of the program's own code to this module (--wrap). Libraries are not affected.
+ * The linker redirects malloc(), calloc() and realloc() of the program's own code to this module (--wrap). Libraries
+ * are not affected.
  *
  * Threads  Counts only the calling thread's allocations. */
 #ifndef NATTER_TESTS_UNIT_SUPPORT_OUT_OF_MEMORY_H

@@ -1,7 +1,8 @@
 /* Replaces rand_r() in test programs with ThreadSanitizer.
  *
- * Criterion uses rand_r() to choose the address of the memory that it shares with test processes. Most results of glibc's version are
- * addresses that ThreadSanitizer reserves, and the program would end before its first test. These results are always allowed. */
+ * Criterion uses rand_r() to choose the address of the memory that it shares with test processes. Most results of
+ * glibc's version are addresses that ThreadSanitizer reserves, and the program would end before its first test. These
+ * results are always allowed. */
 #include <stdlib.h>
 
 int rand_r(unsigned *seed)

@@ -22,7 +22,8 @@ groups:
           runbook: docs/guides/alerts.md#natternodedown
 
       - alert: NatterNodeLost
-        # Lookup daemons show a lost node until its cluster has as many nodes as before. It is back if another daemon has it.
+        # Lookup daemons show a lost node until its cluster has as many nodes as before. It is back if another daemon
+        # has it.
         expr: |
           max by (namespace, cluster, node) (natter_lookupd_lost_node_time_seconds)
           unless on (namespace, cluster, node) natter_node_subjects

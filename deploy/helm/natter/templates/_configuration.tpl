@@ -1,6 +1,7 @@
 {{/* The configuration files of nodes and lookup daemons, written in the configuration language of NATS. */}}
 
-{{/* Writes a map of options, one on each line. The options of an included file come first, so that the others replace them. */}}
+{{/* Writes a map of options, one on each line. The options of an included file come first, so that the others replace
+     them. */}}
 {{- define "natter.conf" -}}
 {{- with .include }}
 include {{ toRawJson . }}

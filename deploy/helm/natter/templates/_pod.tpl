@@ -1,12 +1,13 @@
-{{/* Parts that the pods of nodes and lookup daemons share. All take (dict "root" $ "component" "node"), or "lookupd". */}}
+{{/* Parts that the pods of nodes and lookup daemons share. All take (dict "root" $ "component" "node"), or
+     "lookupd". */}}
 
 {{- define "natter.environment" -}}
 {{- $root := .root -}}
 - name: POD_NAME
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
 {{- if eq .component "lookupd" }}
-{{- /* The configuration language reads a variable as a value. A text in single quotes may contain anything else than single quotes,
-       and may be empty. */}}
+{{- /* The configuration language reads a variable as a value. A text in single quotes may contain anything else than
+       single quotes, and may be empty. */}}
 - name: OPERATOR_PASSWORD_TEXT
   valueFrom: {secretKeyRef: {name: {{ include "natter.secretName" $root }}, key: operator-password}}
 - name: OPERATOR_PASSWORD

@@ -1,6 +1,6 @@
-{{/* Before an upgrade or a rollback changes anything, a Job for the nodes and one for the lookup daemons check the new configuration. They
-     run what new pods run first: the init containers, up to the one that checks. A Secret has the new files, since the old ones are still
-     in use. */}}
+{{/* Before an upgrade or a rollback changes anything, a Job for the nodes and one for the lookup daemons check the new
+     configuration. They run what new pods run first: the init containers, up to the one that checks. A Secret has the
+     new files, since the old ones are still in use. */}}
 {{- define "natter.checks" }}
 {{- $isUpgrade := and .Release.IsUpgrade (eq .Values.checkConfig "upgrade") }}
 {{- if or $isUpgrade (eq .Values.checkConfig "always") }}

@@ -34,7 +34,8 @@ spec:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
-          # Nodes resolve the name of the daemons every ten seconds. Without nodes, the gate would have to refuse clients.
+          # Nodes resolve the name of the daemons every ten seconds. Without nodes, the gate would have to refuse
+          # clients.
           readinessProbe:
             initialDelaySeconds: 15
             httpGet: {path: /readyz, port: http}

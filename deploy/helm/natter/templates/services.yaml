@@ -53,7 +53,8 @@ spec:
     - {name: cluster, port: 4160, targetPort: cluster}
     - {name: http, port: 4161, targetPort: http}
 ---
-# For nodes: the addresses of all nodes, also while they are not ready. Otherwise the first ones could not find each other.
+# For nodes: the addresses of all nodes, also while they are not ready. Otherwise the first ones could not find each
+# other.
 apiVersion: v1
 kind: Service
 metadata:

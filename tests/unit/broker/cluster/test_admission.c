@@ -1,4 +1,5 @@
-/* When a new node may serve clients. It has the seeds "b", "c" and "d", which are nodes, unless a test says otherwise. */
+/* When a new node may serve clients. It has the seeds "b", "c" and "d", which are nodes, unless a test says
+ * otherwise. */
 #include "node/broker/cluster/admission.h"
 
 #include "node/broker/cluster/cluster.h"
@@ -91,7 +92,8 @@ static void refuses(const char *name, const char *more)
     fake_route_leaves(n);
 }
 
-/* Each node that is dialled accepts or refuses: "b" or "-b"; or does not exist. Those that refuse do so again and again. */
+/* Each node that is dialled accepts or refuses: "b" or "-b"; or does not exist. Those that refuse do so again and
+ * again. */
 static void let_answer(const char *accepting, const char *refusing, const char *more,
                        double seconds)
 {

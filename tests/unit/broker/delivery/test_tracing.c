@@ -600,7 +600,8 @@ Test(tracing, events_of_other_nodes_return_from_the_exporting_account)
     cr_expect_str_eq(heard(web), "MSG trace 99 1\r\n1\r\nMSG trace 99 1\r\n2\r\n");
 }
 
-/* A request gets new headers, in which continued lines are joined. A destination with blanks would close the route that its events take. */
+/* A request gets new headers, in which continued lines are joined. A destination with blanks would close the route that
+ * its events take. */
 Test(tracing, request_cannot_change_its_destination_or_be_delivered_by_malformed_headers)
 {
     static const char *const with_other_destination[] = {"Nats-Trace-Dest:\r\n secret\r\n" DEST,

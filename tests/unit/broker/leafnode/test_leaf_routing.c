@@ -6,8 +6,8 @@
 
 #include <criterion/criterion.h>
 
-/* Messages between leaf nodes and hubs that are mapped, reach other accounts, are denied, or find no member of their queue group.
- * Also rings, and the addresses that leaf nodes learn. */
+/* Messages between leaf nodes and hubs that are mapped, reach other accounts, are denied, or find no member of their
+ * queue group. Also rings, and the addresses that leaf nodes learn. */
 
 static void one_shard(void)
 {

@@ -7,7 +7,8 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-/* The number of an account's clients in the whole cluster. This node is "id-m"; "id-b" has a lower id, "id-x" a higher one. */
+/* The number of an account's clients in the whole cluster. This node is "id-m"; "id-b" has a lower id, "id-x" a higher
+ * one. */
 
 #define LIMITED                                                                                    \
     "accounts {\n"                                                                                 \

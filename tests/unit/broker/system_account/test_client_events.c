@@ -136,8 +136,8 @@ Test(client_events, events_have_different_ids_and_rising_numbers)
     cr_expect_eq(count_of(text, text_of("%.28s", text)), 1);
 }
 
-/* The node looks for subscribers to the event while the client's first message waits in a batch. Both plans may share a slot, and do so for
- * some of these subjects. */
+/* The node looks for subscribers to the event while the client's first message waits in a batch. Both plans may share a
+ * slot, and do so for some of these subjects. */
 Test(client_events, do_not_disturb_the_first_message_of_a_client)
 {
     struct client *listener = join_as(0, "ali");
