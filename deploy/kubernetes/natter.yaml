@@ -1,2 +1,575 @@
 # Rendered from the chart by deploy/helm/generate, with values.yaml of this folder.
 # README.md explains how to use it.
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: natter-node
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: natter
+      app.kubernetes.io/instance: natter
+      app.kubernetes.io/component: node
+  policyTypes: [Ingress, Egress]
+  ingress:
+    # Clients, and leaf nodes of other clusters.
+    - ports:
+        - port: 4222
+      from:
+        - podSelector: {} # this namespace
+    # Other nodes.
+    - ports:
+        - port: 6222
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: natter
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/component: node
+  egress:
+    # Host names. DNS servers of OpenShift listen on port 5353.
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
+    - ports:
+        - port: 6222
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: natter
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/component: node
+    - ports:
+        - port: 4160
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: natter
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/component: lookupd
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: natter-lookupd
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: natter
+      app.kubernetes.io/instance: natter
+      app.kubernetes.io/component: lookupd
+  policyTypes: [Ingress, Egress]
+  ingress:
+    # Clients at the gate.
+    - ports:
+        - port: 4162
+      from:
+        - podSelector: {} # this namespace
+    # Nodes.
+    - ports:
+        - port: 4160
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: natter
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/component: node
+  egress:
+    # Host names. DNS servers of OpenShift listen on port 5353.
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
+    - ports:
+        - port: 4222
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: natter
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/component: node
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: natter-node
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: natter
+      app.kubernetes.io/instance: natter
+      app.kubernetes.io/component: node
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: natter-lookupd
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: natter
+      app.kubernetes.io/instance: natter
+      app.kubernetes.io/component: lookupd
+---
+# Users and accounts. It exists even without any, so that the first ones need no new pods.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: natter-access
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/version: "0.1.0"
+type: Opaque
+stringData:
+  access.conf: |
+    # authorization and accounts of the nodes
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: natter-node
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+    app.kubernetes.io/version: "0.1.0"
+data:
+  node.conf: |
+    cluster: {
+      advertise: $POD_IP
+      authorization: {
+        password_file: "/etc/natter/passwords/cluster"
+        user: "natter"
+      }
+      name: "natter"
+      port: 6222
+      routes: ["nats-route://natter-nodes:6222"]
+    }
+    drain_timeout: "25s"
+    http_port: 8222
+    lookupd: ["natter-lookupd:4160"]
+    port: 4222
+    reload_on_change: true
+    server_name: $POD_NAME
+    include "../access/access.conf"
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: natter-lookupd
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+    app.kubernetes.io/version: "0.1.0"
+data:
+  lookupd.conf: |
+    cluster: {
+      authorization: {
+        password_file: "/etc/natter/passwords/cluster"
+        user: "natter"
+      }
+      name: "natter"
+    }
+    drain_timeout: "5s"
+    gate: {
+      advertise: "natter-gate.natter:4222"
+      advertise_after: "20s"
+      balance: true
+      port: 4162
+    }
+    http: {
+      no_tls: true
+      port: 4161
+      public_reads: true
+      users: [{
+        password: $OPERATOR_PASSWORD
+        role: "operator"
+        user: "operator"
+      }]
+    }
+    incidents_file: "/var/lib/natter-lookupd/incidents.jsonl"
+    port: 4160
+    reload_on_change: true
+    server_name: $POD_NAME
+---
+# For clients: any node.
+apiVersion: v1
+kind: Service
+metadata:
+  name: natter
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  selector:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+  ports:
+    - {name: nats, port: 4222, targetPort: nats}
+---
+# For clients: the gate of the lookup daemons, which sends them to the best node.
+apiVersion: v1
+kind: Service
+metadata:
+  name: natter-gate
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  selector:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+  ports:
+    - {name: nats, port: 4222, targetPort: gate}
+---
+# For nodes: the addresses of all lookup daemons. Nodes register even with a daemon that is not ready yet.
+apiVersion: v1
+kind: Service
+metadata:
+  name: natter-lookupd
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+  ports:
+    - {name: cluster, port: 4160, targetPort: cluster}
+    - {name: http, port: 4161, targetPort: http}
+---
+# For nodes: the addresses of all nodes, also while they are not ready. Otherwise the first ones could not find each
+# other.
+apiVersion: v1
+kind: Service
+metadata:
+  name: natter-nodes
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+  ports:
+    - {name: cluster, port: 6222, targetPort: cluster}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: natter-lookupd
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: lookupd
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  replicas: 2
+  strategy:
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  minReadySeconds: 5
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: natter
+      app.kubernetes.io/instance: natter
+      app.kubernetes.io/component: lookupd
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: natter
+        app.kubernetes.io/instance: natter
+        app.kubernetes.io/component: lookupd
+      annotations:
+        natter/restart-options: "953ad5d9f7263352"
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: incidents
+    spec:
+      terminationGracePeriodSeconds: 20
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: lookupd
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/name: natter
+          matchLabelKeys:
+          - pod-template-hash
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: lookupd
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/name: natter
+          matchLabelKeys:
+          - pod-template-hash
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: configuration
+          configMap: {name: natter-lookupd}
+        - name: passwords
+          secret:
+            secretName: natter-passwords
+            items: [{key: cluster-password, path: cluster}]
+        - name: incidents
+          emptyDir: {sizeLimit: 32Mi}
+      initContainers:
+        - name: check-configuration
+          args: [-t, -c, /etc/natter/configuration/lookupd.conf]
+          image: natter:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [/natter-lookupd]
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: OPERATOR_PASSWORD_TEXT
+              valueFrom: {secretKeyRef: {name: natter-passwords, key: operator-password}}
+            - name: OPERATOR_PASSWORD
+              value: "'$(OPERATOR_PASSWORD_TEXT)'"
+          resources:
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 50m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
+            - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
+            - {name: incidents, mountPath: /var/lib/natter-lookupd}
+      containers:
+        - name: lookupd
+          args: [-c, /etc/natter/configuration/lookupd.conf]
+          ports:
+            - {name: cluster, containerPort: 4160}
+            - {name: http, containerPort: 4161}
+            - {name: gate, containerPort: 4162}
+          livenessProbe:
+            httpGet: {path: /livez, port: http}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Nodes resolve the name of the daemons every ten seconds. Without nodes, the gate would have to refuse
+          # clients.
+          readinessProbe:
+            initialDelaySeconds: 15
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          image: natter:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [/natter-lookupd]
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: OPERATOR_PASSWORD_TEXT
+              valueFrom: {secretKeyRef: {name: natter-passwords, key: operator-password}}
+            - name: OPERATOR_PASSWORD
+              value: "'$(OPERATOR_PASSWORD_TEXT)'"
+          resources:
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 50m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
+            - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
+            - {name: incidents, mountPath: /var/lib/natter-lookupd}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: natter
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/component: node
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  replicas: 3
+  strategy:
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  # Services need a moment to find a new node before the next one stops.
+  minReadySeconds: 5
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: natter
+      app.kubernetes.io/instance: natter
+      app.kubernetes.io/component: node
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: natter
+        app.kubernetes.io/instance: natter
+        app.kubernetes.io/component: node
+      annotations:
+        natter/restart-options: "1004d8087173e096"
+    spec:
+      # After drain_timeout, the node may need nine seconds to send what is pending.
+      terminationGracePeriodSeconds: 45
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: node
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/name: natter
+          matchLabelKeys:
+          - pod-template-hash
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: node
+              app.kubernetes.io/instance: natter
+              app.kubernetes.io/name: natter
+          matchLabelKeys:
+          - pod-template-hash
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: configuration
+          configMap: {name: natter-node}
+        - name: passwords
+          secret:
+            secretName: natter-passwords
+            items: [{key: cluster-password, path: cluster}]
+        - name: access
+          secret: {secretName: natter-access}
+      initContainers:
+        - name: check-configuration
+          args: [-t, -c, /etc/natter/configuration/node.conf]
+          image: natter:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [/natter-node]
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 250m
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
+            - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
+            - {name: access, mountPath: /etc/natter/access, readOnly: true}
+      containers:
+        - name: node
+          args: [-c, /etc/natter/configuration/node.conf]
+          ports:
+            - {name: nats, containerPort: 4222}
+            - {name: cluster, containerPort: 6222}
+            - {name: monitoring, containerPort: 8222}
+          startupProbe:
+            httpGet: {path: /startupz, port: monitoring}
+            periodSeconds: 1
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /livez, port: monitoring}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: monitoring}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          image: natter:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [/natter-node]
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 250m
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
+            - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
+            - {name: access, mountPath: /etc/natter/access, readOnly: true}

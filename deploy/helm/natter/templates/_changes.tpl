@@ -11,14 +11,25 @@
 {{- if $object.Error -}}
 {{- fail $object.Error -}}
 {{- else if or (empty $object) (kindIs "invalid" $merge) -}}
-{{- /* null removes the object */ -}} {{- else if or $merge (get $values.patch $key) $values.namespaceOverride -}} {{-
-       with $values.namespaceOverride }}{{ $_ := set $object.metadata "namespace" . }}{{ end -}} {{- include
-       "natter.merge" (dict "into" $object "changes" ($merge | default dict)) -}} {{- range get (deepCopy $values.patch)
-       $key | default list -}} {{- $keys := list -}} {{- range .path | trimPrefix "/" | splitList "/" }}{{ $keys =
-       append $keys (. | replace "~1" "/" | replace "~0" "~") }}{{ end -}} {{- include "natter.patch" (dict "in" $object
-       "keys" $keys "op" .op "value" .value "where" (printf "patch.%s: %s" $key .path)) -}} {{- end }} --- {{ toYaml
-       $object }} {{- else }} --- {{ trim $text }} {{- end -}} {{- end -}} {{- end }} {{/* The name of an object in
-       `merge` and `patch`, such as Deployment/node or Service/gate. */}}
+{{- /* null removes the object */ -}}
+{{- else if or $merge (get $values.patch $key) $values.namespaceOverride -}}
+{{- with $values.namespaceOverride }}{{ $_ := set $object.metadata "namespace" . }}{{ end -}}
+{{- include "natter.merge" (dict "into" $object "changes" ($merge | default dict)) -}}
+{{- range get (deepCopy $values.patch) $key | default list -}}
+{{- $keys := list -}}
+{{- range .path | trimPrefix "/" | splitList "/" }}{{ $keys = append $keys (. | replace "~1" "/" | replace "~0" "~") }}{{ end -}}
+{{- include "natter.patch" (dict "in" $object "keys" $keys "op" .op "value" .value "where" (printf "patch.%s: %s" $key .path)) -}}
+{{- end }}
+---
+{{ toYaml $object }}
+{{- else }}
+---
+{{ trim $text }}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The name of an object in `merge` and `patch`, such as Deployment/node or Service/gate. */}}
 {{- define "natter.key" -}}
 {{- with .object.metadata -}}
 {{ $.object.kind }}/{{ .name | trimPrefix (include "natter.name" $.root) | trimPrefix "-" | default "node" }}
