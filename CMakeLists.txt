@@ -1,5 +1,9 @@
 cmake_minimum_required(VERSION 3.22)
-project(natter VERSION 0.1.0 LANGUAGES C)
+
+file(STRINGS lib/nats/version.h release REGEX "^#define NATTER_RELEASE ")
+string(REGEX MATCH "[0-9.]+" release "${release}")
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lib/nats/version.h)
+project(natter VERSION ${release} LANGUAGES C)
 
 option(NATTER_TESTS "Build the unit and system tests (needs Criterion)" ON)
 option(NATTER_STATIC "Link natter-node and natter-lookupd without shared libraries" OFF)

@@ -7,7 +7,6 @@ pkg_check_modules(SMARTCOLS REQUIRED IMPORTED_TARGET smartcols)
 file(GLOB sources CONFIGURE_DEPENDS *.c)
 list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(natter_cli STATIC ${sources})
-target_compile_definitions(natter_cli PUBLIC NATTER_VERSION="${PROJECT_VERSION}")
 target_link_libraries(natter_cli
     PUBLIC natter_flags natter_nats natter_load natter_base natter::jansson PkgConfig::NATS PkgConfig::CURL
     PRIVATE natter_login PkgConfig::SMARTCOLS natter::sodium)

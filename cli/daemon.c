@@ -2,6 +2,7 @@
 
 #include "cli/credentials.h"
 #include "cli/report.h"
+#include "lib/nats/version.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -32,7 +33,7 @@ static const struct reason {
     {CURLE_UNSUPPORTED_PROTOCOL, COMMAND_FAILED, "it does not speak HTTP"},
 };
 
-static const char *const user_agent = "natter/" NATTER_VERSION;
+static const char *const user_agent = "natter/" NATTER_RELEASE;
 
 /* The credentials for a request. All NULL: only those of the URL. */
 struct daemon_login {

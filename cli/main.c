@@ -10,6 +10,7 @@
 #include "lib/base/buffer.h"
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
+#include "lib/nats/version.h"
 
 #include <nats/nats.h>
 #include <stdio.h>
@@ -235,7 +236,7 @@ static enum command_status run_program(int argc, char **argv)
     if (first == 0)
         return report_usage_error(NULL, &error);
     if (common.wants_version) {
-        printf("natter %s (libnats %s)\n", NATTER_VERSION, nats_GetVersion());
+        printf("natter %s (libnats %s)\n", NATTER_RELEASE, nats_GetVersion());
         return finish_help();
     }
     if (common.wants_help)

@@ -3,6 +3,7 @@
 #include "cli/help.h"
 #include "cli/report.h"
 #include "lib/base/roff.h"
+#include "lib/nats/version.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -100,7 +101,7 @@ static void put_command(FILE *page, const struct command *command)
     char name[PAGE_NAME_SIZE];
 
     write_page_name(name, command);
-    roff_begin(page, name, 1, NATTER_VERSION, command->summary);
+    roff_begin(page, name, 1, NATTER_RELEASE, command->summary);
     fprintf(page, ".SH SYNOPSIS\n.B natter %s\n", command->name);
     for (const struct args_operand *row = command->operands; row->name != NULL; row++)
         fprintf(page, row->is_required ? "\\fI%s\\fR\n" : "[\\fI%s\\fR]\n", row->name);
@@ -135,7 +136,7 @@ static void put_commands(FILE *page, enum command_peer peer, const char *title)
 
 static void put_program(FILE *page, const struct args_spec *program)
 {
-    roff_begin(page, "natter", 1, NATTER_VERSION, HELP_SUMMARY);
+    roff_begin(page, "natter", 1, NATTER_RELEASE, HELP_SUMMARY);
     fputs(".SH SYNOPSIS\n.B natter\n\\fICOMMAND\\fR [\\fIARGUMENTS\\fR] [\\fIOPTIONS\\fR]\n.SH "
           "COMMANDS\n",
           page);

@@ -2,6 +2,7 @@
 
 #include "cli/report.h"
 #include "lib/base/clock.h"
+#include "lib/nats/version.h"
 
 #include <ctype.h>
 #include <jansson.h>
@@ -75,7 +76,7 @@ static json_t *make_endpoint(void)
 static json_t *make_common(const char *type)
 {
     return json_pack("{s:s, s:s, s:s, s:s, s:{}}", "type", type, "name", service.name, "id",
-                     service.id, "version", NATTER_VERSION, "metadata");
+                     service.id, "version", NATTER_RELEASE, "metadata");
 }
 
 static json_t *make_ping(void)
