@@ -12,4 +12,5 @@ target_link_libraries(natter_cli
     PRIVATE natter_login PkgConfig::SMARTCOLS natter::sodium)
 
 add_executable(natter main.c)
-target_link_libraries(natter PRIVATE natter_cli)
+target_link_libraries(natter PRIVATE natter_cli
+    natter::crypt natter::sodium natter::xxhash PkgConfig::OPENSSL PkgConfig::SMARTCOLS) # --version

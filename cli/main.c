@@ -12,11 +12,19 @@
 #include "lib/base/system_file.h"
 #include "lib/nats/version.h"
 
+#include <crypt.h>
+#include <curl/curl.h>
+#include <gnu/libc-version.h>
+#include <jansson.h>
+#include <libsmartcols.h>
 #include <nats/nats.h>
+#include <openssl/crypto.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 /* How long to wait for the threads of libnats to end. */
 #define LIBRARY_CLOSE_MS 2000
@@ -221,6 +229,23 @@ static enum command_status run_command(int argc, char **argv, const struct comma
     return status;
 }
 
+/* Shared libraries report their own version, which may be newer than their header. libxcrypt has no such function. */
+static void print_version(void)
+{
+    const char *smartcols;
+
+    scols_get_library_version(&smartcols);
+    printf("natter %s (libnats %s)\n", NATTER_RELEASE, nats_GetVersion());
+    printf("  glibc %s\n", gnu_get_libc_version());
+    printf("  jansson %s\n", jansson_version_str());
+    printf("  libcurl %s\n", curl_version_info(CURLVERSION_NOW)->version);
+    printf("  libsmartcols %s\n", smartcols);
+    printf("  libsodium %s\n", sodium_version_string());
+    printf("  libxcrypt %s\n", XCRYPT_VERSION_STR);
+    printf("  OpenSSL %s\n", OpenSSL_version(OPENSSL_VERSION_STRING));
+    printf("  xxHash %d.%d.%d\n", XXH_VERSION_MAJOR, XXH_VERSION_MINOR, XXH_VERSION_RELEASE);
+}
+
 static enum command_status run_program(int argc, char **argv)
 {
     struct command_common common = {0};
@@ -236,7 +261,7 @@ static enum command_status run_program(int argc, char **argv)
     if (first == 0)
         return report_usage_error(NULL, &error);
     if (common.wants_version) {
-        printf("natter %s (libnats %s)\n", NATTER_RELEASE, nats_GetVersion());
+        print_version();
         return finish_help();
     }
     if (common.wants_help)

@@ -1,6 +1,6 @@
 # The same shared library as libnats uses, also with NATTER_STATIC: the command line needs both.
 set(CMAKE_FIND_LIBRARY_SUFFIXES .so .a)
-pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET libssl libcrypto)
+pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET GLOBAL libssl libcrypto)
 
 file(GLOB sources CONFIGURE_DEPENDS *.c)
 add_library(natter_load STATIC ${sources})

@@ -58,6 +58,7 @@
     X(OSSL_PARAM_construct_end)                                                                    \
     X(OSSL_PARAM_construct_octet_string)                                                           \
     X(OSSL_PARAM_construct_utf8_string)                                                            \
+    X(OpenSSL_version)                                                                             \
     X(d2i_AutoPrivateKey)
 
 #define LIBCRYPTO_POINTER(function) __typeof__(function) *function;

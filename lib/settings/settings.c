@@ -461,6 +461,7 @@ static bool print_requested_text(const struct settings_program *program, enum co
         return true;
     case COMMAND_VERSION:
         fprintf(out, "%s: v%s\n", file_name(path), program->version);
+        settings_write_libraries(out);
         return true;
     case COMMAND_OPTIONS_MARKDOWN:
         settings_write_markdown(program, out);

@@ -1,11 +1,20 @@
 #include "lib/settings/settings_help.h"
 
 #include "lib/base/roff.h"
+#include "lib/net/libcrypto.h"
 #include "lib/settings/option_field.h"
 #include "lib/settings/settings_show.h"
 
+#include <crypt.h>
+#include <ev.h>
+#include <gnu/libc-version.h>
+#include <http_parser.h>
+#include <jansson.h>
+#include <mbedtls/version.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 /* Columns of --help, which fits a terminal of 80. */
 #define FLAGS_WIDTH 28
@@ -368,4 +377,24 @@ void settings_write_man_page(const struct settings_program *program, FILE *out)
         }
     }
     fputs(".SH SEE ALSO\n.BR natter (1)\n", out);
+}
+
+/* --- --version --- */
+
+/* Shared libraries report their own version, which may be newer than their header. libxcrypt has no such function. */
+void settings_write_libraries(FILE *out)
+{
+    unsigned long http = http_parser_version();
+
+    fprintf(out, "  glibc %s\n", gnu_get_libc_version());
+    fprintf(out, "  http-parser %lu.%lu.%lu\n", http >> 16 & 255, http >> 8 & 255, http & 255);
+    fprintf(out, "  jansson %s\n", jansson_version_str());
+    fprintf(out, "  libev %d.%d\n", ev_version_major(), ev_version_minor());
+    fprintf(out, "  libsodium %s\n", sodium_version_string());
+    fprintf(out, "  libxcrypt %s\n", XCRYPT_VERSION_STR);
+    fprintf(out, "  mbedTLS %s\n", MBEDTLS_VERSION_STRING);
+    fprintf(out, "  OpenSSL %s\n",
+            libcrypto_load() == NULL ? libcrypto.OpenSSL_version(OPENSSL_VERSION_STRING)
+                                     : "is not installed");
+    fprintf(out, "  xxHash %d.%d.%d\n", XXH_VERSION_MAJOR, XXH_VERSION_MINOR, XXH_VERSION_RELEASE);
 }

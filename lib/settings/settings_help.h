@@ -17,4 +17,7 @@ void settings_write_markdown(const struct settings_program *program, FILE *out);
 /* Writes the manual page, for section 8: all options. */
 void settings_write_man_page(const struct settings_program *program, FILE *out);
 
+/* Writes the rest of --version: a line "  NAME VERSION" for each library that the servers use. */
+void settings_write_libraries(FILE *out);
+
 #endif

@@ -114,10 +114,11 @@ test('help shows defaults', async () => {
     assert.match((await run(['req', '--help'])).stdout, /--timeout DURATION.*\(default 5s\)/)
 })
 
-test('--version shows the version', async () => {
+test('--version shows the versions of natter and its libraries', async () => {
     const version = await run(['--version'])
     assert.equal(version.status, 0)
-    assert.match(version.stdout, /^natter \d+\.\d+\.\d+ \(libnats \d+\.\d+\.\d+\)\n$/)
+    assert.match(version.stdout, /^natter \d+\.\d+\.\d+ \(libnats \d+\.\d+\.\d+\)\n(  \S+ \d+(\.\d+)+\n)+$/)
+    assert.match(version.stdout, /^  libcurl .*^  OpenSSL /ms)
 })
 
 const errors = [

@@ -482,6 +482,8 @@ Test(command_line, help_and_version_work_as_flags_and_words)
         cr_expect_null(flags(version[i], NULL));
         cr_expect_eq(action, SETTINGS_EXIT_OK);
         cr_expect_eq(strncmp(out_text, "natter-node: v", 14), 0);
+        cr_expect_not_null(strstr(out_text, "\n  libev 4."));
+        cr_expect_not_null(strstr(out_text, "\n  OpenSSL 3."));
     }
     cr_expect_null(flags("-D", "help", NULL));
     cr_expect_eq(action, SETTINGS_EXIT_FAILURE);
