@@ -4,6 +4,7 @@
 #include "cli/report.h"
 #include "cli/server_url.h"
 #include "lib/base/clock.h"
+#include "lib/base/system_file.h"
 #include "lib/nats/nkey.h"
 
 #include <curl/curl.h>
@@ -68,8 +69,8 @@ static json_t *fetch(const struct server_source *s, const char *url, struct daem
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)s->options->timeout_ms);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, append_body);
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, &body);
-    if (common->tls_ca != NULL)
-        curl_easy_setopt(curl, CURLOPT_CAINFO, common->tls_ca);
+    curl_easy_setopt(curl, CURLOPT_CAINFO,
+                     common->tls_ca != NULL ? common->tls_ca : system_file_ca_certificates());
     code = curl_easy_perform(curl);
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &http_status);
     if (code != CURLE_OK)

@@ -100,3 +100,20 @@ bool system_file_take_number(struct bytes *text, uint64_t *out)
 
     return system_file_take_word(text, &word) && bytes_to_u64(word, UINT64_MAX, out);
 }
+
+const char *system_file_ca_certificates(void)
+{
+    static const char *const paths[] = {
+        "/etc/ssl/certs/ca-certificates.crt",                /* Debian, Ubuntu, Alpine, Arch */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora, Red Hat */
+        "/etc/pki/tls/certs/ca-bundle.crt",                  /* Amazon Linux */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+        "/etc/ssl/cert.pem",
+    };
+
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        if (access(paths[i], F_OK) == 0)
+            return paths[i];
+    }
+    return paths[0];
+}

@@ -20,6 +20,10 @@ bool system_file_open_standard(void);
 /* Raises the limit of open files as far as the system permits. Each connection needs one. */
 void system_file_raise_limit(void);
 
+/* The path of the system's CA certificates (PEM), which differs between distributions. If the system has none, returns
+ * Debian's path, so that the caller's error can name a file. */
+const char *system_file_ca_certificates(void);
+
 /* The folders of the kernel's files. */
 struct system_folders {
     const char *proc;   /* usually "/proc" */

@@ -3,6 +3,7 @@
 #include "lib/base/bytes.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/system_file.h"
 #include "lib/base/token_bucket.h"
 #include "lib/net/libcrypto.h"
 #include "lib/net/tls_choice.h"
@@ -24,7 +25,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SYSTEM_CA_FILE "/etc/ssl/certs/ca-certificates.crt"
 #define TICKET_SECONDS (24u * 3600)
 
 struct tls_context {
@@ -224,7 +224,7 @@ static bool read_roots(struct tls_context *context, const struct tls_settings *s
                        struct net_error *error)
 {
     bool is_system = !is_given(settings->ca_file);
-    const char *file = is_system ? SYSTEM_CA_FILE : settings->ca_file;
+    const char *file = is_system ? system_file_ca_certificates() : settings->ca_file;
 
     if (!verifies_peer(context, settings) && is_system)
         return true;
