@@ -144,6 +144,8 @@ struct command_common {
     const char *tls_cert; /* NULL: no client certificate */
     const char *tls_key;
     const char *tls_host; /* the name that the server's certificate contains; NULL: as in the URL */
+    /* Shown in /connz. NULL: the name of the command. Only for commands with command_connection_group. */
+    const char *connection_name;
     bool is_quiet;
     bool wants_help;
     bool wants_version; /* only without a command */
@@ -196,8 +198,9 @@ const struct command_group *command_find_group(int argc, char **argv, int *word_
  * <group> may be NULL. */
 const char *command_word_in_group(const struct command *command, const struct command_group *group);
 
-extern const struct args_group command_common_group;  /* --server, --quiet, --help */
-extern const struct args_group command_output_group;  /* --raw, --json */
-extern const struct args_group command_program_group; /* --server, --lookupd, ..., --version */
+extern const struct args_group command_common_group;     /* --server, --quiet, --help */
+extern const struct args_group command_connection_group; /* --name */
+extern const struct args_group command_output_group;     /* --raw, --json */
+extern const struct args_group command_program_group;    /* --server, --lookupd, ..., --version */
 
 #endif

@@ -52,6 +52,14 @@ static const struct args_option common_options[] = {SERVER_ROW, CONTEXT_ROW,  CR
 
 const struct args_group command_common_group = ARGS_GROUP("Common options", common_options);
 
+/* Not a common option: `natter server check server` has a --name of its own, as in `nats`. */
+static const struct args_option connection_options[] = {
+    {0, "name", "NAME", ARGS_TEXT, 0, FIELD(connection_name),
+     "the connection's name in /connz, logs and traces"},
+};
+
+const struct args_group command_connection_group = ARGS_GROUP("Connection", connection_options);
+
 static const struct args_option output_options[] = {
     {'r', "raw", NULL, ARGS_FLAG, 0, FIELD(is_raw), "print only payloads, one on each line"},
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(is_json),

@@ -248,6 +248,17 @@ static int64_t server_limit_ms(const struct connection_purpose *purpose, int cou
     return share_ms > 0 ? share_ms : 1;
 }
 
+static natsStatus set_name(natsOptions *options, const struct command_common *common,
+                           const struct connection_purpose *purpose)
+{
+    char *name = credentials_escape(common->connection_name != NULL ? common->connection_name
+                                                                    : purpose->name);
+    natsStatus s = name != NULL ? natsOptions_SetName(options, name) : NATS_NO_MEMORY;
+
+    free(name);
+    return s;
+}
+
 static natsStatus make_options(natsOptions **out, const struct server_list *servers,
                                const struct credentials *credentials,
                                const struct command_common *common,
@@ -267,7 +278,7 @@ static natsStatus make_options(natsOptions **out, const struct server_list *serv
     if (s == NATS_OK)
         s = set_tls(options, servers, common);
     if (s == NATS_OK)
-        s = natsOptions_SetName(options, purpose->name);
+        s = set_name(options, common, purpose);
     if (s == NATS_OK)
         s = natsOptions_SetTimeout(options, server_limit_ms(purpose, servers->count));
     if (s == NATS_OK && purpose->write_ms > 0)

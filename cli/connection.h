@@ -40,7 +40,7 @@ struct connection {
 
 /* Parameters of a connection. */
 struct connection_purpose {
-    const char *name; /* shown in the server's list of connections */
+    const char *name; /* shown in the server's list of connections, unless --name gives another */
     enum connection_use use;
     /* Limit for connecting, including DNS and TLS; 0: CONNECTION_OPEN_MS, which is also the
      * maximum. */

@@ -139,8 +139,7 @@ static void put_escaped(struct buffer *out, char byte)
         buffer_printf(out, "\\u%04x", (unsigned char)byte);
 }
 
-/* Escapes <text> for JSON. The caller frees it. NULL if <text> is NULL or memory runs out. */
-static char *escape_text(const char *text)
+char *credentials_escape(const char *text)
 {
     struct buffer out;
     char *escaped;
@@ -158,8 +157,8 @@ static char *escape_text(const char *text)
 static natsStatus set_user(const struct credentials *c, natsOptions *options)
 {
     const char *token = c->token != NULL ? c->token : c->user;
-    char *name = escape_text(c->password != NULL ? c->user : token);
-    char *password = escape_text(c->password);
+    char *name = credentials_escape(c->password != NULL ? c->user : token);
+    char *password = credentials_escape(c->password);
     natsStatus s = NATS_NO_MEMORY;
 
     if (name != NULL && c->password == NULL)

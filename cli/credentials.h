@@ -66,4 +66,8 @@ bool credentials_are_escaped(const char *url);
  * credentials_are_escaped(). */
 char *credentials_translate_url(const char *url, bool keeps_user);
 
+/* Escapes <text> for a JSON string: libnats copies names and passwords into CONNECT as they are. The caller frees the
+ * result. NULL if <text> is NULL or memory runs out. */
+char *credentials_escape(const char *text);
+
 #endif

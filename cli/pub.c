@@ -251,7 +251,8 @@ const struct command command_pub = {
                 "  natter pub orders.paid '{\"id\":7}' --confirm\n"
                 "  natter pub load.test '{{Count}} at {{Time}}' --count 10 --sleep 1s\n"
                 "  tail -f access.log | natter pub logs.web --lines\n",
-    .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
+    .groups = (const struct args_group *const[]){&own_group, &command_connection_group,
+                                                 &command_common_group, NULL},
     .operands =
         (const struct args_operand[]){
             {"SUBJECT", true, FIELD(subject), "the subject to publish to"},

@@ -342,8 +342,9 @@ const struct command command_reply = {
                 "  natter reply 'disk.*' --command 'df -h \"/$2\"'\n"
                 "  natter reply upper --command 'tr a-z A-Z' --service shout\n"
                 "  natter reply config.get --count 1 < config.json\n",
-    .groups = (const struct args_group *const[]){&own_group, &command_output_group,
-                                                 &command_common_group, NULL},
+    .groups =
+        (const struct args_group *const[]){&own_group, &command_output_group,
+                                           &command_connection_group, &command_common_group, NULL},
     .operands =
         (const struct args_operand[]){
             {"SUBJECT", true, FIELD(subject), "for example time.now, or 'echo.>'"},

@@ -271,8 +271,9 @@ const struct command command_req = {
                 "  natter req '$SRV.PING' '' --replies 0 --timeout 1s --json\n"
                 "  natter req '$SYS.REQ.LAST_VALUE' 'prices.>'\n"
                 "  natter req health.check '' || echo 'service is down'\n",
-    .groups = (const struct args_group *const[]){&own_group, &command_output_group,
-                                                 &command_common_group, NULL},
+    .groups =
+        (const struct args_group *const[]){&own_group, &command_output_group,
+                                           &command_connection_group, &command_common_group, NULL},
     .operands =
         (const struct args_operand[]){
             {"SUBJECT", true, FIELD(subject), "the subject to send to"},

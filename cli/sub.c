@@ -347,8 +347,9 @@ const struct command command_sub = {
                 "  natter sub '>' --report-subjects --timeout 10s\n"
                 "  natter sub jobs --queue workers --count 10 --raw\n"
                 "  natter sub orders.paid --count 1 --timeout 30s || echo nobody paid\n",
-    .groups = (const struct args_group *const[]){&own_group, &shown_group, &command_output_group,
-                                                 &command_common_group, NULL},
+    .groups =
+        (const struct args_group *const[]){&own_group, &shown_group, &command_output_group,
+                                           &command_connection_group, &command_common_group, NULL},
     .operands = (const struct args_operand[]){{"SUBJECT...", true, FIELD(subjects),
                                                "for example orders.paid, orders.* or 'orders.>'"},
                                               {.name = NULL}},

@@ -1,7 +1,7 @@
 // natter pub: publishes exactly the requested messages, and exits with 0 only if the server has received them.
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { Broker, endAll, fakeServer, run, SILENCE } from './natter.mjs'
+import { Broker, endAll, fakeServer, HANG_UP, run, SILENCE } from './natter.mjs'
 
 let broker
 
@@ -161,4 +161,19 @@ test('--timeout exits with 5 if the server does not confirm', async () => {
     server.close()
     assert.equal(pub.status, 5)
     assert.match(pub.stderr, /cannot confirm that the server received everything: .* did not answer in time/)
+})
+
+test('--name replaces the name of the connection in pub, sub, req and reply', async () => {
+    for (const args of [['pub', 'a', 'x'], ['sub', 'a'], ['req', 'a', 'x'], ['reply', 'a', 'x']]) {
+        for (const [more, expected] of [[[], `natter ${args[0]}`], [['--name', 'billing "eu"'], 'billing "eu"']]) {
+            let name
+            const server = await fakeServer((line) => {
+                if (!line.startsWith('CONNECT ')) return undefined
+                name = JSON.parse(line.slice('CONNECT '.length)).name
+                return HANG_UP
+            })
+            await run([...args, ...more, '-s', server.url]).finally(server.close)
+            assert.equal(name, expected)
+        }
+    }
 })
