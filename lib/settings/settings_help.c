@@ -231,12 +231,11 @@ static void write_unsupported(const struct settings_program *program, FILE *out)
     fprintf(
         out,
         "\n## Options of nats-server that %s does not have\n\n"
-        "%s accepts configurations of nats-server, unless they use features that it does not have. "
-        "Options that you can do without\n"
-        "are *ignored* with a warning. Options that you may rely on are an *error*, and the "
-        "message "
-        "says what to do instead. An option that is\n"
-        "switched off, as in `jetstream: false`, is always accepted.\n\n"
+        "%s accepts configurations of nats-server, unless they use features that it does not "
+        "have.\n"
+        "Options that you can do without are *ignored* with a warning.\n"
+        "Options that you may rely on are an *error*, and the message says what to do instead.\n"
+        "An option that is switched off, as in `jetstream: false`, is always accepted.\n\n"
         "| options | flags | effect | reason, or what to do instead |\n"
         "|---|---|---|---|\n",
         program->name, program->name);
@@ -263,17 +262,19 @@ void settings_write_markdown(const struct settings_program *program, FILE *out)
             program->name, program->name, program->rows);
     fprintf(
         out,
-        "Set an option in the configuration file or with its flag. If you do both, the flag wins. "
-        "[The configuration guide](../guides/configuration.md)\n"
+        "Set an option in the configuration file or with its flag. If you do both, the flag wins.\n"
+        "[The configuration guide](../guides/configuration.md) "
         "describes the format of the file.\n\n"
         "- **option**: a dot separates a block from an option in it. `cluster.name` is written "
-        "`cluster { name: east }`. Further names are aliases.\n"
+        "`cluster { name: east }`.\n"
+        "  Further names are aliases.\n"
         "- **flag**: one or two dashes, `-port 4333` or `--port=4333`.\n"
         "- **value**: a size is a number of bytes, or has a unit: `64mb`. A duration is a text "
         "with "
         "a unit: `\"90s\"`, `\"2m\"`.\n"
         "- **reload**: \"yes\" means that `%s --signal reload` (SIGHUP) changes the option in a "
-        "running %s. The others need a restart.\n",
+        "running %s.\n"
+        "  The others need a restart.\n",
         program->name, program->noun);
     write_sections(program, out);
     write_commands(program, out);
