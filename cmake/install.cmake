@@ -6,7 +6,11 @@
 # The components are also the Debian packages: cmake/package.cmake.
 include(GNUInstallDirs)
 
-install(TARGETS natter RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT cli)
+if(NATTER_BUNDLE)
+    include(cmake/bundle.cmake)
+else()
+    install(TARGETS natter RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT cli)
+endif()
 install(FILES README.md CHANGELOG.md CONTRIBUTING.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 install(FILES deploy/debian/copyright DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)

@@ -18,8 +18,14 @@ set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_RELEASE 1)
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
-set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
+
+set(server_depends "systemd | systemd-standalone-sysusers | systemd-sysusers")
+if(NOT NATTER_BUNDLE)
+    set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+    # libssl3 has the libcrypto that lib/net/libcrypto.h loads, so SHLIBDEPS does not find it.
+    string(APPEND server_depends ", libssl3t64 | libssl3")
+endif()
 
 set(CPACK_DEBIAN_CLI_PACKAGE_NAME natter)
 set(CPACK_COMPONENT_CLI_DESCRIPTION "publish/subscribe system: command line and documentation
@@ -40,9 +46,7 @@ function(natter_package server description)
 
     set(CPACK_DEBIAN_${component}_PACKAGE_NAME ${package} PARENT_SCOPE)
     set(CPACK_COMPONENT_${component}_DESCRIPTION "${description}" PARENT_SCOPE)
-    # libssl3 has the libcrypto that lib/net/libcrypto.h loads, so SHLIBDEPS does not find it.
-    set(CPACK_DEBIAN_${component}_PACKAGE_DEPENDS
-        "systemd | systemd-standalone-sysusers | systemd-sysusers, libssl3t64 | libssl3" PARENT_SCOPE)
+    set(CPACK_DEBIAN_${component}_PACKAGE_DEPENDS "${server_depends}" PARENT_SCOPE)
     set(CPACK_DEBIAN_${component}_PACKAGE_SUGGESTS "natter, logrotate" PARENT_SCOPE)
     set(CPACK_DEBIAN_${component}_PACKAGE_CONTROL_EXTRA
         "${control}/postinst;${control}/prerm;${control}/postrm;${control}/conffiles" PARENT_SCOPE)

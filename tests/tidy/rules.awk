@@ -128,6 +128,8 @@ BEGIN {
     server = layer("lookupd/server", access " " visit " " page " lib/settings lib/websocket")
     layer("lookupd", server)
 
+    layer("deploy/bundle", base)
+
     load = layer("lib/load", base)
     layer("cli", nats " lib/load lib/login")
 }

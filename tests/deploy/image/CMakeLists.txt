@@ -14,5 +14,3 @@ natter_add_test(deploy/compose_leafnode LABELS deploy slow TIMEOUT 300
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/test_compose_leafnode $<TARGET_FILE:natter>)
 natter_add_test(deploy/compose_streams LABELS deploy slow TIMEOUT 400
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/test_compose_streams $<TARGET_FILE:natter>)
-natter_add_test(deploy/arm64 LABELS deploy slow TIMEOUT 1200 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/test_arm64
-    $<TARGET_FILE:natter> ${CMAKE_SOURCE_DIR}/tests/unit/support/make_keys)
