@@ -1,0 +1,35 @@
+# Runs the tests. This workflow has never run on GitHub; only actionlint has checked it (the test deploy/workflows).
+name: tests
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  tests:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          # Tests that need micromamba are skipped: the image does not have it.
+          - {debian: bookworm, options: --all}
+          - {debian: trixie, options: ""}
+    container:
+      image: debian:${{ matrix.debian }}
+      options: --privileged --init # the tests make namespaces and containers
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: tests/run ${{ matrix.options }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.debian }}
+          path: build/logs
