@@ -30,6 +30,9 @@ packages_test=(
     iproute2 nftables          # test networks that lose packets and split
 )
 
+# For deploy/release, which compiles in containers.
+packages_release=(podman runc netavark iptables debootstrap)
+
 # For the slow tests (tests/run --all): containers, packages and monitoring.
 packages_full=(
     podman runc catatonit # containers and pods
