@@ -17,7 +17,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 struct control {
     struct ev_loop *loop;
@@ -165,21 +164,11 @@ static int run_server(struct control *control)
     return has_run ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-static void exit_at_once(int number)
-{
-    (void)number;
-    _exit(EXIT_SUCCESS);
-}
-
 static int run(struct settings *settings)
 {
     static struct control control;
     int status = EXIT_FAILURE;
 
-    /* Resolving a host name can take half a minute before signal_watch_add_stop(). Install handlers for that time: in a
-     * container, the kernel does not end process 1 by a signal without a handler. */
-    signal(SIGINT, exit_at_once);
-    signal(SIGTERM, exit_at_once);
     control.settings = settings;
     if (start_log(&settings->options->process)) {
         control.loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);

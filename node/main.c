@@ -19,7 +19,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 struct node_process {
     struct node node;
@@ -127,21 +126,11 @@ static int run_node(struct node_process *process, struct settings *settings)
     return has_run ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-static void exit_at_once(int number)
-{
-    (void)number;
-    _exit(EXIT_SUCCESS);
-}
-
 static int run(struct settings *settings)
 {
     static struct node_process process;
     int status;
 
-    /* Resolving a host name can take half a minute before signal_watch_add_stop(). Install handlers for that time: in a
-     * container, the kernel does not end process 1 by a signal without a handler. */
-    signal(SIGINT, exit_at_once);
-    signal(SIGTERM, exit_at_once);
     if (!start_log(&settings->options->process)) {
         settings_free(settings);
         return EXIT_FAILURE;

@@ -4,6 +4,8 @@
 
 #include <signal.h>
 #include <stdbool.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #define FIRST_STOP 3 /* index of the first signal that stops a server */
 
@@ -44,16 +46,43 @@ static void start_watchers(struct signal_watch *watch, size_t first, size_t end)
     }
 }
 
-/* These are for end_at_once(), which has no other data. */
-static struct sigaction before;
-static _Atomic uint64_t last_stop_ns;
+/* <how> is SIG_BLOCK or SIG_UNBLOCK. */
+static void mask_control_signals(int how)
+{
+    sigset_t set;
+
+    sigemptyset(&set);
+    for (size_t i = 0; i < FIRST_STOP; i++)
+        sigaddset(&set, numbers[i]);
+    pthread_sigmask(how, &set, NULL);
+}
+
+void signal_watch_hold(void)
+{
+    mask_control_signals(SIG_BLOCK);
+}
+
+static _Atomic uint64_t last_stop_ns; /* for exit_at_once(), which has no other data */
+
+static void exit_at_once(int number)
+{
+    (void)number;
+    if (!is_repetition(last_stop_ns))
+        _exit(EXIT_SUCCESS);
+}
+
+void signal_watch_exit_on_stop(void)
+{
+    for (size_t i = FIRST_STOP; i < SIGNAL_WATCH_COUNT; i++)
+        signal(numbers[i], exit_at_once);
+}
 
 void signal_watch_begin(struct signal_watch *watch, struct ev_loop *loop,
                         void (*received)(void *arg, int number), void *arg)
 {
     *watch = (struct signal_watch){.loop = loop, .received = received, .arg = arg};
-    sigaction(SIGTERM, NULL, &before);
     start_watchers(watch, 0, FIRST_STOP);
+    mask_control_signals(SIG_UNBLOCK);
 }
 
 void signal_watch_add_stop(struct signal_watch *watch)
@@ -66,17 +95,12 @@ void signal_watch_ignored(struct signal_watch *watch)
     watch->stopped_ns = 0;
 }
 
-static void end_at_once(int number)
-{
-    if (!is_repetition(last_stop_ns))
-        before.sa_handler(number);
-}
-
 /* Replaces libev's handlers, because the loop no longer runs. Stopping the watchers would restore the default action
  * for a moment: a repeated signal would end the process. */
 void signal_watch_end(struct signal_watch *watch)
 {
     last_stop_ns = watch->stopped_ns;
-    for (size_t i = 0; i < SIGNAL_WATCH_COUNT; i++)
-        signal(numbers[i], i < FIRST_STOP ? SIG_IGN : end_at_once);
+    for (size_t i = 0; i < FIRST_STOP; i++)
+        signal(numbers[i], SIG_IGN);
+    signal_watch_exit_on_stop();
 }

@@ -1,13 +1,14 @@
 /* signal_watch: handles the signals of a server in its event loop.
  *
- *     signal_watch_begin(&signals, loop, on_signal, server);    SIGHUP, SIGUSR1 and SIGUSR2
+ *     signal_watch_hold();                                      SIGHUP, SIGUSR1 and SIGUSR2 wait
+ *     read_configuration();
+ *     signal_watch_exit_on_stop();                              SIGINT and SIGTERM end the process at once
+ *     signal_watch_begin(&signals, loop, on_signal, server);    the loop gets SIGHUP, SIGUSR1 and SIGUSR2
  *     open_server(server);
  *     signal_watch_add_stop(&signals);                          SIGINT and SIGTERM, too
  *     ev_run(loop, 0);
  *     signal_watch_end(&signals);
  *     close_server(server);
- *
- * Before signal_watch_add_stop() and after signal_watch_end(), the handler in main.c ends the process at once.
  *
  * Threads   the loop's thread. Allocates nothing. */
 #ifndef NATTER_LIB_NET_SIGNAL_WATCH_H
@@ -27,8 +28,15 @@ struct signal_watch {
     ev_signal watchers[SIGNAL_WATCH_COUNT];
 };
 
-/* From now on the loop calls <received> for SIGHUP, SIGUSR1 and SIGUSR2. SIGTERM must have a handler that ends the
- * process. */
+/* Blocks SIGHUP, SIGUSR1 and SIGUSR2, which would end the process. Call it first, before any thread starts. A signal
+ * that arrives meanwhile is reported after signal_watch_begin(). */
+void signal_watch_hold(void);
+
+/* From now on SIGINT and SIGTERM end the process at once, with status 0. Opening a server can take half a minute if it
+ * resolves a host name. In a container, the kernel does not end process 1 by a signal without a handler. */
+void signal_watch_exit_on_stop(void);
+
+/* From now on the loop calls <received> for SIGHUP, SIGUSR1 and SIGUSR2. */
 void signal_watch_begin(struct signal_watch *watch, struct ev_loop *loop,
                         void (*received)(void *arg, int number), void *arg);
 
@@ -38,8 +46,8 @@ void signal_watch_add_stop(struct signal_watch *watch);
 /* The last signal had no effect, so the next one is not a repetition. */
 void signal_watch_ignored(struct signal_watch *watch);
 
-/* From now on SIGINT and SIGTERM end the process at once, in case stopping takes too long: they call the handler that
- * SIGTERM had at first. Repetitions and the other signals are ignored. */
+/* From now on SIGINT and SIGTERM end the process at once again, in case stopping takes too long. Repetitions and the
+ * other signals are ignored. */
 void signal_watch_end(struct signal_watch *watch);
 
 #endif

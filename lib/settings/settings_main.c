@@ -6,6 +6,7 @@
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
 #include "lib/net/health_check.h"
+#include "lib/net/signal_watch.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -55,6 +56,7 @@ int settings_main(const struct settings_program *program, int argc, char **argv,
     struct settings *settings;
     unsigned char secret[BYTES_HASH_SECRET_BYTES];
 
+    signal_watch_hold();
     if (!system_file_open_standard()) {
         fprintf(stderr, "%s: cannot open /dev/null: %s\n", program->name, strerror(errno));
         return EXIT_FAILURE;
@@ -73,6 +75,7 @@ int settings_main(const struct settings_program *program, int argc, char **argv,
     ignore_write_signals();
     if (action == SETTINGS_CHECK_HEALTH)
         return check_health(program, settings);
+    signal_watch_exit_on_stop();
     return run(settings);
 }
 

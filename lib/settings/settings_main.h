@@ -16,7 +16,7 @@
  * for something else, such as --help or --signal. Returns the exit status.
  *
  * Preparing means: open missing standard descriptors, seed the hash function, ignore SIGPIPE and SIGXFSZ, and raise the
- * limit of open files to the maximum that the system allows. */
+ * limit of open files to the maximum that the system allows. Signals wait for the signal_watch_begin() of <run>. */
 int settings_main(const struct settings_program *program, int argc, char **argv,
                   int (*run)(struct settings *settings));
 

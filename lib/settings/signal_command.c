@@ -6,12 +6,16 @@
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
-#define NAME_BYTES_MAX 15 /* the kernel cuts longer process names in /proc */
+#define NAME_BYTES_MAX 15  /* the kernel cuts longer process names in /proc */
+#define START_WAIT_MS 5000 /* for a server that has not reached main() yet */
+#define START_POLL_MS 5
 
 __attribute__((format(printf, 2, 3))) static bool fail_signal(char *problem, const char *format,
                                                               ...)
@@ -174,6 +178,25 @@ bool signal_command_read(const struct settings_program *program, const char *tex
     return find_by_file(equals + 1, &out->pid, problem);
 }
 
+/* Whether the process neither blocks, ignores nor handles the signal. False if /proc does not tell. */
+static bool has_default_action(const struct signal_command *command)
+{
+    static const char *const masks[] = {"\nSigBlk:", "\nSigIgn:", "\nSigCgt:"};
+    char path[64], text[4096] = "";
+    struct bytes status;
+
+    snprintf(path, sizeof path, "/proc/%d/status", (int)command->pid);
+    if (!system_file_read(path, text, sizeof text - 1, &status))
+        return false;
+    for (size_t i = 0; i < sizeof masks / sizeof masks[0]; i++) {
+        const char *at = strstr(text, masks[i]);
+
+        if (at == NULL || (strtoull(at + strlen(masks[i]), NULL, 16) >> (command->signal - 1) & 1))
+            return false;
+    }
+    return true;
+}
+
 /* kill() succeeds for a zombie, although nothing receives the signal. */
 bool signal_command_send(const struct signal_command *command)
 {
@@ -182,6 +205,10 @@ bool signal_command_send(const struct signal_command *command)
     if (read_process(command->pid, &process) && process.is_zombie) {
         errno = ESRCH;
         return false;
+    }
+    if (command->signal == SIGHUP || command->signal == SIGUSR1 || command->signal == SIGUSR2) {
+        for (int ms = 0; ms < START_WAIT_MS && has_default_action(command); ms += START_POLL_MS)
+            poll(NULL, 0, START_POLL_MS);
     }
     return kill(command->pid, command->signal) == 0;
 }

@@ -30,7 +30,10 @@ struct signal_command {
 bool signal_command_read(const struct settings_program *program, const char *text,
                          struct signal_command *out, char problem[SIGNAL_COMMAND_PROBLEM_SIZE]);
 
-/* Sends the signal. Returns false with errno set if that fails; ESRCH also if the process is a zombie. */
+/* Sends the signal. Returns false with errno set if that fails; ESRCH also if the process is a zombie.
+ *
+ * SIGHUP, SIGUSR1 and SIGUSR2 would end a server that the system is still loading. So this first waits up to five
+ * seconds until the process blocks or handles the signal. */
 bool signal_command_send(const struct signal_command *command);
 
 #endif

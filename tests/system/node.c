@@ -16,7 +16,7 @@ struct node {
     uint16_t route_port; /* or 0 */
 };
 
-static const char *program_path(void)
+const char *node_program_path(void)
 {
     const char *path = getenv("NATTER_NODE");
 
@@ -33,7 +33,7 @@ bool node_is_reference_program(const char *path)
 
 bool node_is_reference(void)
 {
-    return node_is_reference_program(program_path());
+    return node_is_reference_program(node_program_path());
 }
 
 bool node_has_steady_memory(void)
@@ -125,7 +125,7 @@ static void start_process(struct node *node)
         args[count++] = "--shards";
         args[count++] = shards;
     }
-    if (strcmp(path, program_path()) == 0)
+    if (strcmp(path, node_program_path()) == 0)
         count = add_words(getenv("NATTER_NODE_ARGS"), words, sizeof words, args, count);
     args[count] = NULL;
     process_start(node->process, args);
@@ -160,7 +160,7 @@ struct node *node_start_with(const struct node_options *options)
     if (node == NULL)
         abort();
     node->process =
-        process_new("node", options->program != NULL ? options->program : program_path());
+        process_new("node", options->program != NULL ? options->program : node_program_path());
     node->route_port = options->route_port;
     if (options->config != NULL)
         node_configure(node, options->config);
@@ -253,5 +253,5 @@ void node_abandon(struct node *node)
 
 void node_run(const char *const args[], struct node_run *run)
 {
-    run->status = process_run(program_path(), args, run->output, sizeof run->output);
+    run->status = process_run(node_program_path(), args, run->output, sizeof run->output);
 }

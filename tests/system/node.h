@@ -52,6 +52,7 @@ bool node_stop(struct node *node);
 /* For failed tests: kills the node, prints the end of its log, and keeps its folder. */
 void node_abandon(struct node *node);
 
+const char *node_program_path(void);
 bool node_is_reference(void); /* the program is a nats-server */
 bool node_is_reference_program(const char *path);
 

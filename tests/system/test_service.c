@@ -1,4 +1,5 @@
-/* Messages of natter-node and natter-lookupd to systemd: ready, reload, stop. The test listens in place of systemd. */
+/* natter-node and natter-lookupd as services: their messages to systemd, and signals during the start. The test listens
+ * in place of systemd. */
 #include "tests/system/node.h"
 
 #include <criterion/criterion.h>
@@ -8,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -73,4 +75,32 @@ Test(service, systemd_learns_of_each_step)
     node_signal(node, SIGTERM);
     cr_expect(manager_hears("STOPPING=1\nEXTEND_TIMEOUT_USEC="));
     cr_expect(node_stop(node));
+}
+
+/* The configuration is a pipe, so the server cannot go on before the signals have arrived. */
+Test(service, signals_during_the_start_take_effect_afterwards)
+{
+    static const char *const command = "exec \"$0\" -a 127.0.0.1 -p -1 -c \"$1\" $NATTER_NODE_ARGS";
+    struct process *server;
+    char path[512];
+    FILE *config;
+
+    if (node_is_reference())
+        cr_skip("such signals end a nats-server");
+    server = process_new("server", "/bin/sh");
+    snprintf(path, sizeof path, "%s", process_file(server, "server.conf"));
+    cr_assert_eq(mkfifo(path, 0600), 0);
+    process_start(server, (const char *[]){"-c", command, node_program_path(), path, NULL});
+    config = fopen(path, "we"); /* returns when the server has opened it */
+    cr_assert_not_null(config);
+    process_signal(server, SIGHUP);
+    process_signal(server, SIGUSR1);
+    unlink(path);
+    process_write(server, "server.conf", "ping_max: 3");
+    fputs("ping_max: 2", config);
+    fclose(config);
+    cr_expect(process_logs(server, "reload.changed option=ping_max", NODE_DEADLINE_MS));
+    cr_expect(process_logs(server, "log.reopened", NODE_DEADLINE_MS));
+    cr_expect(process_end(server, false));
+    cr_expect(process_free(server));
 }

@@ -3,6 +3,7 @@
 
 #include <criterion/criterion.h>
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,4 +183,28 @@ Test(signal_command, sends_the_signal)
     cr_assert_eq(waitpid(child, &status, 0), child);
     cr_expect_eq(WTERMSIG(status), SIGKILL);
     cr_expect_not(signal_command_send(&command), "the process has ended");
+}
+
+Test(signal_command, waits_until_a_starting_server_can_take_the_signal)
+{
+    pid_t child = fork();
+    int status;
+
+    cr_assert_geq(child, 0);
+    if (child == 0) {
+        sigset_t set;
+
+        prctl(PR_SET_PDEATHSIG, SIGKILL);
+        poll(NULL, 0, 100); /* a slow start, before main() */
+        sigemptyset(&set);
+        sigaddset(&set, SIGUSR1);
+        sigprocmask(SIG_BLOCK, &set, NULL);
+        while (sigpending(&set) == 0 && !sigismember(&set, SIGUSR1))
+            poll(NULL, 0, 1);
+        _exit(0);
+    }
+    command = (struct signal_command){.signal = SIGUSR1, .pid = child};
+    cr_expect(signal_command_send(&command));
+    cr_assert_eq(waitpid(child, &status, 0), child);
+    cr_expect(WIFEXITED(status), "signal %d ended it", WTERMSIG(status));
 }
