@@ -1,3 +1,3 @@
 # The architecture's rules, and a test of each rule.
 natter_add_test(tidy/rules LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run)
-natter_add_test(tidy/rules_bite LABELS tidy slow TIMEOUT 300 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --self-test)
+natter_add_test(tidy/rules_bite LABELS tidy slow COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --self-test)

@@ -172,7 +172,8 @@ function check_calls(code)
     # Tests that poll a condition use nanosleep() in between.
     if (is_test && calls(code, "sleep|usleep"))
         error(FNR, "test-sleeps", "wait for a condition, not for a time")
-    if (folder ~ /^(lib|node|lookupd)\// && calls(code, "exit|_exit|quick_exit"))
+    # signal_watch.c has the handler of the signals that end a server at once.
+    if (folder ~ /^(lib|node|lookupd)\// && FILENAME != "lib/net/signal_watch.c" && calls(code, "exit|_exit|quick_exit"))
         error(FNR, "library-exits", "only a main.c may end the program")
 }
 
