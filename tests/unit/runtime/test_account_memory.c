@@ -2,8 +2,10 @@
  * the accounts are charged with what the process has allocated. */
 #include "tests/unit/runtime/running_node.h"
 
+#include "lib/base/clock.h"
 #include "tests/unit/support/tls_keys.h"
 
+#include <inttypes.h>
 #include <malloc.h>
 
 #define CLIENTS 200
@@ -31,7 +33,7 @@ static void start_node_with_tls(void)
     start_node_with(config);
 }
 
-TestSuite(account_memory, .init = start_node_with_tls, .fini = stop_node, .timeout = 120);
+TestSuite(account_memory, .init = start_node_with_tls, .fini = stop_node, .timeout = 300);
 
 /* --- measuring -------------------------------------------------------------------------------- */
 
@@ -59,17 +61,22 @@ static struct memory measure(void)
     return memory;
 }
 
-/* Expects that clients have caused at least <bytes_min>, and that most of it is charged. The process has allocated
- * <copies> times as much. */
-static void expect_charged_since(struct memory before, unsigned copies, size_t bytes_min)
+/* Waits until the node has read what the clients have sent. Expects that they have caused at least <bytes_min>, and
+ * that most of it is charged. Memory can also shrink, because <before> may include output that is written meanwhile. */
+static void expect_charged_since(struct memory before, int64_t bytes_min)
 {
-    struct memory now = measure();
-    size_t charged = copies * (now.charged - before.charged);
-    size_t allocated = now.allocated - before.allocated;
+    uint64_t end_ns = clock_now_ns() + TIMEOUT_MS * CLOCK_NS_A_MS;
+    int64_t charged, allocated;
 
-    cr_expect_geq(allocated, bytes_min, "the test allocates only %zu bytes", allocated);
+    do {
+        struct memory now = measure();
+
+        charged = (int64_t)now.charged - (int64_t)before.charged;
+        allocated = (int64_t)now.allocated - (int64_t)before.allocated;
+    } while ((allocated < bytes_min || charged < allocated * 3 / 4) && clock_now_ns() < end_ns);
+    cr_expect_geq(allocated, bytes_min, "the test allocates only %" PRId64 " bytes", allocated);
     cr_expect(charged >= allocated * 3 / 4 && charged <= allocated * 3 / 2,
-              "%zu bytes are charged for %zu", charged, allocated);
+              "%" PRId64 " bytes are charged for %" PRId64, charged, allocated);
 }
 
 /* --- what clients can do ---------------------------------------------------------------------- */
@@ -88,7 +95,7 @@ Test(account_memory, includes_connections_and_their_names)
         dial(&clients[i]);
         say_and_wait(&clients[i], connect);
     }
-    expect_charged_since(before, 1, (CLIENTS - 1) * 3000);
+    expect_charged_since(before, (CLIENTS - 1) * 3000);
 }
 
 /* Each client sends a TLS record without its end. */
@@ -105,9 +112,7 @@ Test(account_memory, includes_unfinished_tls_records)
     before = measure();
     for (unsigned i = 1; i < CLIENTS; i++)
         cr_assert_eq(write(clients[i].fd, record, sizeof record), sizeof record);
-    while (measure().charged - before.charged < (CLIENTS - 1) * sizeof record)
-        continue; /* until nearly all has arrived: <before> may include output that is written meanwhile */
-    expect_charged_since(before, 1, (CLIENTS - 1) * sizeof record);
+    expect_charged_since(before, (CLIENTS - 1) * sizeof record);
 }
 
 Test(account_memory, includes_subscriptions_and_imported_ones)
@@ -122,7 +127,7 @@ Test(account_memory, includes_subscriptions_and_imported_ones)
         say(&clients[0], line);
     }
     say_and_wait(&clients[0], "");
-    expect_charged_since(before, 1, 2 * MIB);
+    expect_charged_since(before, 2 * MIB);
 }
 
 Test(account_memory, includes_unfinished_messages)
@@ -137,9 +142,7 @@ Test(account_memory, includes_unfinished_messages)
         say(&clients[i], "PUB large 1000010\r\n");
         say_bytes(&clients[i], message, 1000000);
     }
-    while (measure().charged - before.charged < 20 * 990000)
-        continue; /* until nearly all has arrived: <before> may include output that is written meanwhile */
-    expect_charged_since(before, 1, 20 * 1000000);
+    expect_charged_since(before, 20 * 1000000);
     free(message);
 }
 
@@ -154,9 +157,7 @@ Test(account_memory, includes_unfinished_messages_of_leaf_nodes)
     before = measure();
     say(&clients[1], "LMSG large 1000010\r\n");
     say_bytes(&clients[1], message, 1000000);
-    while (measure().charged - before.charged < 990000)
-        continue; /* until nearly all has arrived: <before> may include output that is written meanwhile */
-    expect_charged_since(before, 1, 1000000);
+    expect_charged_since(before, 1000000);
     free(message);
 }
 
@@ -173,7 +174,7 @@ Test(account_memory, includes_output_that_nobody_reads)
         say_bytes(&clients[1], message, 1000000);
         say_and_wait(&clients[1], "\r\n");
     }
-    expect_charged_since(before, 1, 10 * MIB);
+    expect_charged_since(before, 10 * MIB);
     free(message);
 }
 
@@ -192,5 +193,5 @@ Test(account_memory, includes_requests_to_other_accounts)
         say(&clients[0], line);
     }
     say_and_wait(&clients[0], "");
-    expect_charged_since(before, 1, 2 * MIB);
+    expect_charged_since(before, 2 * MIB);
 }
