@@ -15,6 +15,8 @@ const program = process.env.NATTER_NATS_SERVER;
 const natsServerMinor = Number(/v2\.(\d+)/.exec(execFileSync(program, ['--version']).toString())[1]);
 // With several connections between two nats-servers, a client may learn that a stream exists before its server does.
 const pool = isReference && natsServerMinor >= 10 ? 'pool_size: -1, ' : '';
+const PLACEMENT_MS = 10_000; // after an election, a healthy group can place a stream within this time
+const SETTLE_MS = 240_000;
 
 class StorageCluster {
     // <stores>, <nodes>: how many nats-servers and natter-nodes. Streams need a majority of the nats-servers, so one of
@@ -66,18 +68,38 @@ ${this.configuration}\n`);
 
     // Waits until clients of all servers can use streams, and the nats-servers can place a stream on all of them.
     async settle(login = {}) {
-        const probe = { name: 'probe', subjects: ['probe'], num_replicas: this.stores.length };
-        const can = (server, what, use) => until(async () => {
+        const ask = async (server, use) => {
             const nc = await connect({ servers: server.address, reconnect: false, ...login });
             try {
                 return await use(await jetstreamManager(nc, { timeout: 2000 }));
             } finally {
                 await nc.close();
             }
-        }, `clients of ${server.name} ${what}`, 60_000);
+        };
+        const probe = { name: 'probe', subjects: ['probe'], num_replicas: this.stores.length };
+        const place = async ({ streams }) => await streams.add(probe) && streams.delete(probe.name);
 
-        for (const server of [...this.stores, ...this.nodes]) await can(server, 'can use streams', (manager) => manager.getAccountInfo());
-        await can(this.stores[0], 'can create a stream', async ({ streams }) => await streams.add(probe) && streams.delete(probe.name));
+        // Three nats-servers 2.10 sometimes form a group of two for good, also without natter. Only a new start helps.
+        let firstRefusal;
+        await until(() => ask(this.stores[0], place).catch(async (error) => {
+            if (/no suitable peers/.test(error.message)) firstRefusal ??= Date.now();
+            if (Date.now() - firstRefusal > PLACEMENT_MS) {
+                console.log('the nats-servers cannot place a stream on all of them: starting them again');
+                await this.startStoresAfresh();
+                firstRefusal = undefined;
+            }
+            throw error;
+        }), 'the nats-servers can place a stream', SETTLE_MS);
+        for (const server of [...this.stores, ...this.nodes]) {
+            const what = `clients of ${server.name} can use streams`;
+            await until(() => ask(server, (manager) => manager.getAccountInfo()), what, SETTLE_MS);
+        }
+    }
+
+    async startStoresAfresh() {
+        await Promise.all(this.stores.map((store) => store.kill()));
+        for (const { name } of this.stores) fs.rmSync(path.join(this.folder, name), { recursive: true, force: true });
+        for (const i of this.stores.keys()) await this.startStore(i);
     }
 
     async stop() {
