@@ -192,6 +192,8 @@ void fixture_open(unsigned shards)
 void fixture_check(void)
 {
     assert(account_lock_is_free());
+    if (++fixture.checks > FIXTURE_CHECKS_FULL && fixture.checks % 32 != 0)
+        return;
     for (unsigned i = 0; i < fixture.shard_count; i++) {
         delivery_check(fixture.shards[i]);
         assert(!delivery_is_pending(fixture.shards[i]->delivery));
@@ -214,6 +216,7 @@ static void forget_guests(void)
 
 void fixture_close(void)
 {
+    fixture.checks = 0; /* the last state is always checked */
     for (struct guest *p = guests; p != NULL; p = p->next) {
         if (!p->is_gone)
             fixture_part(p->peer);

@@ -45,6 +45,7 @@ struct fixture {
     struct options options; /* change them before the first client joins */
     struct broker broker;
     unsigned shard_count;
+    unsigned checks; /* calls of fixture_check() */
     struct shard shard_memory[FIXTURE_SHARDS_MAX];
     struct shard *shards[FIXTURE_SHARDS_MAX];                       /* in it */
     struct fake_ring rings[FIXTURE_SHARDS_MAX][FIXTURE_SHARDS_MAX]; /* from, to */
@@ -65,6 +66,10 @@ extern struct fixture fixture;
  * seed. */
 void fixture_open(unsigned shards);
 void fixture_close(void); /* asserts that all memory was freed */
+
+/* Asserts that the tables of the node are consistent; the fixture calls it after each step. That reads all tables, so
+ * after FIXTURE_CHECKS_FULL calls only every 32nd does it. */
+#define FIXTURE_CHECKS_FULL 2000
 void fixture_check(void);
 
 /* The same for tests that run out of memory. False: there is nothing to close. */

@@ -28,16 +28,13 @@ char *text_room(size_t len)
 
 const char *text_from(const char *format, va_list args)
 {
-    va_list again;
-    int len;
+    char *printed; /* vsnprintf() is slow at measuring a long text */
+    int len = vasprintf(&printed, format, args);
     char *out;
 
-    va_copy(again, args);
-    len = vsnprintf(NULL, 0, format, again);
-    va_end(again);
     assert(len >= 0);
-    out = text_room((size_t)len);
-    vsnprintf(out, (size_t)len + 1, format, args);
+    out = memcpy(text_room((size_t)len), printed, (size_t)len);
+    free(printed);
     return out;
 }
 
