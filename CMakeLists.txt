@@ -9,6 +9,7 @@ option(NATTER_TESTS "Build the unit and system tests (needs Criterion)" ON)
 option(NATTER_STATIC "Link natter-node and natter-lookupd without shared libraries" OFF)
 option(NATTER_BUNDLE "Install natter with its shared libraries, for a release (needs Debian and NATTER_STATIC)" OFF)
 option(NATTER_FUZZ "Build the fuzz targets (needs clang)" OFF)
+option(NATTER_COVERAGE "Count which lines of the programs run (needs gcc)" OFF)
 set(NATTER_SANITIZE "" CACHE STRING "Sanitizers for every target, as -fsanitize= takes them")
 
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)

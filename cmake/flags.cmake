@@ -13,9 +13,10 @@ endif()
 
 # Compile once what several build trees and checkouts share: to the compiler they all stand in the same place, which
 # keeps the paths of whoever built a program out of it, too. (gdb finds the sources when it is started in their root.)
+# With CCACHE_DEPEND, a file that is not in the cache is preprocessed once instead of twice.
 find_program(NATTER_CCACHE ccache)
 if(NATTER_CCACHE AND NOT CMAKE_C_COMPILER_LAUNCHER)
-    set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} ${NATTER_CCACHE})
+    set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_DEPEND=1 ${NATTER_CCACHE})
 endif()
 target_compile_options(natter_flags INTERFACE -ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)
 
@@ -39,6 +40,12 @@ elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
     string(APPEND CMAKE_C_FLAGS_RELEASE " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2") # works only with -O
     target_compile_options(natter_flags INTERFACE -fPIE -fstack-protector-strong -fstack-clash-protection)
     target_link_options(natter_flags INTERFACE -pie -Wl,-z,relro,-z,now,-z,noexecstack)
+endif()
+
+if(NATTER_COVERAGE)
+    set(CMAKE_C_FLAGS_DEBUG "-Og -g1")
+    add_compile_options(--coverage -fprofile-update=atomic) # tests/CMakeLists.txt removes them for the tests
+    target_link_options(natter_flags INTERFACE --coverage)
 endif()
 
 if(NATTER_FUZZ)

@@ -30,6 +30,9 @@ packages_test=(
     iproute2 nftables          # test networks that lose packets and split
 )
 
+# For tests/coverage.
+packages_coverage=(gcovr)
+
 # For deploy/release, which compiles in containers.
 packages_release=(podman runc netavark iptables debootstrap)
 
