@@ -1,5 +1,10 @@
 include(${CMAKE_SOURCE_DIR}/cmake/tests.cmake) # natter_add_test
 
+if(NATTER_COVERAGE) # only the lines of the programs count
+    set_property(DIRECTORY PROPERTY COMPILE_OPTIONS "")
+    set(CMAKE_C_FLAGS_DEBUG -g1)
+endif()
+
 # Without this option a missing Criterion only leaves out the tests. tests/run sets it.
 option(NATTER_UNIT_TESTS_REQUIRED "Fail when the tests cannot be built" OFF)
 pkg_check_modules(CRITERION IMPORTED_TARGET criterion)
@@ -10,6 +15,10 @@ if(NOT CRITERION_FOUND)
     message(STATUS "Criterion (libcriterion-dev) is missing: the tests are not built")
     return()
 endif()
+
+add_library(natter_without_git OBJECT unit/support/without_git.c)
+target_link_libraries(natter_without_git PRIVATE natter_flags)
+target_link_libraries(PkgConfig::CRITERION INTERFACE natter_without_git $<TARGET_OBJECTS:natter_without_git>)
 
 if(NATTER_FUZZ)
     add_subdirectory(fuzz)
@@ -46,6 +55,7 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         add_subdirectory(deploy)
         add_subdirectory(tidy)
         natter_add_test(tidy/limits LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/limit_test)
+        natter_add_test(tidy/runner LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run_test)
     endif()
 endif()
 add_subdirectory(bench)
