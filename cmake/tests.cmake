@@ -1,29 +1,40 @@
 # natter_add_test(<name> [LABELS <label>...] [TIMEOUT <seconds>] COMMAND <command> [<argument>...])
 #
-# add_test() for tests of every kind. After TIMEOUT (120 seconds) the test fails, and tests/limit ends all its
-# processes. In a build with sanitizers the command runs under tests/unit/support/run_sanitized, which fails it
-# when any process it starts draws a report. A test that cannot run here exits with 77 and says why; it is
-# counted as skipped.
+# add_test() for tests of every kind. A test that cannot run here exits with 77 and says why; it is counted as skipped.
+#
+# - TIMEOUT only catches hangs, and is 600 seconds by default. Then tests/limit ends all processes of the test.
+# - Tests of whole programs get a network of their own (tests/own-network).
+# - In a build with sanitizers, a report about any process of the test fails it (tests/unit/support/run_sanitized).
 #
 # Labels:  unit, system, interop, bench, tidy   what kind it is
 #          threads                              worth running under ThreadSanitizer
 #          slow                                 only tests/run --all runs it; so are all tests of one shard, as
 #                                               the same test with two shards covers nearly everything
+#          timed                                judges speed: it is slow, and runs alone by tests/timed
 function(natter_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "LABELS;COMMAND")
+    set(is_timed OFF)
     if(NOT arg_TIMEOUT)
-        set(arg_TIMEOUT 120)
-    endif()
-    if(name MATCHES "/shards_1$")
-        list(APPEND arg_LABELS slow)
+        set(arg_TIMEOUT 600)
     endif()
     if(NATTER_SANITIZE)
         list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/support/run_sanitized)
     endif()
+    if(name MATCHES "^(system|interop|bench|timed)/" AND NOT name MATCHES "^system/commands/") # these may download
+        list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/own-network)
+    endif()
+    if("timed" IN_LIST arg_LABELS)
+        set(is_timed ON)
+        list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/timed)
+    endif()
+    if(is_timed OR name MATCHES "/shards_1$")
+        list(APPEND arg_LABELS slow)
+    endif()
     add_test(NAME ${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/limit ${arg_TIMEOUT} ${arg_COMMAND})
     math(EXPR last_resort "${arg_TIMEOUT} + 30")
     set_tests_properties(${name} PROPERTIES
-        LABELS "${arg_LABELS}" TIMEOUT ${last_resort} SKIP_RETURN_CODE 77)
+        LABELS "${arg_LABELS}" TIMEOUT ${last_resort} SKIP_RETURN_CODE 77 RUN_SERIAL ${is_timed}
+        ENVIRONMENT NATTER_KEYS_CACHE=${CMAKE_BINARY_DIR}/test-keys) # for tests/unit/support/make_keys
     if(name MATCHES "^deploy/" AND NOT name STREQUAL "deploy/build_images")
         set_tests_properties(${name} PROPERTIES DEPENDS deploy/build_images) # most of them need the images
     endif()

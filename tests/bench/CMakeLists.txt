@@ -12,21 +12,22 @@ target_link_libraries(natter-relay PRIVATE natter_flags)
 if(NATTER_TESTS AND NOT NATTER_FUZZ)
     # Runs every mode briefly, to check that it works. The pattern means: all others.
     set(quick ${CMAKE_CURRENT_SOURCE_DIR}/run --quick --nats none --build ${CMAKE_BINARY_DIR})
-    natter_add_test(bench/quick LABELS bench TIMEOUT 300 COMMAND ${quick} --only "!(*neighbour*)")
+    natter_add_test(bench/quick LABELS bench slow COMMAND ${quick} --only "!(*neighbour*)")
 
-    # One client attacks, and a client of another account measures its latency. Sanitizers make the node too slow for that.
+    # One client attacks, and a client of another account measures its latency. Sanitizers make the node too slow for
+    # that.
     if(NOT NATTER_SANITIZE)
         set(small_node --natter-config ${CMAKE_CURRENT_SOURCE_DIR}/small-node.conf)
-        natter_add_test(bench/neighbour LABELS bench TIMEOUT 300 COMMAND ${quick} --only "neighbour*")
-        natter_add_test(bench/neighbour_of_small_node LABELS bench TIMEOUT 300
+        natter_add_test(timed/bench/neighbour LABELS bench timed COMMAND ${quick} --only "neighbour*")
+        natter_add_test(timed/bench/neighbour_of_small_node LABELS bench timed
             COMMAND ${quick} --only neighbour-1 ${small_node})
-        natter_add_test(bench/neighbour_across LABELS bench TIMEOUT 300
+        natter_add_test(timed/bench/neighbour_across LABELS bench timed
             COMMAND ${quick} --only "across-neighbour*")
         # Between nodes that have so little memory, attacks can delay messages by seconds
         # (docs/internals/known-problems.md).
-        natter_add_test(bench/neighbour_across_small_nodes LABELS bench TIMEOUT 300
+        natter_add_test(bench/neighbour_across_small_nodes LABELS bench slow
             COMMAND ${quick} --only-crashes --only across-neighbour-1 ${small_node})
-        natter_add_test(bench/failures LABELS bench
+        natter_add_test(bench/failures LABELS bench slow
             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run_test ${CMAKE_BINARY_DIR}/bin)
     endif()
 endif()

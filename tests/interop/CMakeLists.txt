@@ -19,7 +19,7 @@ function(natter_interop_run name)
             list(GET arg_SHARDS 0 shards)
         endif()
         set(test interop/${name}/${servers}/shards_${shards})
-        natter_add_test(${test} LABELS ${labels} TIMEOUT 300
+        natter_add_test(${test} LABELS ${labels}
             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${servers} ${arg_COMMAND})
         set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT NATTER_SHARDS=${shards})
     endforeach()
@@ -43,3 +43,6 @@ foreach(name system_account trace jetstream jetstream_accounts jetstream_leafnod
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
         ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_${name}.test.js)
 endforeach()
+natter_timed_test(jetstream COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run debian ${CMAKE_COMMAND} -E env
+    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+    ${CMAKE_SOURCE_DIR}/tests/system/js/run "--test-name-pattern=as soon as" mixed_jetstream.test.js)

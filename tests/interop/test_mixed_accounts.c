@@ -12,7 +12,7 @@ static const char accounts[] =
     "}\n"
     "no_auth_user: any\n";
 
-TestSuite(accounts, .fini = mixed_fini, .timeout = 60);
+TestSuite(accounts, .fini = mixed_fini, .timeout = 300);
 
 /* Eve and Ali are at these servers. Eve receives Ali's stream and uses his service. Ali receives nothing from her
  * account. */

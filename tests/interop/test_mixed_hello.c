@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-TestSuite(hello, .fini = mixed_fini, .timeout = 60);
+TestSuite(hello, .fini = mixed_fini, .timeout = 300);
 
 enum { KINDS = 2 };
 

@@ -13,7 +13,7 @@
 
 enum { HUB, HUB2, LEAF, SERVERS, EACH = 200 };
 
-TestSuite(leafnodes, .fini = mixed_fini, .timeout = 90);
+TestSuite(leafnodes, .fini = mixed_fini, .timeout = 300);
 
 static char hub_lines[2048];
 static char leaf_lines[1024];

@@ -9,7 +9,7 @@
 
 enum { REDIAL_MS = 1200 };
 
-TestSuite(membership, .fini = mixed_fini, .timeout = 60);
+TestSuite(membership, .fini = mixed_fini, .timeout = 300);
 
 /* --- discovery --- */
 

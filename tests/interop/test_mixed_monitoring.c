@@ -77,7 +77,7 @@ static uint16_t http_ports[SERVERS];
 static uint16_t leaf_ports[SERVERS];
 static struct wire leafs[SERVERS];
 
-TestSuite(monitoring, .fini = mixed_fini, .timeout = 120);
+TestSuite(monitoring, .fini = mixed_fini, .timeout = 300);
 
 /* --- requests -------------------------------------------------------------------------------------- */
 

@@ -16,7 +16,7 @@ static void use_keys(void)
     cr_assert_eq(setenv("NATTER_CLUSTER_KEYS", key_folder(), 1), 0);
 }
 
-TestSuite(mixed_tls, .init = use_keys, .fini = mixed_fini, .timeout = 60);
+TestSuite(mixed_tls, .init = use_keys, .fini = mixed_fini, .timeout = 300);
 
 /* Checks plain subscriptions, a queue group and a request from <from> to <to>. */
 static void expect_messages(size_t from, size_t to)

@@ -11,7 +11,7 @@
 
 enum { LINE_BYTES = 4096 };
 
-TestSuite(info, .fini = mixed_fini, .timeout = 60);
+TestSuite(info, .fini = mixed_fini, .timeout = 300);
 
 /* A client that receives INFO after each change. */
 static void connect_for_info(struct wire *wire, struct cluster *cluster, size_t at)

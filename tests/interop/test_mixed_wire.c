@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-TestSuite(wire, .fini = mixed_fini, .timeout = 60);
+TestSuite(wire, .fini = mixed_fini, .timeout = 300);
 
 enum { KINDS = 2 };
 

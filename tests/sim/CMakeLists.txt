@@ -9,20 +9,23 @@ add_executable(natter-sim main.c ${figures})
 target_link_libraries(natter-sim PRIVATE natter_sim natter_broker natter_lookupd_api)
 
 # The fixed seeds, in parts that run in parallel. Sanitizers make them about ten times slower, so those builds run
-# only every fourth seed.
+# only every fourth seed. Without --all, tests/run runs the first part.
 set(parts 4)
 if(NATTER_SANITIZE)
     set(parts 16)
 endif()
 foreach(part RANGE 3)
-    natter_add_test(sim/fixed_${part} LABELS sim TIMEOUT 300
+    if(part GREATER 0)
+        set(slow slow)
+    endif()
+    natter_add_test(sim/fixed_${part} LABELS sim ${slow}
         COMMAND $<TARGET_FILE:natter-sim> --fixed --part ${part}/${parts})
 endforeach()
 set(parts 1)
 if(NATTER_SANITIZE)
     set(parts 4)
 endif()
-natter_add_test(sim/last_values LABELS sim TIMEOUT 300
+natter_add_test(sim/last_values LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --last-values --fixed --part 0/${parts})
 
 # The fixed seeds must find each deliberate bug. Sanitizers would add nothing here.
@@ -34,6 +37,6 @@ foreach(test cluster joining leafnodes lookupd)
     add_executable(test_sim_${test} test_${test}.c)
     target_link_libraries(test_sim_${test} PRIVATE natter_sim natter_broker natter_registry
         natter_flags PkgConfig::CRITERION)
-    natter_add_test(sim/test_${test} LABELS sim TIMEOUT 300
+    natter_add_test(sim/test_${test} LABELS sim
         COMMAND $<TARGET_FILE:test_sim_${test}>)
 endforeach()

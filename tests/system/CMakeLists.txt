@@ -1,7 +1,7 @@
 # The real programs over real sockets: see README.md.
 #
-# Every test runs natter-node with one shard and with two (shard_counts). The environment variable NATTER_NODE chooses another
-# program, such as nats-server:
+# Every test runs natter-node with one shard and with two (shard_counts). The environment variable NATTER_NODE
+# chooses another program, such as nats-server:
 #
 #     NATTER_NODE=/usr/sbin/nats-server ctest -L system
 find_library(NATS_LIBRARY nats)
@@ -33,17 +33,27 @@ function(natter_system_criterion name)
     endif()
 endfunction()
 
-# natter_system_test(<name> LABELS <label>... TIMEOUT <seconds> COMMAND <command> [<argument>...])
+# natter_system_test(<name> LABELS <label>... COMMAND <command> [<argument>...])
 #
 # One test for each number of shards: system/<name>/shards_1 and so on.
 function(natter_system_test name)
-    cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "LABELS;COMMAND")
+    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "LABELS;COMMAND")
     foreach(shards ${shard_counts})
         set(test system/${name}/shards_${shards})
-        natter_add_test(${test} LABELS system ${arg_LABELS} TIMEOUT ${arg_TIMEOUT}
-            COMMAND ${arg_COMMAND})
+        natter_add_test(${test} LABELS system ${arg_LABELS} COMMAND ${arg_COMMAND})
         set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT NATTER_SHARDS=${shards})
     endforeach()
+endfunction()
+
+# natter_timed_test(<name> COMMAND <command> [<argument>...])
+#
+# Runs test cases once more as timed/<name>, where their limits on durations count (is_in_time() in process.h).
+function(natter_timed_test name)
+    if(NOT NATTER_SANITIZE)
+        natter_add_test(timed/${name} LABELS timed ${ARGN})
+        set_property(TEST timed/${name} APPEND PROPERTY ENVIRONMENT NATTER_SHARDS=2)
+        set_property(TEST timed/${name} PROPERTY FAIL_REGULAR_EXPRESSION "Tested: 0 ") # a filter that selects nothing
+    endif()
 endfunction()
 
 # Scripted conversations: one test for each .talk file.
@@ -52,68 +62,68 @@ target_link_libraries(talk PRIVATE natter::jansson)
 file(GLOB talks CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/conversations/*.talk)
 foreach(file ${talks})
     get_filename_component(name ${file} NAME_WE)
-    natter_system_test(talk/${name} LABELS talk TIMEOUT 60 COMMAND $<TARGET_FILE:talk> ${file})
+    natter_system_test(talk/${name} LABELS talk COMMAND $<TARGET_FILE:talk> ${file})
 endforeach()
 
 # Typical configuration files for nats-server.
-natter_add_test(system/configs LABELS system TIMEOUT 120
+natter_add_test(system/configs LABELS system
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/configs/run $<TARGET_FILE:natter-node>
         ${CMAKE_SOURCE_DIR}/tests/unit/support/make_keys)
 
 natter_system_criterion(test_hostile)
-natter_system_test(hostile LABELS hostile TIMEOUT 300
+natter_system_test(hostile LABELS hostile
     COMMAND $<TARGET_FILE:test_hostile> --jobs 1)
 
 # Connections that fail to authenticate. The number of shards makes no difference.
 natter_system_criterion(test_strangers natter_net natter::mbedtls natter_tls_keys)
 target_sources(test_strangers PRIVATE secure.c)
-natter_add_test(system/strangers LABELS system hostile TIMEOUT 120
+natter_add_test(system/strangers LABELS system hostile
     COMMAND $<TARGET_FILE:test_strangers> --jobs 1)
 set_property(TEST system/strangers APPEND PROPERTY ENVIRONMENT NATTER_SHARDS=2)
 
 # TLS with the tools of OpenSSL and GnuTLS.
 natter_system_criterion(test_tls_peers natter_net natter::mbedtls natter_tls_keys)
-natter_add_test(system/tls_peers LABELS system clients TIMEOUT 300 COMMAND $<TARGET_FILE:test_tls_peers>)
+natter_add_test(system/tls_peers LABELS system clients COMMAND $<TARGET_FILE:test_tls_peers>)
 
 natter_system_criterion(test_operation)
-natter_system_test(operation TIMEOUT 120 COMMAND $<TARGET_FILE:test_operation>)
+natter_system_test(operation COMMAND $<TARGET_FILE:test_operation>)
 
 natter_system_criterion(test_flush)
-natter_system_test(flush TIMEOUT 120 COMMAND $<TARGET_FILE:test_flush>)
+natter_system_test(flush COMMAND $<TARGET_FILE:test_flush>)
 natter_system_criterion(test_drain)
-natter_system_test(drain TIMEOUT 120 COMMAND $<TARGET_FILE:test_drain>)
+natter_system_test(drain COMMAND $<TARGET_FILE:test_drain>)
 natter_system_criterion(test_leave)
-natter_system_test(leave TIMEOUT 60 COMMAND $<TARGET_FILE:test_leave>)
+natter_system_test(leave COMMAND $<TARGET_FILE:test_leave>)
 
 natter_system_criterion(test_logging natter::jansson)
-natter_system_test(logging TIMEOUT 120 COMMAND $<TARGET_FILE:test_logging>)
+natter_system_test(logging COMMAND $<TARGET_FILE:test_logging>)
 
 natter_system_criterion(test_reload)
-natter_system_test(reload TIMEOUT 300 COMMAND $<TARGET_FILE:test_reload>)
+natter_system_test(reload COMMAND $<TARGET_FILE:test_reload>)
 
 # Both servers as services of systemd.
 natter_system_criterion(test_service)
-natter_add_test(system/service/node LABELS system TIMEOUT 60 COMMAND $<TARGET_FILE:test_service>)
-natter_add_test(system/service/lookupd LABELS system TIMEOUT 60 COMMAND $<TARGET_FILE:test_service>)
+natter_add_test(system/service/node LABELS system COMMAND $<TARGET_FILE:test_service>)
+natter_add_test(system/service/lookupd LABELS system COMMAND $<TARGET_FILE:test_service>)
 set_property(TEST system/service/lookupd APPEND PROPERTY ENVIRONMENT
     NATTER_NODE=$<TARGET_FILE:natter-lookupd>
     "NATTER_NODE_ARGS=--gate 127.0.0.1:-1 --http 127.0.0.1:-1")
 
 # natter-lookupd, started with the same helpers as a node.
 natter_system_criterion(test_lookupd)
-natter_add_test(system/lookupd LABELS system TIMEOUT 120 COMMAND $<TARGET_FILE:test_lookupd>)
+natter_add_test(system/lookupd LABELS system COMMAND $<TARGET_FILE:test_lookupd>)
 set_property(TEST system/lookupd APPEND PROPERTY ENVIRONMENT
     NATTER_NODE=$<TARGET_FILE:natter-lookupd>)
 
 # --healthcheck of both servers. The number of shards makes no difference.
 natter_system_criterion(test_healthcheck natter_tls_keys)
-natter_add_test(system/healthcheck LABELS system TIMEOUT 120 COMMAND ${CMAKE_COMMAND} -E env
+natter_add_test(system/healthcheck LABELS system COMMAND ${CMAKE_COMMAND} -E env
     NATTER_NODE_PROGRAM=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
     $<TARGET_FILE:test_healthcheck>)
 
 # Host names with several addresses, from an own /etc/hosts.
 natter_system_criterion(test_host_names)
-natter_add_test(system/host_names LABELS system TIMEOUT 120 COMMAND ${CMAKE_COMMAND} -E env
+natter_add_test(system/host_names LABELS system COMMAND ${CMAKE_COMMAND} -E env
     NATTER_NODE=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
     ${CMAKE_CURRENT_SOURCE_DIR}/with_hosts $<TARGET_FILE:test_host_names>)
 
@@ -125,40 +135,40 @@ if(NOT NATTER_SANITIZE)
         file(STRINGS ${page} commands REGEX "^ *```sh$")
         get_filename_component(name ${page} NAME_WE)
         if(commands AND NOT name STREQUAL "containers") # see tests/deploy/image/test_guide
-            natter_add_test(system/commands/${name} LABELS system docs TIMEOUT 300
+            natter_add_test(system/commands/${name} LABELS system docs
                 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/paste_page ${page} $<TARGET_FILE_DIR:natter>)
         endif()
     endforeach()
 endif()
 
 natter_system_criterion(test_pressure)
-natter_system_test(pressure TIMEOUT 150 COMMAND $<TARGET_FILE:test_pressure>)
+natter_system_test(pressure COMMAND $<TARGET_FILE:test_pressure>)
 
 natter_system_criterion(test_real_time)
-natter_system_test(real_time TIMEOUT 120 COMMAND $<TARGET_FILE:test_real_time>)
+natter_system_test(real_time COMMAND $<TARGET_FILE:test_real_time>)
 
 natter_system_criterion(test_rates)
-natter_system_test(rates TIMEOUT 90 COMMAND $<TARGET_FILE:test_rates>)
+natter_system_test(rates COMMAND $<TARGET_FILE:test_rates>)
 
 if(NATS_LIBRARY)
     natter_system_criterion(test_libnats ${NATS_LIBRARY} natter::jansson)
     target_sources(test_libnats PRIVATE mixed.c)
-    natter_system_test(libnats LABELS clients TIMEOUT 180
+    natter_system_test(libnats LABELS clients
         COMMAND $<TARGET_FILE:test_libnats> --jobs 1)
 
     natter_system_criterion(test_auth ${NATS_LIBRARY})
-    natter_system_test(auth LABELS clients TIMEOUT 120
+    natter_system_test(auth LABELS clients
         COMMAND $<TARGET_FILE:test_auth> --jobs 1)
 
     # The number of shards makes no difference.
     natter_system_criterion(test_gate_clients ${NATS_LIBRARY})
-    natter_add_test(system/gate_clients LABELS system clients lookupd TIMEOUT 90
+    natter_add_test(system/gate_clients LABELS system clients lookupd
         COMMAND ${CMAKE_COMMAND} -E env NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> $<TARGET_FILE:test_gate_clients>)
 
     foreach(name tls tls_renewal)
         natter_system_criterion(test_${name} ${NATS_LIBRARY} natter_net natter_tls_keys)
         target_sources(test_${name} PRIVATE tls_node.c secure.c)
-        natter_system_test(${name} LABELS clients TIMEOUT 180
+        natter_system_test(${name} LABELS clients
             COMMAND $<TARGET_FILE:test_${name}> --jobs 2)
     endforeach()
 
@@ -168,28 +178,28 @@ if(NATS_LIBRARY)
         target_sources(test_cluster_${name} PRIVATE numbered.c
             mixed.c)
         target_link_libraries(test_cluster_${name} PRIVATE natter::jansson)
-        natter_system_test(cluster/${name} LABELS cluster TIMEOUT 240
+        natter_system_test(cluster/${name} LABELS cluster
             COMMAND $<TARGET_FILE:test_cluster_${name}> --jobs 2)
     endforeach()
 
     natter_system_criterion(test_cluster_password ${NATS_LIBRARY})
     target_sources(test_cluster_password PRIVATE numbered.c mixed.c)
     target_link_libraries(test_cluster_password PRIVATE natter::jansson)
-    natter_add_test(system/cluster/password LABELS system cluster TIMEOUT 120
+    natter_add_test(system/cluster/password LABELS system cluster
         COMMAND $<TARGET_FILE:test_cluster_password>)
 
     # Routes with TLS. With NATTER_CLUSTER_KEYS all tests above use it too (cluster.h).
     natter_system_criterion(test_cluster_tls ${NATS_LIBRARY} natter_tls_keys)
     target_sources(test_cluster_tls PRIVATE numbered.c mixed.c)
     target_link_libraries(test_cluster_tls PRIVATE natter::jansson)
-    natter_system_test(cluster/tls LABELS cluster TIMEOUT 120
+    natter_system_test(cluster/tls LABELS cluster
         COMMAND $<TARGET_FILE:test_cluster_tls> --jobs 2)
 
     # Clusters on networks that lose packets, split, or are slow.
     natter_system_program(test_network network/test_network.c network/network.c network/delay.c
         numbered.c mixed.c)
     target_link_libraries(test_network PRIVATE PkgConfig::CRITERION natter::jansson ${NATS_LIBRARY})
-    natter_system_test(network LABELS cluster network TIMEOUT 240
+    natter_system_test(network LABELS cluster network
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/network/run $<TARGET_FILE:test_network> --jobs 6)
 
     # Addresses that change, and DNS without an answer.
@@ -199,44 +209,41 @@ if(NATS_LIBRARY)
         NATTER_NODE_PROGRAM="$<TARGET_FILE:natter-node>" NATTER_CLI_PROGRAM="$<TARGET_FILE:natter>"
         NATTER_LOOKUPD_PROGRAM="$<TARGET_FILE:natter-lookupd>")
     add_dependencies(test_addresses natter-lookupd natter)
-    natter_system_test(addresses LABELS cluster network TIMEOUT 120
+    natter_system_test(addresses LABELS cluster network
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/network/run $<TARGET_FILE:test_addresses>)
 else()
     message(STATUS "libnats is missing: the tests that need it are not built")
 endif()
 
 foreach(name auth clients system_account system_account_cluster tls websocket)
-    natter_system_test(js/${name} LABELS clients TIMEOUT 240 COMMAND ${CMAKE_COMMAND} -E env
+    natter_system_test(js/${name} LABELS clients COMMAND ${CMAKE_COMMAND} -E env
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_CURRENT_SOURCE_DIR}/js/run ${name}.test.js)
 endforeach()
 
 # Lookup daemons with nodes and clients. The number of shards makes no difference.
-set(is_sanitized 0)
-if(NATTER_SANITIZE)
-    set(is_sanitized 1)
-endif()
+set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
+    NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
+    ${CMAKE_CURRENT_SOURCE_DIR}/lookupd/run)
 foreach(name membership gate websocket api access tls operate visit incidents)
-    natter_add_test(system/lookupd/${name} LABELS system clients lookupd TIMEOUT 300
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
-            NATTER_SHARDS=2 NATTER_SANITIZED=${is_sanitized}
-            ${CMAKE_CURRENT_SOURCE_DIR}/lookupd/run ${name}.test.js)
+    natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
 endforeach()
+natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-pattern=within|are gone" membership.test.js)
+natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within api.test.js)
 
 # The web page of the lookup daemon, in Chromium.
 if(NOT NATTER_SANITIZE)
-    natter_add_test(system/page LABELS system lookupd slow TIMEOUT 400
+    natter_add_test(system/page LABELS system lookupd slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_SHARDS=2
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run page.test.js)
-    natter_add_test(system/page/incidents LABELS system lookupd slow TIMEOUT 200
+    natter_add_test(system/page/incidents LABELS system lookupd slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run incidents.test.js)
-    natter_add_test(system/page/prices LABELS system docs slow TIMEOUT 200
+    natter_add_test(system/page/prices LABELS system docs slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run prices.test.js)
-    natter_add_test(system/page/clients LABELS system lookupd slow TIMEOUT 400
+    natter_add_test(system/page/clients LABELS system lookupd slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run clients.test.js)
@@ -244,8 +251,20 @@ endif()
 
 # A short soak test; tests/system/soak runs long ones.
 natter_system_program(natter-soak soak.c)
-natter_system_test(soak LABELS soak slow TIMEOUT 180 COMMAND $<TARGET_FILE:natter-soak> --seconds 15)
+natter_system_test(soak LABELS soak slow COMMAND $<TARGET_FILE:natter-soak> --seconds 15)
 
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/cli/CMakeLists.txt)
-    add_subdirectory(cli)
+natter_timed_test(soak COMMAND $<TARGET_FILE:natter-soak> --seconds 5)
+natter_timed_test(hostile COMMAND $<TARGET_FILE:test_hostile> --jobs 1)
+natter_timed_test(strangers COMMAND $<TARGET_FILE:test_strangers> --jobs 1)
+natter_timed_test(flush COMMAND $<TARGET_FILE:test_flush> --filter */*by_few_seconds)
+natter_timed_test(leave COMMAND $<TARGET_FILE:test_leave>)
+natter_timed_test(pressure COMMAND $<TARGET_FILE:test_pressure> --filter pressure_with_routes/*)
+natter_timed_test(rates COMMAND $<TARGET_FILE:test_rates>)
+if(NATS_LIBRARY)
+    natter_timed_test(cluster/hostile COMMAND $<TARGET_FILE:test_cluster_hostile>)
+    natter_timed_test(cluster/members COMMAND $<TARGET_FILE:test_cluster_members> --filter */*_in_time_*)
+    natter_timed_test(cluster/messages COMMAND $<TARGET_FILE:test_cluster_messages> --filter */*503_after*)
+    natter_timed_test(network COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/network/run $<TARGET_FILE:test_network> --jobs 6)
 endif()
+
+add_subdirectory(cli)

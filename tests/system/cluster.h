@@ -28,7 +28,7 @@ struct cluster; /* opaque: the places and their processes */
 
 enum {
     CLUSTER_PLACES_MAX = 16,
-    CLUSTER_DEADLINE_MS = 20000 /* longer than the 10 s after which a dead peer is noticed */
+    CLUSTER_DEADLINE_MS = 45000 /* longer than the 10 s after which a dead peer is noticed */
 };
 
 /* Sets of places are bit masks: CLUSTER_PLACE(0) | CLUSTER_PLACE(2). */

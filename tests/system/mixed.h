@@ -26,7 +26,7 @@
 #include <stdint.h>
 
 enum {
-    MIXED_TIMEOUT_MS = 20000, /* timeout for expected events */
+    MIXED_TIMEOUT_MS = 45000, /* timeout for expected events */
     MIXED_PLACES_MAX = 6
 };
 

@@ -21,7 +21,7 @@
 #include <sys/types.h>
 
 enum {
-    NODE_DEADLINE_MS = 15000, /* for any immediate reaction, even on a busy machine */
+    NODE_DEADLINE_MS = 45000, /* for any immediate reaction, even on a busy machine */
     NODE_STILL_RUNNING = PROCESS_STILL_RUNNING
 };
 

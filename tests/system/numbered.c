@@ -11,7 +11,7 @@
 #include <string.h>
 
 enum {
-    TIMEOUT_MS = 20000,
+    TIMEOUT_MS = 45000,
     PAUSE_US = 1000,
     POLL_INTERVAL_MS = 2,
     MOVE_EVERY_MS = 50, /* reconnect interval */

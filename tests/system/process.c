@@ -5,7 +5,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,8 +23,8 @@
 enum {
     PATH_BYTES = 256,
     ARGS_MAX = 64,
-    START_DEADLINE_MS = 20000, /* a program with sanitizers on a busy machine */
-    STOP_DEADLINE_MS = 20000,
+    START_DEADLINE_MS = 45000, /* a program with sanitizers on a busy machine */
+    STOP_DEADLINE_MS = 45000,
     POLL_INTERVAL_MS = 2,
     PORT_FIRST = 10000, /* below the kernel's ephemeral ports */
     PORT_COUNT = 20000,
@@ -45,6 +49,14 @@ int64_t now_ms(void)
 
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+bool is_in_time(int64_t took_ms, int64_t max_ms)
+{
+    if (getenv("NATTER_TIMED") == NULL)
+        return true;
+    fprintf(stderr, "it took %" PRId64 " ms; the limit is %" PRId64 " ms\n", took_ms, max_ms);
+    return took_ms <= max_ms;
 }
 
 void sleep_ms(int ms)
@@ -124,28 +136,41 @@ static bool owns_socket(pid_t pid, unsigned long inode)
     return found;
 }
 
-static bool listens_in(const char *table, pid_t pid, uint16_t port)
+/* Asks the kernel for the listening sockets of one address family, as sock_diag(7) describes. Reading /proc/net/tcp
+ * takes a hundred times as long. */
+static bool listens_in(uint8_t family, pid_t pid, uint16_t port)
 {
-    char line[512];
+    const struct {
+        struct nlmsghdr header;
+        struct inet_diag_req_v2 sockets;
+    } request = {{.nlmsg_len = sizeof request,
+                  .nlmsg_type = SOCK_DIAG_BY_FAMILY,
+                  .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP},
+                 {.sdiag_family = family,
+                  .sdiag_protocol = IPPROTO_TCP,
+                  .idiag_states = 1 << TCP_LISTEN,
+                  .id.idiag_sport = htons(port)}};
+    struct nlmsghdr answer[512];
+    int fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
     bool found = false;
-    FILE *file = fopen(table, "re");
+    ssize_t len;
 
-    while (file != NULL && !found && fgets(line, sizeof line, file) != NULL) {
-        unsigned local_port, state;
-        unsigned long inode;
-        if (sscanf(line, " %*d: %*[0-9A-Fa-f]:%x %*[0-9A-Fa-f]:%*x %x %*s %*s %*s %*u %*d %lu",
-                   &local_port, &state, &inode) == 3)
-            found = local_port == port && state == 0x0A && owns_socket(pid, inode);
+    if (send(fd, &request, sizeof request, 0) < 0 || (len = recv(fd, answer, sizeof answer, 0)) < 0)
+        fail("sock_diag");
+    close(fd);
+    for (size_t at = 0; !found && at < (size_t)len;) {
+        struct nlmsghdr *part = (void *)((char *)answer + at);
+        const struct inet_diag_msg *listener = NLMSG_DATA(part);
+
+        found = part->nlmsg_type == SOCK_DIAG_BY_FAMILY && owns_socket(pid, listener->idiag_inode);
+        at += NLMSG_ALIGN(part->nlmsg_len);
     }
-    if (file != NULL)
-        fclose(file);
     return found;
 }
 
 bool process_listens(const struct process *process, uint16_t port)
 {
-    return listens_in("/proc/net/tcp", process->pid, port) ||
-           listens_in("/proc/net/tcp6", process->pid, port);
+    return listens_in(AF_INET, process->pid, port) || listens_in(AF_INET6, process->pid, port);
 }
 
 /* --- files --- */

@@ -30,7 +30,7 @@ pid_t process_pid(const struct process *process);
 const char *process_program(const struct process *process);
 const char *process_file(struct process *process, const char *name); /* valid until the next call */
 
-/* Whether it listens on this TCP port, according to /proc. */
+/* Whether it listens on this TCP port. */
 bool process_listens(const struct process *process, uint16_t port);
 
 /* Waits until it listens on all <ports>. False: it has ended, or takes too long. */
@@ -80,6 +80,10 @@ int process_run(const char *program, const char *const args[], char *output, siz
  * but a server can listen on it. */
 uint16_t process_free_port(void);
 uint16_t process_hold_port(int *holder);
+
+/* Use this for every upper limit on a duration. It is always true unless tests/timed runs the test, alone on an idle
+ * machine. There it prints the duration, and is false if that exceeds <max_ms>. */
+bool is_in_time(int64_t took_ms, int64_t max_ms);
 
 int64_t now_ms(void);
 void sleep_ms(int ms); /* only to poll a condition, never instead of one */

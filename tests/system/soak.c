@@ -24,8 +24,8 @@ enum {
     CROWD_SIZE = 40, /* connections of each thread */
     ROUNDS_MIN = 12,
     ROUND_MS_MAX = 10000,
-    SETTLE_DEADLINE_MS = 20000,
-    TIMEOUT_MS = 20000, /* publishers may be held back while others are slow */
+    SETTLE_DEADLINE_MS = 45000,
+    TIMEOUT_MS = 45000, /* publishers may be held back while others are slow */
     FILES_SLACK = 8,
     BODY_MAX = 65536,
     PAIR_LATENCY_MAX_MS = 3000,
@@ -326,7 +326,7 @@ static bool soak(int64_t total_ms, uint64_t seed)
     struct pair_report report = pair_stop(pair);
     printf("the pair exchanged %d messages, the slowest in %" PRId64 " ms\n", report.exchanged,
            report.slowest_ms);
-    good = report.undisturbed && report.slowest_ms < PAIR_LATENCY_MAX_MS && good;
+    good = report.undisturbed && is_in_time(report.slowest_ms, PAIR_LATENCY_MAX_MS) && good;
     if (totals.late > 0)
         printf("%ld clients got no PONG\n", totals.late);
     good = good && totals.late == 0 && is_flat(kib, rounds);

@@ -1,9 +1,10 @@
 'use strict';
 // support: waiting, free ports and raw connections, for all tests in JavaScript.
 
+const assert = require('node:assert/strict');
 const net = require('node:net');
 
-const TIMEOUT_MS = 30_000;
+const TIMEOUT_MS = 45_000;
 const POLL_INTERVAL_MS = 10;
 
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -21,6 +22,11 @@ async function until(isTrue, what = String(isTrue), timeout = TIMEOUT_MS) {
         }
     }
     throw new Error(`still not true after ${timeout} ms: ${what}`, { cause: last });
+}
+
+// Use this for every upper limit on a duration. It checks only if tests/timed runs the test, alone on an idle machine.
+function assertInTime(tookMs, maxMs) {
+    if (process.env.NATTER_TIMED) assert.ok(tookMs <= maxMs, `it took ${tookMs} ms; the limit is ${maxMs} ms`);
 }
 
 // Returns a free port below the range that the kernel uses for outgoing connections.
@@ -64,4 +70,4 @@ function tcpResponse(port, text) {
     });
 }
 
-module.exports = { TIMEOUT_MS, freePort, pause, tcpResponse, until, webSocketConversation };
+module.exports = { TIMEOUT_MS, assertInTime, freePort, pause, tcpResponse, until, webSocketConversation };

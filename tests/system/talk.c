@@ -18,7 +18,7 @@
 
 enum {
     CUT_OFF_RECEIVE_BYTES = 65536, /* small, so that slow consumers fill it quickly */
-    EXIT_DEADLINE_MS = 10000,
+    EXIT_DEADLINE_MS = 45000,
     RELOAD_TEXT_BYTES = 4096
 };
 

@@ -8,7 +8,7 @@
 
 #define OK(call) cr_assert_eq((call), NATS_OK, "%s: %s", #call, nats_GetLastError(NULL))
 
-#define TIMEOUT_MS 20000
+#define TIMEOUT_MS 45000
 
 /* bcrypt hash of "sesame", at the default cost of the nats tools. */
 #define HASH "$2a$11$zVHmKQtGGQob.b/Nc7l9NOqG07IRBlWh59J2KvW7qT9yu6wH1OiyK"
@@ -28,7 +28,7 @@ static void stop(void)
     nats_Close();
 }
 
-TestSuite(auth, .fini = stop, .timeout = 120);
+TestSuite(auth, .fini = stop, .timeout = 300);
 
 static natsOptions *new_options(void)
 {

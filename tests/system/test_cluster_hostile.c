@@ -17,7 +17,7 @@ enum {
     SLACK_MS = 3000,
     FILES_SLACK = 8,
     KEPT_KIB_MAX = 8 * 1024,
-    SETTLE_DEADLINE_MS = 20000,
+    SETTLE_DEADLINE_MS = 45000,
     ENDLESS_BYTES = 32 * 1024 * 1024
 };
 
@@ -52,7 +52,7 @@ static void start_cluster(void)
     }
 }
 
-TestSuite(cluster_hostile, .init = start_cluster, .fini = mixed_fini, .timeout = 90);
+TestSuite(cluster_hostile, .init = start_cluster, .fini = mixed_fini, .timeout = 300);
 
 static void expect_unharmed(void)
 {
@@ -85,14 +85,15 @@ static void connect_to_route_port(struct wire *wire)
 }
 
 /* Waits until the node closes the connection, and ignores what it sends before. */
-static void expect_closed(struct wire *wire, const char *after, int timeout_ms)
+static void expect_closed(struct wire *wire, const char *after, int max_ms)
 {
-    int64_t end = now_ms() + timeout_ms;
+    int64_t began = now_ms();
     enum wire_state state;
 
-    while ((state = wire_more(wire, end)) == WIRE_OPEN)
+    while ((state = wire_more(wire, began + NODE_DEADLINE_MS)) == WIRE_OPEN)
         wire_take(wire, wire->len);
     cr_expect_eq(state, WIRE_CLOSED, "still connected after: %s", after);
+    cr_expect(is_in_time(now_ms() - began, max_ms), "after: %s", after);
     wire_close(wire);
 }
 
@@ -208,7 +209,7 @@ Test(cluster_hostile, thousand_silent_connections_disturb_no_client)
     }
     for (size_t i = 0; i < HALF_OPEN; i++)
         expect_closed(&wires[i], "nothing", GREETING_MS + SLACK_MS);
-    cr_expect_lt(now_ms() - began, GREETING_MS + SLACK_MS);
+    cr_expect(is_in_time(now_ms() - began, GREETING_MS + SLACK_MS));
     before[0].files += 4; /* the routes to the third node stay open */
     before[1].files += 4;
     expect_unharmed();

@@ -13,7 +13,7 @@
 #include <string.h>
 
 enum {
-    CATCH_UP_MS = 20000,
+    CATCH_UP_MS = 45000,
     POLL_INTERVAL_MS = 5,
 #ifdef NATTER_SANITIZED
     KEPT_KIB_MAX = 512 * 1024 /* sanitizers' own memory varies */
@@ -32,7 +32,7 @@ static void choose_seed(void)
     fprintf(stderr, "NATTER_SEED=%llu\n", (unsigned long long)seed);
 }
 
-TestSuite(cluster_load, .init = choose_seed, .fini = mixed_fini, .timeout = 90);
+TestSuite(cluster_load, .init = choose_seed, .fini = mixed_fini, .timeout = 300);
 
 static uint32_t random_below(uint32_t below)
 {

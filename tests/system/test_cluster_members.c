@@ -13,17 +13,13 @@
 enum {
     NODES_MAX = 5,
     NOTICED_MS = 10000, /* a dead node is noticed within this time */
-#ifdef NATTER_SANITIZED
-    SLACK_MS = 6000, /* for a machine that is busy with other tests */
-#else
     SLACK_MS = 1000,
-#endif
     POLL_INTERVAL_MS = 10,
-    CATCH_UP_MS = 20000,
+    CATCH_UP_MS = 45000,
     CONFIG_BYTES = 4096
 };
 
-TestSuite(cluster_members, .fini = mixed_fini, .timeout = 90);
+TestSuite(cluster_members, .fini = mixed_fini, .timeout = 300);
 
 /* How often <event> is in the log of <at>. */
 static int logged(struct cluster *cluster, size_t at, const char *event)
@@ -350,7 +346,7 @@ Test(cluster_members, frozen_node_is_dropped_in_time_and_rejoins)
     cluster_freeze(cluster, 2);
     for (size_t i = 0; i < 2; i++)
         mixed_request_until_no_responders(clients[i], "alive");
-    cr_expect_lt(now_ms() - began, NOTICED_MS + SLACK_MS);
+    cr_expect(is_in_time(now_ms() - began, NOTICED_MS + SLACK_MS));
     for (size_t i = 0; i < 2; i++)
         cr_assert(cluster_advertises(cluster, i, CLUSTER_PLACE(0) | CLUSTER_PLACE(1)));
     cr_expect_eq(logged(cluster, 0, "cluster.left peer=\"n1\""), left);

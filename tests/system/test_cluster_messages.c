@@ -17,7 +17,7 @@ enum { NODES_MAX = 5, MIB = 1024 * 1024, LARGE_BYTES = 64 * 1024, LARGE_COUNT = 
 static natsConnection *publishers[NODES_MAX], *subscribers[NODES_MAX];
 static size_t nodes;
 
-TestSuite(cluster_messages, .fini = mixed_fini, .timeout = 90);
+TestSuite(cluster_messages, .fini = mixed_fini, .timeout = 300);
 
 /* Starts a cluster with one publisher and one subscriber at each node. */
 static struct cluster *start_places(const struct cluster_place places[], size_t count)
@@ -415,7 +415,7 @@ Test(cluster_messages, request_gets_503_after_responders_node_is_killed)
     cluster_kill(cluster, 2);
     for (size_t i = 0; i < 2; i++)
         mixed_request_until_no_responders(publishers[i], "help");
-    cr_expect_lt(now_ms() - began, AT_ONCE_MS);
+    cr_expect(is_in_time(now_ms() - began, AT_ONCE_MS));
     mixed_end();
 }
 

@@ -29,7 +29,7 @@ static void clean_up(void)
     mixed_fini();
 }
 
-TestSuite(cluster_password, .init = make_folder, .fini = clean_up, .timeout = 90);
+TestSuite(cluster_password, .init = make_folder, .fini = clean_up, .timeout = 300);
 
 /* Replaces the file in one step, as Kubernetes does. */
 static void write_passwords(size_t at, const char *passwords)

@@ -14,7 +14,7 @@ enum { MIB = 1024 * 1024 };
 /* Debug logging shows every rejected connection. */
 static const char all_logged[] = "debug: true\n";
 
-TestSuite(cluster_tls, .fini = mixed_fini, .timeout = 60);
+TestSuite(cluster_tls, .fini = mixed_fini, .timeout = 300);
 
 /* A "tls" block with the certificate <name>.pem and the CA certificate <ca>. */
 static const char *tls_block(const char *name, const char *ca)

@@ -24,7 +24,7 @@ static void skip_reference(void)
         cr_skip("nats-server has no such option");
 }
 
-TestSuite(drain, .init = skip_reference, .timeout = 100);
+TestSuite(drain, .init = skip_reference, .timeout = 300);
 
 static struct node *start_node(const char *lines)
 {

@@ -134,8 +134,11 @@ Test(flush, client_that_does_not_read_is_dropped_after_write_deadline)
 /* "docker stop" kills the node after ten seconds. */
 Test(flush, client_that_does_not_read_delays_the_end_by_few_seconds)
 {
+    int64_t began = now_ms();
+
     node_signal(node, SIGTERM);
-    cr_expect_eq(node_wait(node, 9000), 0);
+    cr_expect_eq(node_wait(node, NODE_DEADLINE_MS), 0);
+    cr_expect(is_in_time(now_ms() - began, 9000));
 }
 
 /* --- a node that is paused --- */

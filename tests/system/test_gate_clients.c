@@ -16,7 +16,7 @@ enum { TEXT_SIZE = 1024, HOUR_MS = 3600 * 1000 };
 
 #define OK(call) cr_assert_eq((call), NATS_OK, "%s: %s", #call, nats_GetLastError(NULL))
 
-TestSuite(gate_clients, .timeout = 60);
+TestSuite(gate_clients, .timeout = 300);
 
 static struct node *start_lookupd(uint16_t gate_port)
 {

@@ -29,7 +29,7 @@ static void tear_down(void)
         cr_expect(node_stop(server));
 }
 
-TestSuite(healthcheck, .init = set_up, .fini = tear_down, .timeout = 60);
+TestSuite(healthcheck, .init = set_up, .fini = tear_down, .timeout = 300);
 
 static void start_server(const char *config)
 {

@@ -55,7 +55,7 @@ static void expect_answers(const char *program, const char *config, const uint16
     cr_expect(process_free(process));
 }
 
-TestSuite(host_names, .timeout = 60);
+TestSuite(host_names, .timeout = 300);
 
 Test(host_names, node_listens_on_all_addresses_with_every_port)
 {

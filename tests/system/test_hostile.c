@@ -13,8 +13,8 @@
 #include <sys/resource.h>
 
 enum {
-    PAIR_LATENCY_MAX_MS = 2000, /* on a busy machine */
-    SETTLE_DEADLINE_MS = 20000,
+    PAIR_LATENCY_MAX_MS = 2000,
+    SETTLE_DEADLINE_MS = 45000,
     /* The node returns memory after ten seconds, and a second later for each millisecond that this took last time. */
     TRIM_DEADLINE_MS = 90000,
     FILES_SLACK = 8,           /* the node opens some when it first wakes another shard */
@@ -65,7 +65,7 @@ static void stop_node(void)
     cr_expect(node_stop(node));
 }
 
-TestSuite(hostile, .init = start_node, .fini = stop_node, .timeout = 240);
+TestSuite(hostile, .init = start_node, .fini = stop_node, .timeout = 300);
 
 /* Waits until the node has closed all connections of the attack. */
 static void wait_for_closed_files(int files)
@@ -111,7 +111,7 @@ static void expect_harmless(void (*attack)(void))
     int64_t then = node_has_steady_memory() ? wait_for_memory(first + LEAKED_KIB_MAX) : 0;
     struct pair_report report = pair_stop(pair);
     cr_expect(report.undisturbed, "the pair was disturbed after %d messages", report.exchanged);
-    cr_expect_lt(report.slowest_ms, PAIR_LATENCY_MAX_MS);
+    cr_expect(is_in_time(report.slowest_ms, PAIR_LATENCY_MAX_MS));
     if (node_has_steady_memory()) {
         cr_expect_leq(first, before + KEPT_KIB_MAX, "memory is %lld KiB, before: %lld KiB",
                       (long long)first, (long long)before);

@@ -53,8 +53,10 @@ Test(leave, queue_message_after_sigterm_is_forwarded)
 Test(leave, node_does_not_wait_long_for_a_silent_node)
 {
     start_beside_a_node();
+    int64_t began = now_ms();
     node_signal(node, SIGTERM);
-    cr_expect_eq(node_wait(node, 7000), 0);
+    cr_expect_eq(node_wait(node, NODE_DEADLINE_MS), 0);
+    cr_expect(is_in_time(now_ms() - began, 7000));
     wire_close(&route);
     node_stop(node);
     close(holder);

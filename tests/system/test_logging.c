@@ -20,7 +20,7 @@ static void skip_reference(void)
         cr_skip("its log has a format of its own");
 }
 
-TestSuite(logging, .init = skip_reference, .timeout = 60);
+TestSuite(logging, .init = skip_reference, .timeout = 300);
 
 Test(logging, user_name_cannot_forge_fields_or_control_a_terminal)
 {

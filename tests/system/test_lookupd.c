@@ -54,7 +54,7 @@ static void stop_lookupd(void)
     lookupd = NULL;
 }
 
-TestSuite(lookupd, .timeout = 60, .fini = stop_lookupd);
+TestSuite(lookupd, .timeout = 300, .fini = stop_lookupd);
 
 /* --- servers and HTTP clients --- */
 

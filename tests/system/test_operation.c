@@ -15,7 +15,7 @@ enum { RUN_TEXT = 512, OWN_PATH = 128 };
 
 static const char quiet[] = "CONNECT {\"verbose\":false,\"protocol\":1}\r\n";
 
-TestSuite(operation, .timeout = 60);
+TestSuite(operation, .timeout = 300);
 
 /* The path of a file of this test process. Valid until the next call. */
 static const char *own_file(const char *name)

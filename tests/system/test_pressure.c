@@ -28,7 +28,7 @@ static void stop_node(void)
     cr_expect(node_stop(node));
 }
 
-TestSuite(pressure, .init = start_node, .fini = stop_node, .timeout = 120);
+TestSuite(pressure, .init = start_node, .fini = stop_node, .timeout = 300);
 
 /* The highest resident memory of the process so far. */
 static long peak_kib(void)
@@ -185,7 +185,7 @@ static void start_node_with_routes(void)
 }
 
 /* A route carries the messages of all publishers on the other node, which drops what the route does not take. */
-TestSuite(pressure_with_routes, .init = start_node_with_routes, .fini = stop_node, .timeout = 120);
+TestSuite(pressure_with_routes, .init = start_node_with_routes, .fini = stop_node, .timeout = 300);
 
 Test(pressure_with_routes, memory_pressure_slows_clients_but_not_routes)
 {
@@ -206,7 +206,7 @@ Test(pressure_with_routes, memory_pressure_slows_clients_but_not_routes)
     for (int i = 0; i < ROUTE_MESSAGES; i++)
         wire_send(&route, message, (size_t)len + ROUTE_PAYLOAD + 2);
     wait_for_pong(&route);
-    cr_expect_lt(now_ms() - began, ROUTE_MS_MAX, "it took %d ms", (int)(now_ms() - began));
+    cr_expect(is_in_time(now_ms() - began, ROUTE_MS_MAX));
     cr_expect_eq(node_log_count(node, "memory.pressure action=none"), 0, "memory is still short");
     wire_close(&slow);
     wire_close(&publisher);

@@ -18,8 +18,8 @@
 #define BYTES_RATE 1048576
 #define BYTES_BURST 131072
 
-#define EARLY_MS 10  /* the last message may arrive this much early */
-#define LATE_MS 1500 /* on a busy machine */
+#define EARLY_MS 10 /* the last message may arrive this much early */
+#define LATE_MS 1500
 
 static const char config[] =
     "accounts {\n"
@@ -46,7 +46,7 @@ static void stop_node(void)
         cr_expect(node_stop(node));
 }
 
-TestSuite(rates, .init = start_node, .fini = stop_node, .timeout = 60);
+TestSuite(rates, .init = start_node, .fini = stop_node, .timeout = 300);
 
 static void connect_as(struct wire *wire, const char *user)
 {
@@ -99,7 +99,7 @@ static void expect_and_free(struct wire *wire, char *text)
 static void expect_ms(int64_t ms, int64_t expected_ms)
 {
     cr_expect_geq(ms, expected_ms - EARLY_MS, "%lld ms", (long long)ms);
-    cr_expect_leq(ms, expected_ms + LATE_MS, "%lld ms", (long long)ms);
+    cr_expect(is_in_time(ms, expected_ms + LATE_MS));
 }
 
 Test(rates, rate_limit_covers_all_connections_of_a_user)
@@ -128,7 +128,7 @@ Test(rates, rate_limit_covers_all_connections_of_a_user)
     expect_ms(now_ms() - began_ms, (2 * MESSAGES - MESSAGES_BURST) * 1000 / MESSAGES_RATE);
     report = pair_stop(pair);
     cr_expect(report.undisturbed);
-    cr_expect_lt(report.slowest_ms, LATE_MS);
+    cr_expect(is_in_time(report.slowest_ms, LATE_MS));
     for (int i = 0; i < 2; i++) {
         wire_send_text(&ali[i], "PING\r\n");
         cr_expect(wire_expect(&ali[i], "PONG\r\n"));

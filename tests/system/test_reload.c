@@ -206,7 +206,7 @@ static void stop_clients(void)
     cr_expect(node_stop(node));
 }
 
-TestSuite(reload, .init = start_clients, .fini = stop_clients, .timeout = 240);
+TestSuite(reload, .init = start_clients, .fini = stop_clients, .timeout = 300);
 
 Test(reload, frees_old_configurations_while_clients_run)
 {

@@ -51,7 +51,7 @@ static bool manager_hears(const char *expected)
     return false;
 }
 
-TestSuite(service, .timeout = 60, .init = start_manager, .fini = stop_manager);
+TestSuite(service, .timeout = 300, .init = start_manager, .fini = stop_manager);
 
 Test(service, systemd_learns_of_each_step)
 {

@@ -17,9 +17,8 @@
 
 enum {
     FILES_SLACK = 200,
-    ANSWER_MAX_MS = 500, /* on a busy machine */
+    ANSWER_MAX_MS = 500,
     TIMES = 5,
-    SLACK_MS = 6000, /* added to their own deadline */
 #ifdef NATTER_SANITIZED
     SILENT = 1000,
     SILENT_KIB_MAX = 1000, /* memory figures mean nothing here */
@@ -100,7 +99,7 @@ static void stop_node(void)
     cr_expect(node_stop(node));
 }
 
-TestSuite(unauthenticated, .fini = stop_node, .timeout = 100);
+TestSuite(unauthenticated, .fini = stop_node, .timeout = 300);
 
 /* The counter of a log event in /metrics. */
 static int count_in_metrics(const char *event)
@@ -125,7 +124,7 @@ static int count_in_metrics(const char *event)
 /* Waits until the node closes the connection, and ignores what it sends before. */
 static void expect_closed(struct wire *wire, const char *after)
 {
-    int64_t end = now_ms() + SLACK_MS;
+    int64_t end = now_ms() + NODE_DEADLINE_MS;
     enum wire_state state;
 
     while ((state = wire_more(wire, end)) == WIRE_OPEN)
@@ -165,7 +164,7 @@ static int64_t open_silent(struct wire wires[])
 /* Waits until the node has at least, or at most, <more> open files above <before>. */
 static bool wait_for_open_files(int before, int more, bool is_least)
 {
-    int64_t end = now_ms() + SLACK_MS;
+    int64_t end = now_ms() + NODE_DEADLINE_MS;
     int now = node_open_files(node) - before;
 
     while ((is_least ? now < more : now > more) && now_ms() < end) {
@@ -193,13 +192,13 @@ Test(unauthenticated, ten_thousand_silent_connections_cost_little)
     fprintf(stderr, "%d silent sockets: %.2f KiB each; the slowest answer beside them took %d ms\n",
             SILENT, (double)kib / SILENT, (int)slowest_ms);
     cr_expect_lt(kib, SILENT_KIB_MAX * SILENT);
-    cr_expect_lt(slowest_ms, ANSWER_MAX_MS);
+    cr_expect(is_in_time(slowest_ms, ANSWER_MAX_MS));
     expect_closed(&wires[0], "half a ClientHello");
     expect_closed(&wires[1], "nothing");
     for (int i = 2; i < SILENT; i++)
         wire_close(&wires[i]);
     cr_expect(wait_for_open_files(files, 0, false), "they are still connected");
-    cr_expect_lt(answer_ms(), ANSWER_MAX_MS);
+    cr_expect(is_in_time(answer_ms(), ANSWER_MAX_MS));
     cr_expect_eq(node_log_count(node, "client.handshake_failed"), 1);
 }
 
@@ -357,7 +356,7 @@ Test(unauthenticated, failed_logins_are_disconnected_in_time_and_logged_once)
                                 attempts[j].is_at_route_port ? route_port : node_port(node), 0));
             attempts[j].send(&wires[j][i]);
         }
-        cr_expect_lt(answer_ms(), ANSWER_MAX_MS);
+        cr_expect(is_in_time(answer_ms(), ANSWER_MAX_MS));
     }
     for (size_t j = 0; j < ATTEMPTS; j++) {
         for (int i = 0; i < TIMES; i++)
@@ -409,12 +408,12 @@ Test(unauthenticated, endless_tls_warnings_delay_no_client)
     cr_assert(wire_open(&wire, node_port(node), 0));
     cr_assert(wire_expect_info(&wire));
     send_hello(&wire);
-    wire_more(&wire, now_ms() + SLACK_MS);
-    end = now_ms() + SLACK_MS;
+    wire_more(&wire, now_ms() + NODE_DEADLINE_MS);
+    end = now_ms() + NODE_DEADLINE_MS;
     cr_assert_eq(fcntl(wire.fd, F_SETFL, O_NONBLOCK), 0);
     while (send(wire.fd, warnings, sizeof warnings, MSG_NOSIGNAL) >= 0 || errno == EAGAIN) {
         cr_assert_lt(now_ms(), end, "the node reads warnings without end");
-        cr_assert_lt(answer_ms(), ANSWER_MAX_MS);
+        cr_assert(is_in_time(answer_ms(), ANSWER_MAX_MS));
     }
     wire_close(&wire);
 }

@@ -13,7 +13,7 @@
 
 enum { MIB = 1024 * 1024, NUMBERED = 50000, CROWD = 20, IDLE_KIB_MAX = 4500 };
 
-TestSuite(tls, .fini = tls_node_stop, .timeout = 120);
+TestSuite(tls, .fini = tls_node_stop, .timeout = 300);
 
 /* --- libnats --- */
 

@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define DEADLINE_MS 20000
+#define DEADLINE_MS 45000
 #define HEARD_BYTES ((size_t)4 << 20)
 #define LARGE_BYTES ((size_t)1 << 20)
 
@@ -205,7 +205,7 @@ static void dial_tool(const char *command)
 
 /* --- tests --- */
 
-TestSuite(tls_peers, .fini = end_tool, .timeout = 120);
+TestSuite(tls_peers, .fini = end_tool, .timeout = 300);
 
 /* Text in both directions, short and long. */
 static void talk(void)

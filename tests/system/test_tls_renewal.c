@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-TestSuite(tls_renewal, .fini = tls_node_stop, .timeout = 120);
+TestSuite(tls_renewal, .fini = tls_node_stop, .timeout = 300);
 
 /* --- reload --- */
 

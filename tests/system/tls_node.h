@@ -12,7 +12,7 @@
 #include <criterion/criterion.h>
 #include <nats/nats.h>
 
-enum { TIMEOUT_MS = 20000 };
+enum { TIMEOUT_MS = 45000 };
 
 #define OK(call) cr_assert_eq((call), NATS_OK, "%s: %s", #call, nats_GetLastError(NULL))
 

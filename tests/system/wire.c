@@ -17,7 +17,7 @@
 enum {
     READ_BYTES = 65536,
     SEND_DEADLINE_MS = 60000, /* a node may hold back a publisher, but not forever */
-    CUT_OFF_DEADLINE_MS = 15000,
+    CUT_OFF_DEADLINE_MS = 45000,
     SPLIT_HEAD_PIECES = 8192, /* only the first and last pieces of a long text are small */
     SPLIT_TAIL_PIECES = 64,
     PRINT_BYTES = 400

@@ -3,7 +3,9 @@
 #   natter_unit_tests(<folder> <libraries>...)
 #
 # All have the label `unit`. Those in <threaded> also have `threads` and run with ThreadSanitizer.
-set(threaded base/test_log base/test_token_bucket login/test_password_thread lookupd_access/test_access net/test_resolver runtime/) # patterns for <folder>/test_<name>
+set(threaded # patterns for <folder>/test_<name>
+    base/test_log base/test_token_bucket login/test_password_thread lookupd_access/test_access
+    net/test_resolver runtime/)
 
 add_custom_target(natter_threaded_tests) # everything that the tsan build needs, besides the programs
 
@@ -24,11 +26,12 @@ function(natter_unit_tests folder)
         get_filename_component(name ${file} NAME_WE)
         natter_unit_program(${name} ${file} ${ARGN})
         set(labels unit)
-        if("${folder}/${name}" MATCHES "^(${pattern})" AND NOT name STREQUAL test_settings_secrets) # slow, and has no threads
+        # test_settings_secrets is slow, and has no threads.
+        if("${folder}/${name}" MATCHES "^(${pattern})" AND NOT name STREQUAL test_settings_secrets)
             list(APPEND labels threads)
             add_dependencies(natter_threaded_tests ${name})
         endif()
-        natter_add_test(unit/${folder}/${name} LABELS ${labels} TIMEOUT 600 COMMAND $<TARGET_FILE:${name}>)
+        natter_add_test(unit/${folder}/${name} LABELS ${labels} COMMAND $<TARGET_FILE:${name}>)
     endforeach()
 endfunction()
 

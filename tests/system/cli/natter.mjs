@@ -14,7 +14,7 @@ import net from 'node:net'
 import path from 'node:path'
 import { freePort, pause } from '../support.js'
 
-const TIMEOUT_MS = 20_000
+const TIMEOUT_MS = 45_000
 export const bin = process.env.NATTER_BIN ?? path.resolve('build/debug/bin')
 const natter = path.join(bin, 'natter')
 const broker = process.env.NATTER_NODE ?? path.join(bin, 'natter-node')

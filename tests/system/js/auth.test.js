@@ -31,7 +31,7 @@ const seeds = {
     wrong: 'SUANVU6MYW7LPMFJUKNZJDMGP54HC2TDLRKU4R2AHEZCWJA5CYHQQAPSUA',
 };
 
-describe('authentication', { timeout: 90_000 }, () => {
+describe('authentication', () => {
     let tokenServer, userServer;
 
     before(async () => {

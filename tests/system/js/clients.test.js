@@ -5,7 +5,7 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const { Server } = require('./server.js');
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 45_000;
 const clients = {
     '@nats-io/transport-node': require('@nats-io/transport-node'),
     'nats': require('nats'),
@@ -33,7 +33,7 @@ function subscribe(nc, subject, options) {
 }
 
 for (const [name, client] of Object.entries(clients)) {
-    describe(name, { timeout: 90_000 }, () => {
+    describe(name, () => {
         let server;
         const connections = [];
         const open = async (options) => {

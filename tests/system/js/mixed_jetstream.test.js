@@ -8,11 +8,11 @@ const { connect, createInbox } = require('@nats-io/transport-node');
 const { AckPolicy, jetstream, jetstreamManager, JetStreamNotEnabled } = require('@nats-io/jetstream');
 const { Kvm, KvWatchInclude } = require('@nats-io/kv');
 const { Objm } = require('@nats-io/obj');
-const { until } = require('../support.js');
+const { assertInTime, until } = require('../support.js');
 const { StorageCluster, isReference, natsServerMinor } = require('./storage_cluster.js');
 
 globalThis.crypto ??= webcrypto; // Node.js 18 lacks it, and @nats-io/obj needs it
-const TIMEOUT_MS = 30_000;
+const TIMEOUT_MS = 45_000;
 const SECOND_NS = 1_000_000_000;
 
 // Returns the first <count> items of an iterator.
@@ -24,7 +24,7 @@ async function take(items, count) {
 
 const describeMessage = (message) => `${message.subject} ${message.string()}`;
 
-describe(`streams of nats-server 2.${natsServerMinor}`, { timeout: 240_000 }, () => {
+describe(`streams of nats-server 2.${natsServerMinor}`, () => {
     let cluster, here, there; // clients of two natter-nodes
 
     const open = async (server) => {
@@ -183,11 +183,11 @@ describe(`streams of nats-server 2.${natsServerMinor}`, { timeout: 240_000 }, ()
         await other.nc.close();
         const [natter, nats] = Object.values(times).map((all) => all.sort((a, b) => a - b)[all.length / 2]);
         console.log(`median of get: ${natter.toFixed(3)} ms through natter-node, ${nats.toFixed(3)} ms through nats-server`);
-        assert.ok(natter < 3 * nats + 1, 'natter-node is slow'); // on a busy machine, medians vary
+        assertInTime(natter, 3 * nats + 1);
     });
 });
 
-describe(`nats-server 2.${natsServerMinor} without JetStream`, { timeout: 60_000 }, () => {
+describe(`nats-server 2.${natsServerMinor} without JetStream`, () => {
     const skip = isReference && natsServerMinor < 10 && 'nats-server 2.9 does not answer';
 
     it('requests for streams fail at once', { skip }, async (t) => {

@@ -7,7 +7,7 @@ const { connect } = require('@nats-io/transport-node');
 const { AckPolicy, jetstream, jetstreamManager, JetStreamNotEnabled } = require('@nats-io/jetstream');
 const { StorageCluster, isReference, natsServerMinor } = require('./storage_cluster.js');
 
-const TIMEOUT_MS = 30_000;
+const TIMEOUT_MS = 45_000;
 const configuration = `accounts {
   SHOP { jetstream: enabled, users: [ { user: shop, password: shop } ]
          exports: [ { service: "$JS.API.>", response: stream }, { service: "$JS.ACK.>" }, { service: "orders.>" }, { stream: "deliver.>" } ] }
@@ -21,7 +21,7 @@ const configuration = `accounts {
 }
 system_account: SYS`;
 
-describe(`accounts with streams of nats-server 2.${natsServerMinor}`, { timeout: 240_000 }, () => {
+describe(`accounts with streams of nats-server 2.${natsServerMinor}`, () => {
     const connections = [];
     let cluster, shop;
 

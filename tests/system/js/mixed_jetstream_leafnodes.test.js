@@ -12,9 +12,9 @@ const { Kvm } = require('@nats-io/kv');
 const { freePort, until } = require('../support.js');
 const { Server, onFreePorts } = require('./server.js');
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 45_000;
 
-describe('clients of a leaf node use streams of the hub', { timeout: 120_000 }, () => {
+describe('clients of a leaf node use streams of the hub', () => {
     let folder, hub, leaf, nc;
 
     const configure = (name, text) => {

@@ -12,11 +12,11 @@ const { AckPolicy, jetstream, jetstreamManager } = require('@nats-io/jetstream')
 const { pause, until } = require('../support.js');
 const { StorageCluster, isReference, natsServerMinor } = require('./storage_cluster.js');
 
-const TIMEOUT_MS = 30_000;
+const TIMEOUT_MS = 45_000;
 const PAUSE_MS = 5; // between two messages of a publisher
 const SECOND_NS = 1_000_000_000;
 
-describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, { timeout: 240_000 }, () => {
+describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, () => {
     const connections = [];
     const publishers = [];
     const consumers = {};

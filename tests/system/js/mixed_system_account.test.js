@@ -14,7 +14,7 @@ const { Server, onFreePorts } = require('./server.js');
 const { commands, ask: askAsTool } = require('./nats_requests.js');
 const tools = require('./tools.js');
 
-const DEADLINE_MS = 20_000;
+const DEADLINE_MS = 45_000;
 const codec = StringCodec();
 const program = process.env.NATTER_NATS_SERVER;
 const minor = Number(/v2\.(\d+)/.exec(execFileSync(program, ['--version']).toString())[1]);
@@ -29,7 +29,7 @@ system_account: SYS
 cluster { name: mixed, listen: "127.0.0.1:${listen}", routes: [ "nats-route://127.0.0.1:${others}" ] }
 `;
 
-describe(`system account with nats-server 2.${minor}`, { timeout: 240_000 }, () => {
+describe(`system account with nats-server 2.${minor}`, () => {
     const connections = [];
     let natter, nats, sys, ann;
 

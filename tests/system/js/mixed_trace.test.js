@@ -122,7 +122,7 @@ async function trace(nc, subject, { deliver = false } = {}) {
 const mixes = minor < 11 ? { 'natter-nodes': [NATTER, NATTER, NATTER] }
     : { 'nats-servers': [NATS, NATS, NATS], 'a nats-server between natter-nodes': [NATTER, NATS, NATTER], 'a natter-node between nats-servers': [NATS, NATTER, NATS] };
 
-describe(`message traces with nats-server 2.${minor}`, { timeout: 240_000 }, () => {
+describe(`message traces with nats-server 2.${minor}`, () => {
     after(() => fs.rmSync(folder, { recursive: true, force: true }));
 
     for (const [mix, programs] of Object.entries(mixes)) {

@@ -10,8 +10,8 @@ const { freePort, pause } = require('../support.js');
 const program = process.env.NATTER_NODE || process.env.NATTER_NODE_DEFAULT;
 const isNatsServer = (file) => path.basename(file ?? '').startsWith('nats-server');
 const isReference = isNatsServer(program);
-const START_DEADLINE_MS = 20_000;
-const STOP_DEADLINE_MS = 20_000;
+const START_DEADLINE_MS = 45_000;
+const STOP_DEADLINE_MS = 45_000;
 
 // Whether a server on <port> sends an INFO to a new connection.
 function sendsInfo(port) {

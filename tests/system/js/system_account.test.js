@@ -26,7 +26,7 @@ accounts {
 system_account: SYS
 `;
 
-describe('system account', { timeout: 120_000 }, () => {
+describe('system account', () => {
     const connections = [];
     let node, sys, ann, id;
 

@@ -21,7 +21,7 @@ const key = (name) => path.join(folder, name);
 before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
 after(() => fs.rmSync(folder, { recursive: true }));
 
-describe('monitoring by HTTPS', { timeout: 60_000 }, () => {
+describe('monitoring by HTTPS', () => {
     it('shows whether the new certificate was loaded', async () => {
         let port;
         for (const kind of ['pem', 'key']) fs.copyFileSync(key(`server.${kind}`), key(`own.${kind}`));
@@ -50,7 +50,7 @@ describe('monitoring by HTTPS', { timeout: 60_000 }, () => {
 });
 
 for (const [name, client] of Object.entries(clients)) {
-    describe(`${name} over TLS`, { timeout: 90_000 }, () => {
+    describe(`${name} over TLS`, () => {
         let server;
         const clientCertificate = () => ({ certFile: key('client.pem'), keyFile: key('client.key') });
         const open = (tls) => client.connect({
@@ -84,7 +84,7 @@ for (const [name, client] of Object.entries(clients)) {
     });
 }
 
-describe('a certificate identifies the user', { timeout: 90_000 }, () => {
+describe('a certificate identifies the user', () => {
     const users = { mail: 'ali@shop.example', host: 'ali.shop.example', uri: 'spiffe://shop/ali', client: 'CN=client' };
     let server;
 

@@ -43,7 +43,7 @@ async function next(messages) {
 
 for (const [name, connect] of Object.entries(clients)) {
     for (const scheme of ['ws', 'wss']) {
-        describe(`${name} over ${scheme}`, { timeout: 90_000 }, () => {
+        describe(`${name} over ${scheme}`, () => {
             let server;
             const open = () => connect({ servers: `${scheme}://127.0.0.1:${server.websocketPort}`, reconnect: false });
 
@@ -93,7 +93,7 @@ for (const [name, connect] of Object.entries(clients)) {
 
 const conversation = (port, begin, options) => webSocketConversation(new WebSocket(`ws://127.0.0.1:${port}`, options), begin);
 
-describe('the WebSocket port', { timeout: 90_000 }, () => {
+describe('the WebSocket port', () => {
     const send = (text) => (socket) => socket.send(text);
 
     it('closes with a reason', async () => {

@@ -26,7 +26,7 @@ async function ask(daemon, path, ...args) {
 const natter = (daemon, ...args) => run(programs.natter, [...args, '--lookupd', daemon.url]);
 const drain = ['-X', 'POST'];
 
-describe('a lookup daemon without users', { timeout: 120_000 }, () => {
+describe('a lookup daemon without users', () => {
     it('only answers reads, and says what to configure', withCluster(async (cluster) => {
         const daemon = await cluster.daemon({ http: '' });
         await cluster.node({ name: 'a' });
@@ -42,7 +42,7 @@ describe('a lookup daemon without users', { timeout: 120_000 }, () => {
     }));
 });
 
-describe('a lookup daemon with users', { timeout: 120_000 }, () => {
+describe('a lookup daemon with users', () => {
     it('lets viewers read and operators drain nodes', withCluster(async (cluster) => {
         const daemon = await cluster.daemon({ http: USERS });
         await cluster.node({ name: 'a' });

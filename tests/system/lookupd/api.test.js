@@ -8,10 +8,10 @@ const fs = require('node:fs');
 const net = require('node:net');
 const path = require('node:path');
 const nats = require('nats');
-const { OPERATOR, TIMEOUT_MS, isSanitized, programs, run, until, withCluster } = require('./cluster.js');
+const { OPERATOR, TIMEOUT_MS, programs, run, until, withCluster } = require('./cluster.js');
+const { assertInTime } = require('../support.js');
 
 const POST = ['-X', 'POST', '-u', OPERATOR];
-const TIME_FACTOR = isSanitized ? 10 : 1; // time limits are multiplied by this
 
 async function curl(url, ...args) {
     const { status, stdout, stderr } = await run('curl', ['-s', '-S', '-m', '20', '-w', '\n%{http_code} %{content_type}', ...args, url]);
@@ -33,7 +33,7 @@ function sendRaw(port, text) {
     });
 }
 
-describe('the HTTP API', { timeout: 240_000 }, () => {
+describe('the HTTP API', () => {
     it('answers requests for every path', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const [a] = [await cluster.node({ name: 'a', zone: 'east' }), await cluster.node({ name: 'b' })];
@@ -152,7 +152,7 @@ function events(daemon, headers = {}, query = '') {
     return stream;
 }
 
-describe('the event stream', { timeout: 120_000 }, () => {
+describe('the event stream', () => {
     it('reports nodes, subjects and services, and continues after Last-Event-ID', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const stream = events(daemon);
@@ -213,7 +213,7 @@ describe('the event stream', { timeout: 120_000 }, () => {
     }));
 });
 
-describe('a micro-service', { timeout: 120_000 }, () => {
+describe('a micro-service', () => {
     it('is listed when it starts, and removed within a second after it was killed', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const node = await cluster.node();
@@ -226,11 +226,11 @@ describe('a micro-service', { timeout: 120_000 }, () => {
         const start = Date.now();
         service.kill('SIGKILL');
         await until(async () => (await daemon.get('/services/adder')).status === 404);
-        assert.ok(Date.now() - start < 1000 * TIME_FACTOR, `it took ${Date.now() - start} ms`);
+        assertInTime(Date.now() - start, 1000);
     }));
 });
 
-describe('accounts', { timeout: 120_000 }, () => {
+describe('accounts', () => {
     it('have separate subjects and services, shown on request', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const accounts = `accounts {

@@ -24,7 +24,6 @@ const programs = {
     nats: process.env.NATTER_NATS_SERVER || '/usr/sbin/nats-server',
     natter: process.env.NATTER_CLI,
 };
-const isSanitized = process.env.NATTER_SANITIZED === '1';
 
 // By default everybody can read from a daemon, and this user can drain nodes.
 const OPERATOR = 'admin:sesame';
@@ -268,5 +267,5 @@ function run(program, args, { env = {}, timeout = TIMEOUT_MS } = {}) {
 }
 
 module.exports = {
-    Cluster, OPERATOR, Process, TIMEOUT_MS, isSanitized, pause, programs, run, until, withCluster,
+    Cluster, OPERATOR, Process, TIMEOUT_MS, pause, programs, run, until, withCluster,
 };

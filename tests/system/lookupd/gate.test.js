@@ -25,7 +25,7 @@ async function connectThroughGate(gatePort) {
 
 const infoOf = (received) => JSON.parse(received.slice('INFO '.length, received.indexOf('\r\n')));
 
-describe('a client that knows only a lookup daemon', { timeout: 240_000 }, () => {
+describe('a client that knows only a lookup daemon', () => {
     it('reaches a node with both JavaScript clients', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const node = await cluster.node();
@@ -71,7 +71,7 @@ describe('a client that knows only a lookup daemon', { timeout: 240_000 }, () =>
     }));
 });
 
-describe('the gate', { timeout: 240_000 }, () => {
+describe('the gate', () => {
     it('names a node, sends an error and closes the connection', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const node = await cluster.node();

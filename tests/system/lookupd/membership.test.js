@@ -4,9 +4,8 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const nats = require('nats');
-const { isSanitized, until, withCluster } = require('./cluster.js');
-
-const TIME_FACTOR = isSanitized ? 10 : 1; // time limits are multiplied by this
+const { until, withCluster } = require('./cluster.js');
+const { assertInTime } = require('../support.js');
 
 // Sends numbered messages from a client of <from> to a client of <to>. Both nodes stay up, so every message must arrive
 // once, in order.
@@ -45,14 +44,14 @@ class NumberedMessages {
     }
 }
 
-describe('nodes that share a lookup daemon', { timeout: 240_000 }, () => {
+describe('nodes that share a lookup daemon', () => {
     it('form a mesh, and all know a new node within a second', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         for (let i = 0; i < 4; i++) {
             const node = await cluster.node();
             const start = Date.now();
             await cluster.isMeshed();
-            assert.ok(Date.now() - start < 1000 * TIME_FACTOR, `it took ${Date.now() - start} ms`);
+            assertInTime(Date.now() - start, 1000);
             await until(async () => (await daemon.nodes()).length === i + 1);
             const [entry] = (await daemon.nodes()).filter(({ name }) => name === node.name);
             assert.deepEqual(entry.client_urls, [`127.0.0.1:${node.port}`]);
@@ -91,7 +90,7 @@ describe('nodes that share a lookup daemon', { timeout: 240_000 }, () => {
         const start = Date.now();
         frozen.signal('SIGSTOP');
         await until(async () => await reasonOf(frozen) === 'silent');
-        assert.ok(Date.now() - start < 11_000 * TIME_FACTOR, `it took ${Date.now() - start} ms`);
+        assertInTime(Date.now() - start, 11_000);
         assert.deepEqual((await daemon.nodes()).map(({ name }) => name), [remaining.name]);
         frozen.signal('SIGCONT');
         await until(async () => (await daemon.nodes()).length === 2, 'the frozen node is registered again');
@@ -114,7 +113,7 @@ describe('nodes that share a lookup daemon', { timeout: 240_000 }, () => {
             const start = Date.now();
             await until(async () => (await daemon.nodes()).length === 3);
             await until(async () => (await daemon.get(`/lookup?subject=${subject}`)).status === 200);
-            assert.ok(Date.now() - start < 2000 * TIME_FACTOR, `it took ${Date.now() - start} ms`);
+            assertInTime(Date.now() - start, 2000);
         }
         await messages.stop();
     }));
@@ -143,7 +142,7 @@ describe('nodes that share a lookup daemon', { timeout: 240_000 }, () => {
     }));
 });
 
-describe('clusters that share a lookup daemon', { timeout: 120_000 }, () => {
+describe('clusters that share a lookup daemon', () => {
     it('stay separate', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const shop = [await cluster.node(), await cluster.node()];
@@ -183,7 +182,7 @@ describe('clusters that share a lookup daemon', { timeout: 120_000 }, () => {
     }));
 });
 
-describe('a nats-server', { timeout: 120_000 }, () => {
+describe('a nats-server', () => {
     it('registers with its interest and load, and joins the cluster', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const server = await cluster.natsServer({ name: 'stock' });

@@ -24,7 +24,7 @@ async function sendRequests(connection) {
     for (const payload of ['1', '2', 'bad']) await connection.request('sum', payload);
 }
 
-describe('statistics of micro-services', { timeout: 240_000 }, () => {
+describe('statistics of micro-services', () => {
     const checkStatistics = async (daemon, server) => {
         const connection = await startAdder(server.url);
         const instances = async (query = '') => (await daemon.json(`/services/adder${query}`)).instances;
@@ -74,7 +74,7 @@ describe('statistics of micro-services', { timeout: 240_000 }, () => {
     }));
 });
 
-describe('questions to nodes', { timeout: 240_000 }, () => {
+describe('questions to nodes', () => {
     it('find clients by name, and the configuration of a node', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const servers = [await cluster.natsServer({ name: 'a' }), await cluster.natsServer({ name: 'b' })];
@@ -117,7 +117,7 @@ describe('questions to nodes', { timeout: 240_000 }, () => {
     }));
 });
 
-describe('the last minutes', { timeout: 240_000 }, () => {
+describe('the last minutes', () => {
     it('have the load of each node, and its problems', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const node = await cluster.node({ name: 'a' });

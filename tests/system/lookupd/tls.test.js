@@ -27,7 +27,7 @@ async function ask(daemon, ...words) {
 
 const waitForNodes = (daemon, count) => until(async () => (await ask(daemon, 'nodes')).nodes.length === count);
 
-describe('a lookup daemon with TLS', { timeout: 120_000 }, () => {
+describe('a lookup daemon with TLS', () => {
     before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
     after(() => fs.rmSync(folder, { recursive: true }));
 

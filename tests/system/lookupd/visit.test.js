@@ -53,7 +53,7 @@ async function startCluster(cluster, config = USERS) {
     return { daemon, node };
 }
 
-describe('publishing', { timeout: 240_000 }, () => {
+describe('publishing', () => {
     it('sends a message with headers as the given user', withCluster(async (cluster) => {
         const { daemon, node } = await startCluster(cluster);
         const connection = await nats.connect({ servers: node.url, user: 'root', pass: 'toor' });
@@ -90,7 +90,7 @@ describe('publishing', { timeout: 240_000 }, () => {
     }));
 });
 
-describe('requests', { timeout: 240_000 }, () => {
+describe('requests', () => {
     it('return the reply, or say why there is none', withCluster(async (cluster) => {
         const { daemon, node } = await startCluster(cluster, 'max_payload: 1MB');
         const connection = await nats.connect({ servers: node.url });
@@ -109,7 +109,7 @@ describe('requests', { timeout: 240_000 }, () => {
     }));
 });
 
-describe('listening', { timeout: 240_000 }, () => {
+describe('listening', () => {
     it('shows messages until the page leaves', withCluster(async (cluster) => {
         const { daemon, node } = await startCluster(cluster);
         const listener = await listen(daemon, { subject: 'orders.>', user: 'ann', password: 'sesame' });

@@ -17,7 +17,7 @@ const conversation = (port, text = CONNECT) => webSocketConversation(new WebSock
 const infoOf = (message) => JSON.parse(message.slice('INFO '.length));
 const waitForNodes = (daemon, count) => until(async () => (await daemon.readyNodes()).length === count);
 
-describe('a WebSocket client that knows only a lookup daemon', { timeout: 240_000 }, () => {
+describe('a WebSocket client that knows only a lookup daemon', () => {
     for (const [which, connect] of Object.entries({ 'nats-core': wsconnect, 'nats.ws': legacyConnect })) {
         for (const waitOnFirstConnect of [true, false]) {
             it(`reaches a node with ${which}, waitOnFirstConnect: ${waitOnFirstConnect}`, withCluster(async (cluster) => {
@@ -53,7 +53,7 @@ describe('a WebSocket client that knows only a lookup daemon', { timeout: 240_00
     }));
 });
 
-describe('the gate\'s WebSocket port', { timeout: 240_000 }, () => {
+describe('the gate\'s WebSocket port', () => {
     it('names a node with a WebSocket port, sends an error and closes with the reason', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const server = await cluster.natsServer({ hasWebsocket: true });

@@ -16,7 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-TestSuite(addresses, .fini = network_fini, .timeout = 60);
+TestSuite(addresses, .fini = network_fini, .timeout = 300);
 
 /* --- clients that read INFO --- */
 

@@ -13,11 +13,11 @@
 enum {
     NOTICED_MS = 10000, /* an unreachable node is noticed within this time */
     HEALED_MS = 8000,   /* the cluster has recovered within this time */
-    SLACK_MS = 1500,    /* for a machine that is busy with other tests */
-    CATCH_UP_MS = 20000
+    SLACK_MS = 1500,
+    CATCH_UP_MS = 45000
 };
 
-TestSuite(network, .fini = network_fini, .timeout = 60);
+TestSuite(network, .fini = network_fini, .timeout = 300);
 
 /* n0 is the seed of all others. */
 static void start_cluster(size_t count)
@@ -154,8 +154,7 @@ static void expect_disconnected(size_t at, const size_t others[], size_t count, 
         mixed_request_until_no_responders(clients[others[i]], subject_of(at));
         mixed_request_until_no_responders(clients[at], subject_of(others[i]));
     }
-    cr_expect_lt(now_ms() - since, NOTICED_MS + SLACK_MS, "it was noticed after %d ms",
-                 (int)(now_ms() - since));
+    cr_expect(is_in_time(now_ms() - since, NOTICED_MS + SLACK_MS));
 }
 
 static void expect_connected(size_t count, int64_t since)
@@ -164,8 +163,7 @@ static void expect_connected(size_t count, int64_t since)
         for (size_t at = 0; at < count; at++)
             mixed_request_until_answered(clients[from], subject_of(at));
     }
-    cr_expect_lt(now_ms() - since, HEALED_MS + SLACK_MS, "it was healed after %d ms",
-                 (int)(now_ms() - since));
+    cr_expect(is_in_time(now_ms() - since, HEALED_MS + SLACK_MS));
 }
 
 Test(network, isolated_node_is_dropped_and_rejoins)
@@ -272,16 +270,7 @@ Test(network, short_cut_loses_no_message)
 
 /* --- delay */
 
-enum {
-    ONE_WAY_MS = 50,
-    BULK = 30000,
-    BULK_BYTES = 1024,
-#ifdef NATTER_SANITIZED
-    BULK_MS_MAX = 30000
-#else
-    BULK_MS_MAX = 6000
-#endif
-};
+enum { ONE_WAY_MS = 50, BULK = 30000, BULK_BYTES = 1024, BULK_MS_MAX = 6000 };
 
 /* Time to publish and receive many messages. */
 static int64_t time_bulk(natsConnection *publisher, natsSubscription *sub)
@@ -385,11 +374,9 @@ Test(network, high_latency_costs_one_round_trip_and_no_throughput)
         natsMsg_Destroy(reply);
         int64_t took = now_ms() - began;
         cr_expect_geq(took, 2 * ONE_WAY_MS, "%d ms", (int)took);
-        cr_expect_lt(took, 2 * ONE_WAY_MS + SLACK_MS, "%d ms", (int)took);
+        cr_expect(is_in_time(took, 2 * ONE_WAY_MS + SLACK_MS));
     }
-    int64_t took = time_bulk(server, sub);
-    cr_expect_lt(took, BULK_MS_MAX, "%d messages took %d ms", BULK, (int)took);
-    fprintf(stderr, "%d messages of %d bytes took %d ms\n", BULK, BULK_BYTES, (int)took);
+    cr_expect(is_in_time(time_bulk(server, sub), BULK_MS_MAX));
     network_end();
     delay_stop(delay);
 }

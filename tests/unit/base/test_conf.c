@@ -711,7 +711,7 @@ static void count_file(void *arg, const char *path)
     ++*(int *)arg;
 }
 
-Test(conf_files, running_server_does_not_wait_for_a_pipe, .timeout = 10)
+Test(conf_files, running_server_does_not_wait_for_a_pipe, .timeout = 300)
 {
     int files = 0;
 

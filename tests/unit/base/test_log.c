@@ -280,7 +280,7 @@ static int log_to_pipe(void)
 }
 
 /* Logs more than the pipe and the buffers hold. Without the writer thread this would block for ever. */
-Test(log, lost_lines_are_counted_when_the_log_is_not_read, .timeout = 60)
+Test(log, lost_lines_are_counted_when_the_log_is_not_read, .timeout = 300)
 {
     FILE *pipe = fdopen(log_to_pipe(), "r");
     unsigned long long sent = 0, next = 0, number, lost;
@@ -303,7 +303,7 @@ Test(log, lost_lines_are_counted_when_the_log_is_not_read, .timeout = 60)
     fclose(pipe);
 }
 
-Test(log, log_can_be_reopened_while_the_pipe_is_full, .timeout = 60)
+Test(log, log_can_be_reopened_while_the_pipe_is_full, .timeout = 300)
 {
     int pipe = log_to_pipe();
 
@@ -364,7 +364,7 @@ static void exit_with_full_pipe(void)
     exit(0);
 }
 
-Test(log, exit_does_not_block_on_a_full_pipe, .timeout = 60)
+Test(log, exit_does_not_block_on_a_full_pipe, .timeout = 300)
 {
     cr_expect_eq(run_and_end(exit_with_full_pipe), 0);
 }
@@ -376,7 +376,7 @@ static void limit_file_size(rlim_t bytes)
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &limit), 0);
 }
 
-Test(log, lines_beyond_a_file_size_limit_are_counted, .timeout = 60)
+Test(log, lines_beyond_a_file_size_limit_are_counted, .timeout = 300)
 {
     signal(SIGXFSZ, SIG_IGN);
     log_to_file(LOG_INFO);

@@ -123,7 +123,7 @@ Test(table, walk_visits_each_item_once)
 }
 
 /* If both tables had the same order, this would take minutes. */
-Test(table, filling_in_the_order_of_another_table_is_fast, .timeout = 60)
+Test(table, filling_in_the_order_of_another_table_is_fast, .timeout = 300)
 {
     uint32_t count = 800000;
     struct city *cities = calloc(count, sizeof *cities);

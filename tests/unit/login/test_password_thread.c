@@ -29,7 +29,7 @@ static void begin(void)
     sem_init(&may_go_on, 0, 0);
 }
 
-TestSuite(password_thread, .init = begin, .timeout = 60);
+TestSuite(password_thread, .init = begin, .timeout = 300);
 
 /* Counts the slow checks. */
 bool __real_password_fits_hash(const char *hash, const char *given);

@@ -48,7 +48,7 @@ static void close_table(void)
     subjects_fini(&subjects);
 }
 
-TestSuite(subjects, .init = open_table, .fini = close_table, .timeout = 120);
+TestSuite(subjects, .init = open_table, .fini = close_table, .timeout = 300);
 
 /* ---- changing and searching ---- */
 

@@ -52,7 +52,7 @@ static void end(void)
     http_client_tear_down();
 }
 
-TestSuite(access, .init = begin, .fini = end, .timeout = 60);
+TestSuite(access, .init = begin, .fini = end, .timeout = 300);
 
 static void send_request(int fd, const char *path, const char *scheme, const char *credentials)
 {

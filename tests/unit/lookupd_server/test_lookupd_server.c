@@ -18,7 +18,7 @@ static void begin(void)
     settings_fixture_init(&lookupd_program);
 }
 
-TestSuite(lookupd_server, .init = begin, .fini = settings_fixture_fini, .timeout = 120);
+TestSuite(lookupd_server, .init = begin, .fini = settings_fixture_fini, .timeout = 300);
 
 static void stop_when_balanced(struct ev_loop *loop, ev_timer *timer, int events)
 {

@@ -34,7 +34,7 @@ static void close_all(void)
     ev_loop_destroy(loop);
 }
 
-TestSuite(acceptor, .init = open_loop, .fini = close_all, .timeout = 60);
+TestSuite(acceptor, .init = open_loop, .fini = close_all, .timeout = 300);
 
 static void record_connection(void *arg, const struct listener_accepted *connection)
 {

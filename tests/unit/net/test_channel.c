@@ -1,7 +1,7 @@
 #include "tests/unit/net/channel_user.h"
 #include "tests/unit/support/out_of_memory.h"
 
-TestSuite(channel, .init = set_up, .fini = tear_down, .timeout = 60);
+TestSuite(channel, .init = set_up, .fini = tear_down, .timeout = 300);
 
 static size_t take_lines(struct channel *channel, struct bytes in)
 {

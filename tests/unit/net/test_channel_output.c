@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-TestSuite(channel_output, .init = set_up, .fini = tear_down, .timeout = 60);
+TestSuite(channel_output, .init = set_up, .fini = tear_down, .timeout = 300);
 
 /* Receives until the end of the stream. Returns how many bytes. */
 static size_t peer_reads_all(void)
@@ -89,7 +89,7 @@ static void set_up_output_high(void)
                                          .write_seconds = SECONDS});
 }
 
-TestSuite(channel_output_high, .init = set_up_output_high, .fini = tear_down, .timeout = 60);
+TestSuite(channel_output_high, .init = set_up_output_high, .fini = tear_down, .timeout = 300);
 
 /* With so much output pending the channel does not read, so only writing can notice the end. */
 Test(channel_output_high, channel_ends_when_writing_to_a_closed_peer)
@@ -152,7 +152,7 @@ static void set_up_short_write_timeout(void)
 }
 
 TestSuite(channel_write_timeout, .init = set_up_short_write_timeout, .fini = tear_down,
-          .timeout = 60);
+          .timeout = 300);
 
 Test(channel_write_timeout, peer_that_reads_nothing_is_disconnected)
 {
@@ -178,7 +178,8 @@ static void set_up_long_write_timeout(void)
         .input_max = INPUT_MAX, .output_max = OUTPUT_MAX, .write_seconds = LONGER_SECONDS});
 }
 
-TestSuite(channel_slow_reader, .init = set_up_long_write_timeout, .fini = tear_down, .timeout = 60);
+TestSuite(channel_slow_reader, .init = set_up_long_write_timeout, .fini = tear_down,
+          .timeout = 300);
 
 /* Reads so little at a time that the socket does not become writable in between. */
 Test(channel_slow_reader, peer_that_reads_a_little_is_not_disconnected)
@@ -206,7 +207,7 @@ static void set_up_short_close_timeout(void)
 }
 
 TestSuite(channel_close_timeout, .init = set_up_short_close_timeout, .fini = tear_down,
-          .timeout = 60);
+          .timeout = 300);
 
 Test(channel_close_timeout, closing_ends_for_a_peer_that_reads_too_slowly)
 {

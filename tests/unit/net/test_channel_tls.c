@@ -73,7 +73,7 @@ static void tear_down_both(void)
     tls_context_unref(client_tls);
 }
 
-TestSuite(channel_tls, .init = set_up_both, .fini = tear_down_both, .timeout = 60);
+TestSuite(channel_tls, .init = set_up_both, .fini = tear_down_both, .timeout = 300);
 
 static void carry(int from, int to)
 {

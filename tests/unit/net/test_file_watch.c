@@ -60,7 +60,7 @@ static void tear_down(void)
     run_command("rm -rf ..1 ..2 ..data tls.* && rmdir \"$PWD\"");
 }
 
-TestSuite(file_watch, .init = set_up, .fini = tear_down, .timeout = 60);
+TestSuite(file_watch, .init = set_up, .fini = tear_down, .timeout = 300);
 
 static void expect_report_after(const char *after)
 {

@@ -56,7 +56,7 @@ static void set_up(void)
     http_client_set_up(&callbacks);
 }
 
-TestSuite(http_server, .init = set_up, .fini = http_client_tear_down, .timeout = 60);
+TestSuite(http_server, .init = set_up, .fini = http_client_tear_down, .timeout = 300);
 
 #define OK_HELLO "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 9\r\n\r\n/hello?[]"
 
@@ -390,7 +390,7 @@ static void set_up_short_timeouts(void)
 }
 
 TestSuite(http_server_timeouts, .init = set_up_short_timeouts, .fini = http_client_tear_down,
-          .timeout = 60);
+          .timeout = 300);
 
 Test(http_server_timeouts, slow_request_gets_408)
 {
@@ -444,7 +444,7 @@ static void set_up_short_idle(void)
 }
 
 TestSuite(http_server_short_idle, .init = set_up_short_idle, .fini = http_client_tear_down,
-          .timeout = 60);
+          .timeout = 300);
 
 /* The second request is answered although the first response takes long to read. */
 Test(http_server_short_idle, slow_reader_is_not_idle)

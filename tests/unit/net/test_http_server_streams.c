@@ -51,7 +51,7 @@ static void set_up(void)
         .serve = serve, .refuse = write_error_body, .limits = &limits});
 }
 
-TestSuite(http_streams, .init = set_up, .fini = http_client_tear_down, .timeout = 60);
+TestSuite(http_streams, .init = set_up, .fini = http_client_tear_down, .timeout = 300);
 
 #define HEAD_OF_CHUNKS                                                                             \
     "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n"         \

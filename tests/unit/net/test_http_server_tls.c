@@ -54,7 +54,7 @@ static void tear_down(void)
     tls_context_unref(client_tls);
 }
 
-TestSuite(http_server_tls, .init = set_up, .fini = tear_down, .timeout = 60);
+TestSuite(http_server_tls, .init = set_up, .fini = tear_down, .timeout = 300);
 
 static struct stream dial_tls(void)
 {

@@ -48,7 +48,7 @@ static void set_up(void)
         .serve = serve, .refuse = write_error_body, .limits = &limits});
 }
 
-TestSuite(http_waits, .init = set_up, .fini = http_client_tear_down, .timeout = 60);
+TestSuite(http_waits, .init = set_up, .fini = http_client_tear_down, .timeout = 300);
 
 static int ask(const char *requests)
 {

@@ -53,7 +53,7 @@ Test(tls_context, names_a_file_that_cannot_be_read)
     expect_contains(server_error("server.pem", "nowhere.key"), "key", "No such file");
 }
 
-Test(tls_context, refuses_a_pipe_instead_of_waiting_for_it, .timeout = 10)
+Test(tls_context, refuses_a_pipe_instead_of_waiting_for_it, .timeout = 300)
 {
     char folder[] = "/tmp/natter-tls-XXXXXX";
     char path[sizeof folder + 5];

@@ -28,7 +28,7 @@ static void close_both(void)
     close(far);
 }
 
-TestSuite(tls_flight, .init = connect_both, .fini = close_both, .timeout = 30);
+TestSuite(tls_flight, .init = connect_both, .fini = close_both, .timeout = 300);
 
 Test(tls_flight, records_are_sent_together)
 {

@@ -6,7 +6,7 @@
 #include <mbedtls/ssl.h>
 #include <sys/ioctl.h>
 
-TestSuite(tls_handshake, .fini = close_both, .timeout = 60);
+TestSuite(tls_handshake, .fini = close_both, .timeout = 300);
 
 struct attempt {
     const char *server_cert; /* the server's certificate */

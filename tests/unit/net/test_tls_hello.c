@@ -34,7 +34,7 @@ static void close_both(void)
     close(far);
 }
 
-TestSuite(tls_hello, .init = connect_both, .fini = close_both, .timeout = 30);
+TestSuite(tls_hello, .init = connect_both, .fini = close_both, .timeout = 300);
 
 static bool is_readable(int timeout_ms)
 {

@@ -5,7 +5,7 @@
 
 #define BIG_BYTES ((size_t)3 << 20)
 
-TestSuite(tls_stream, .fini = close_both, .timeout = 60);
+TestSuite(tls_stream, .fini = close_both, .timeout = 300);
 
 /* --- data --- */
 

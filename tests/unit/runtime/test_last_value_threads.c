@@ -11,7 +11,7 @@ static void start(void)
     start_node_with("max_memory: 64gb\nlast_value: [ { subject: \"p.*\", max_age: 100ms } ]");
 }
 
-TestSuite(last_value_threads, .init = start, .fini = stop_node, .timeout = 120);
+TestSuite(last_value_threads, .init = start, .fini = stop_node, .timeout = 300);
 
 static void *put_values(void *arg)
 {

@@ -12,7 +12,7 @@ static void reload_while_stopping(struct worker *worker, void *arg)
     remote->tls.ca_file = NULL;
 }
 
-Test(leaf_io, reload_while_stopping_ignores_old_remotes, .timeout = 60)
+Test(leaf_io, reload_while_stopping_ignores_old_remotes, .timeout = 300)
 {
     bool is_loaded = false;
 

@@ -77,7 +77,7 @@ static void start_node_with_http(void)
     start_node_with("http_port: -1\n");
 }
 
-TestSuite(monitoring, .init = start_node_with_http, .fini = stop_node, .timeout = 120);
+TestSuite(monitoring, .init = start_node_with_http, .fini = stop_node, .timeout = 300);
 
 Test(monitoring, json_pages_allow_any_origin)
 {
@@ -147,7 +147,7 @@ static void start_node_with_tls(void)
     start_node_with(config);
 }
 
-TestSuite(monitoring_secured, .init = start_node_with_tls, .fini = stop_node, .timeout = 120);
+TestSuite(monitoring_secured, .init = start_node_with_tls, .fini = stop_node, .timeout = 300);
 
 Test(monitoring_secured, shows_user_and_tls_of_a_client)
 {

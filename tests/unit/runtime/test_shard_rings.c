@@ -35,7 +35,7 @@ static void close_rings(void)
     shard_rings_fini(&shard_rings);
 }
 
-TestSuite(shard_rings, .init = open_rings, .fini = close_rings, .timeout = 60);
+TestSuite(shard_rings, .init = open_rings, .fini = close_rings, .timeout = 300);
 
 static bool is_woken(unsigned shard)
 {

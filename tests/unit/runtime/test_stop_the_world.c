@@ -104,7 +104,7 @@ static void expect_all_messages(struct stream *subscriber, unsigned publishers)
     }
 }
 
-Test(stop_the_world, moving_connections_keeps_all_messages_in_order, .timeout = 120)
+Test(stop_the_world, moving_connections_keeps_all_messages_in_order, .timeout = 300)
 {
     struct publishing_client publishers[PUBLISHERS];
     struct moves moves = {.seed = 42};
@@ -160,7 +160,7 @@ static void unblock_and_stop(struct worker *worker, void *arg)
     stop_the_world(worker->node, do_nothing, NULL);
 }
 
-Test(stop_the_world, paused_publisher_continues_after_all_workers_were_stopped, .timeout = 120)
+Test(stop_the_world, paused_publisher_continues_after_all_workers_were_stopped, .timeout = 300)
 {
     struct publishing_client publisher = {0};
     struct publisher_pause pause = {.since_ns = clock_now_ns()};

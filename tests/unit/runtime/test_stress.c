@@ -352,7 +352,7 @@ static uint64_t choose_seed(void)
     return seed;
 }
 
-Test(stress, every_subscriber_receives_every_message, .timeout = 240)
+Test(stress, every_subscriber_receives_every_message, .timeout = 300)
 {
     struct random random;
     char text[2048];

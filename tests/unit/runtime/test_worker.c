@@ -27,7 +27,7 @@ static void run_slowly(struct worker *worker, struct command *command)
         sem_post(&all_done);
 }
 
-Test(worker, runs_all_commands_in_order_however_long_they_take, .timeout = 60)
+Test(worker, runs_all_commands_in_order_however_long_they_take, .timeout = 300)
 {
     static struct slow_command commands[COMMANDS];
 

@@ -11,7 +11,7 @@
 #define PATIENCE_SECONDS 30
 #define TURN_SECONDS 10
 
-TestSuite(admission, .fini = fixture_close, .timeout = 60);
+TestSuite(admission, .fini = fixture_close, .timeout = 300);
 
 static void open_with_nodes(const char *first, const char *second, const char *third)
 {

@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-TestSuite(dial_targets, .init = net_open, .fini = net_close, .timeout = 60);
+TestSuite(dial_targets, .init = net_open, .fini = net_close, .timeout = 300);
 
 /* --- seeds ------------------------------------------------------------------------------------ */
 

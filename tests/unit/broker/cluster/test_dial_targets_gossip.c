@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-TestSuite(dial_targets_gossip, .init = net_open, .fini = net_close, .timeout = 60);
+TestSuite(dial_targets_gossip, .init = net_open, .fini = net_close, .timeout = 300);
 
 /* --- gossip ----------------------------------------------------------------------------------- */
 

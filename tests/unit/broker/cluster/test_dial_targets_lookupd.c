@@ -6,7 +6,7 @@
 
 /* Lookup daemons are seeds that are dialled more often. */
 
-TestSuite(dial_targets_lookupd, .init = net_open, .fini = net_close, .timeout = 60);
+TestSuite(dial_targets_lookupd, .init = net_open, .fini = net_close, .timeout = 300);
 
 #define PAUSE_NS_MAX CLOCK_NS_A_SECOND
 

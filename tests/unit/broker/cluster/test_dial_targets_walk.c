@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-TestSuite(dial_targets_walk, .init = net_open, .fini = net_close, .timeout = 60);
+TestSuite(dial_targets_walk, .init = net_open, .fini = net_close, .timeout = 300);
 
 /* --- out of memory ---------------------------------------------------------------------------- */
 
