@@ -28,7 +28,7 @@ struct value_transfer {
     struct value_transfer *newer;
     struct account *account;
     struct last_value_cursor *cursor; /* NULL until <fence> has ended */
-    uint64_t fence;
+    uint64_t fence;                   /* 0: not begun yet */
     uint64_t base_ns;
     bool is_own_only;
     uint32_t listed_count;
@@ -156,10 +156,9 @@ enum status last_value_send_begin(struct route *route, const struct value_reques
     transfer->account = request->account;
     transfer->base_ns = request->base_ns;
     transfer->is_own_only = request->is_own_only;
-    transfer->fence = send->fences_wanted = send->fences_begun + 2;
     QUEUE_ADD(&route->value_transfers, transfer);
     route->value_transfers.count++;
-    advance_fences(route->cluster);
+    last_value_send_continue(route->cluster);
     return STATUS_OK;
 }
 
@@ -295,17 +294,23 @@ static bool append_value(void *arg, const struct last_value *value)
 /* Returns false if the transfer has to wait. Otherwise it may have been freed. */
 static bool take_step(struct route *route, struct value_transfer *transfer, size_t bytes)
 {
-    const struct last_value_send *send = &route->cluster->last_value_send;
+    struct last_value_send *send = &route->cluster->last_value_send;
     struct peer *p = &route->peer;
     struct step step = {
         .route = route, .transfer = transfer, .pending_max = p->outbox.pending + bytes};
     uint32_t visits = STEP_VISITS;
     bool is_done;
 
-    if (send->fences_ended < transfer->fence)
-        return false;
     if (transfer->cursor == NULL && !transfer->is_own_only &&
         !last_value_sync_may_answer(route, transfer->account, transfer->base_ns))
+        return false;
+    /* The fence decides which messages belong to the answer. So it must follow those that were still on their way
+     * from other servers. */
+    if (transfer->fence == 0) {
+        transfer->fence = send->fences_wanted = send->fences_begun + 2;
+        advance_fences(route->cluster);
+    }
+    if (send->fences_ended < transfer->fence)
         return false;
     if (transfer->cursor == NULL && !compare_digests(transfer)) {
         end_transfer(route, transfer);

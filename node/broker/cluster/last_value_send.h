@@ -7,7 +7,7 @@
  *
  * The first wait takes two fences (shard_messages.h). After the first, every shard knows the other node's interest, so
  * later messages reach that node live, and the transfer leaves them out. After the second, all earlier messages have
- * arrived at the home shard.
+ * arrived at the home shard. A comparison begins its fences only when last_value_sync_may_answer() allows it.
  *
  * Values are rendered when the route's outbox has room, and take turns with the messages that wait. So they are never
  * dropped.

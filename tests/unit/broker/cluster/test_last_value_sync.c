@@ -223,6 +223,23 @@ Test(last_value_sync, copy_is_not_taken_while_its_message_may_be_on_its_way)
     cr_expect_str_eq(value_of("p.b"), "before it");
 }
 
+/* The nats-server has sent the message before it knew the interest of b. So b can get it only from this node. */
+Test(last_value_sync, answer_has_the_message_of_a_nats_server_that_it_has_waited_for)
+{
+    struct fake_route *b, *stock;
+
+    begin(1, PRICES);
+    stock = fake_route_dials_in("c");
+    b = met_node("b");
+    pass(0.01);
+    ask(b, "ALL");
+    cr_expect_eq(count_of(fake_route_heard(b), "LVSYNC $G END"), 0);
+    fake_route_say(stock, "RMSG $G p.a 1\r\n1\r\n");
+    answer_pings(stock);
+    pass(0.001);
+    cr_expect_eq(count_of(fake_route_heard(b), "LVAL $G p.a "), 1);
+}
+
 Test(last_value_sync, values_wait_for_the_messages_of_other_shards)
 {
     struct fake_route *b;
