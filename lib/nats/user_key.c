@@ -39,7 +39,7 @@ static bool read_seed(struct user_key *key, struct bytes text)
     return is_found;
 }
 
-/* Finds the line below JWT_TITLE. */
+/* Finds the line below JWT_TITLE. It is sent to the hub, so it must not be the seed. */
 static bool read_jwt(struct user_key *key, struct bytes text)
 {
     const char *title = memmem(text.data, text.len, JWT_TITLE, strlen(JWT_TITLE));
@@ -49,7 +49,7 @@ static bool read_jwt(struct user_key *key, struct bytes text)
 
     take_line(&rest);
     jwt = take_line(&rest);
-    if (jwt.len > 0 && bytes_is_word(jwt))
+    if (jwt.len > 0 && bytes_is_word(jwt) && !bytes_start_with(jwt, bytes_of_str("SU")))
         key->jwt = bytes_dup(jwt);
     return key->jwt != NULL;
 }
