@@ -93,4 +93,13 @@ static inline bool is_refused(const char *text, const char *complaint)
     return false;
 }
 
+/* The same for an error that contains <part>, at any position. */
+static inline bool is_refused_with(const char *text, const char *part)
+{
+    if (build_auth(text) == NULL && strstr(complaints, part) != NULL)
+        return true;
+    fprintf(stderr, "got %s", complaints);
+    return false;
+}
+
 #endif

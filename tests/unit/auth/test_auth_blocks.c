@@ -1,6 +1,7 @@
 /* The "authorization" and "accounts" blocks of the configuration. */
 #include "node/auth/auth.h"
 
+#include "lib/base/buffer.h"
 #include "lib/base/clock.h"
 #include "tests/unit/auth/auth_case.h"
 
@@ -335,4 +336,155 @@ Test(auth, reload_keeps_users_whose_credentials_are_unchanged)
         find_after_reload("authorization { token: x }", "", "authorization { token: x }"));
     cr_expect_null(
         find_after_reload("authorization { token: x }", "", "authorization { token: y }"));
+}
+
+/* --- mistakes that must not leave the node open */
+
+#define USER(fields) "authorization { users: [ { " fields " } ] }"
+
+Test(auth, block_of_the_wrong_type_is_an_error)
+{
+    cr_expect(is_refused_with("authorization: secret", "authorization: expected a map"));
+    cr_expect(is_refused_with("authorization { users { user: a } }", "users: expected an array"));
+    cr_expect(is_refused_with("authorization { users: [a] }", "expected a map for each user"));
+    cr_expect(is_refused_with("accounts: A", "accounts: expected a map"));
+    cr_expect(is_refused_with("accounts { A: 5 }", "A: expected a map"));
+    cr_expect(is_refused_with("accounts { A { limits: 5 } }", "limits: expected a map"));
+}
+
+Test(auth, misspelled_field_is_an_error)
+{
+    cr_expect(is_refused_with("authorization { tokn: t }", "unknown field \"tokn\""));
+    cr_expect(is_refused_with("accounts { A { usrs: [] } }", "unknown field \"usrs\""));
+}
+
+Test(auth, unsupported_kind_of_login_is_an_error_unless_it_is_off)
+{
+    cr_expect(is_refused_with("authorization { auth_callout { issuer: a } }",
+                              "auth_callout: not supported"));
+    cr_expect(
+        is_refused_with("authorization { proxy_required: true }", "proxy_required: not supported"));
+    cr_expect(is_refused_with(USER("user: a, password: x, proxy_required: true"),
+                              "proxy_required: not supported"));
+    cr_expect_not_null(build_auth(USER("user: a, password: x, proxy_required: false")));
+}
+
+Test(auth, permissions_under_two_names_are_an_error)
+{
+    cr_expect(is_refused_with(
+        USER("user: a, password: x, permissions { publish: a }, permission { publish: b }"),
+        "they are given already"));
+}
+
+Test(auth, user_has_either_an_nkey_or_a_password)
+{
+    cr_expect(is_refused_with(USER("nkey: " KEY ", password: x"), "has no name and no password"));
+    cr_expect(is_refused_with(USER("nkey: " KEY ", user: a"), "has no name and no password"));
+}
+
+#define SEED "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY"
+
+Test(auth, errors_do_not_show_a_seed_that_was_given_as_an_nkey)
+{
+    cr_expect(is_refused_with(USER("nkey: " SEED " }, { nkey: " SEED), "Duplicate user \"***\""));
+    cr_expect_null(strstr(complaints, SEED));
+}
+
+Test(auth, length_of_a_user_name_is_limited)
+{
+    char text[AUTH_USER_NAME_MAX + 100];
+
+    snprintf(text, sizeof text, USER("password: x, user: u%0*d"), AUTH_USER_NAME_MAX - 1, 0);
+    cr_expect_not_null(build_auth(text), "%s", complaints);
+    snprintf(text, sizeof text, USER("password: x, user: u%0*d"), AUTH_USER_NAME_MAX, 0);
+    cr_expect(is_refused_with(text, "expected a user's name of up to"));
+}
+
+Test(auth, number_of_accounts_is_limited)
+{
+    struct buffer text;
+
+    buffer_init(&text, SIZE_MAX);
+    buffer_put_str(&text, "accounts {\n");
+    for (int i = 0; i < AUTH_ACCOUNTS_MAX; i++)
+        buffer_printf(&text, "A%d { }\n", i);
+    buffer_put_str(&text, "LAST { mappings { a: b }, unrouted { a: c }, last_value: a } }");
+    buffer_put(&text, bytes_of("", 1));
+    cr_expect(is_refused_with(buffer_bytes(&text).data, "there are more than 3000 accounts"));
+    buffer_fini(&text);
+}
+
+/* --- reloads */
+
+/* Whether the first user of <old_text> may stay after a reload with <new_text>. */
+static bool stays(const char *old_text, const char *new_text)
+{
+    struct auth *before = build_auth(old_text);
+    struct conf *conf_before = conf;
+    bool is_found;
+
+    auth = NULL;
+    conf = NULL;
+    cr_assert(before != NULL && build_auth(new_text) != NULL, "%s", complaints);
+    is_found = auth_find_again(auth, before,
+                               before->user_count > 0 ? before->users : &before->sole) != NULL;
+    auth_free(before);
+    conf_free(conf_before);
+    return is_found;
+}
+
+Test(auth, single_user_stays_only_with_the_same_name_and_password)
+{
+    const char *text = "authorization { user: a, password: x }";
+
+    cr_expect(stays(text, text));
+    cr_expect_not(stays(text, "authorization { user: a, password: y }"));
+    cr_expect_not(stays(text, "authorization { user: b, password: x }"));
+}
+
+Test(auth, user_with_an_nkey_stays_only_while_the_key_is_listed)
+{
+    cr_expect(stays(USER("nkey: " KEY), USER("user: a, password: x }, { nkey: " KEY)));
+    cr_expect_not(stays(USER("nkey: " KEY), USER("user: a, password: x")));
+    cr_expect_not(stays(USER("nkey: " KEY), USER("user: " KEY)));
+}
+
+/* --- users of leaf nodes */
+
+/* "user", "password" and "users" stand for these fields of leafnodes.authorization. Returns the errors. */
+static const char *build_leaf_auth(const char *text)
+{
+    struct auth_listener listener = {.complain = complain, .warn = warn};
+
+    cr_assert_not_null(build_auth(text));
+    auth_free(auth);
+    auth = auth_build_leafnodes(
+        &(struct auth_leaf_sources){.user = string_at("user"),
+                                    .password = string_at("password"),
+                                    .account = "SHOP",
+                                    .users = conf_find(conf_root(conf), "users")},
+        &listener);
+    cr_assert_eq(auth == NULL, complaints[0] != '\0');
+    return complaints;
+}
+
+Test(auth, single_leaf_user_belongs_to_the_given_account)
+{
+    cr_assert_str_empty(build_leaf_auth("user: a, password: x"));
+    cr_expect(auth_asks(auth));
+    cr_expect_str_eq(auth_find_user(auth, "a")->password, "x");
+    cr_expect_str_eq(auth_find_user(auth, "a")->account, "SHOP");
+}
+
+Test(auth, mistake_in_the_leaf_users_is_an_error)
+{
+    static const char *const cases[][2] = {
+        {"password: x", "requires a user"},
+        {"user: a, password: x, users: []", "Can not have a single user/pass and a users array"},
+        {"users { user: a }", "expected an array"},
+        {"users: [a]", "expected a map for each user"},
+        {"users: [ { user: a, pasword: x } ]", "unknown field \"pasword\""}};
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        cr_expect_not_null(strstr(build_leaf_auth(cases[i][0]), cases[i][1]), "%s", complaints);
 }

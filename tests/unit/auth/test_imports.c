@@ -182,3 +182,28 @@ Test(imports, import_cycles_are_rejected, .fini = end)
     cr_expect_not_null(strstr(complaints, "A: a stream import forms a cycle"), "%s", complaints);
     cr_expect_not_null(build_auth(A_AND_B("\"a.>\"", "\"b.>\"")), "%s", complaints);
 }
+
+Test(imports, mistake_in_the_accounts_of_an_export_does_not_make_it_public)
+{
+    cr_expect(is_refused_with(EXPORTER "{ stream: a, accounts: C }" IMPORTER END,
+                              "accounts: expected an array"));
+    cr_expect(is_refused_with(EXPORTER "{ stream: a, acounts: [C] }" IMPORTER END,
+                              "unknown field \"acounts\""));
+}
+
+Test(imports, only_a_service_export_can_allow_traces)
+{
+    cr_expect(is_refused_with(EXPORTER "{ stream: a, allow_trace: true }" IMPORTER END,
+                              "allow_trace directive on non-service"));
+    cr_expect(is_refused_with(EXPORTER "{ service: a, allow_trace: 1 }" IMPORTER END,
+                              "allow_trace: expected true or false"));
+}
+
+Test(imports, malformed_lists_are_errors)
+{
+    cr_expect(is_refused_with("accounts { A { exports { stream: a } } }", "expected an array"));
+    cr_expect(is_refused_with(EXPORTER "a" IMPORTER END, "expected a map for each"));
+    cr_expect(is_refused_with(EXPORTER "{ stream: a }" IMPORTER
+                                       "{ stream { account: A, subject: a, to: b } }" END,
+                              "unknown field \"to\""));
+}

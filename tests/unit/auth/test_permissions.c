@@ -1,6 +1,7 @@
 /* Permissions to publish and subscribe. */
 #include "node/auth/permissions.h"
 
+#include "lib/base/buffer.h"
 #include "lib/base/clock.h"
 #include "tests/unit/auth/auth_case.h"
 
@@ -185,4 +186,33 @@ Test(permissions, errors_have_a_position)
     cr_expect(is_refused(USER "{ allow_responses: 7 } } ] }",
                          "1:81: allow_responses: expected true, false or a map, but got an "
                          "integer"));
+}
+
+Test(permissions, entry_that_is_no_subject_is_an_error)
+{
+    cr_expect(is_refused_with(USER "{ publish { deny: [ [a] ] } } } ] }", "expected a subject"));
+}
+
+Test(permissions, mistake_in_the_limits_of_responses_is_an_error)
+{
+    cr_expect(is_refused_with(USER "{ allow_responses { max: many } } } ] }",
+                              "max: expected an integer"));
+    cr_expect(is_refused_with(USER "{ allow_responses { expires: 60 } } } ] }",
+                              "expires: expected a duration"));
+    cr_expect(is_refused_with(USER "{ allow_responses { maximum: 1 } } } ] }",
+                              "unknown field \"maximum\""));
+}
+
+Test(permissions, too_long_deny_list_is_an_error_and_is_not_cut_off)
+{
+    struct buffer text;
+
+    buffer_init(&text, SIZE_MAX);
+    buffer_put_str(&text, USER "{ publish { deny: [");
+    for (int i = 0; i <= PERMISSION_ENTRIES_MAX; i++)
+        buffer_printf(&text, "s%d\n", i);
+    buffer_put_str(&text, "] } } } ] }");
+    buffer_put(&text, bytes_of("", 1));
+    cr_expect(is_refused_with(buffer_bytes(&text).data, "there are more than 4096 entries"));
+    buffer_fini(&text);
 }

@@ -62,3 +62,15 @@ Test(password, decoy_costs_the_same_and_matches_nothing)
     cr_expect_not(password_fits_hash(decoy, "sesame"));
     cr_expect_not(password_fits_hash(decoy, decoy));
 }
+
+Test(password, new_hash_has_its_own_salt_and_matches_its_password)
+{
+    char first[PASSWORD_HASH_SIZE];
+    char second[PASSWORD_HASH_SIZE];
+
+    cr_assert(password_make_hash("sesame", 4, first) && password_make_hash("sesame", 4, second));
+    cr_expect_str_neq(first, second);
+    cr_expect(password_fits_hash(first, "sesame"));
+    cr_expect_not(password_fits_hash(first, "sesamf"));
+    cr_expect_not(password_make_hash("sesame", 3, first));
+}
