@@ -95,3 +95,39 @@ Test(api_callers, foreign_web_page_cannot_use_the_login_of_an_operator)
     ask_header.value = bytes_of_str("same-origin");
     expect_status(actions, COUNT(actions), 200);
 }
+
+Test(api_callers, only_an_operator_may_publish_listen_and_request)
+{
+    static const char *const visits[] = {"POST /publish", "POST /listen", "POST /request"};
+
+    begin(LOGIN_RIGHT, ROLE_VIEWER, true);
+    expect_refused(visits, COUNT(visits), 403, "NOT_AN_OPERATOR");
+    ask_caller.role = ROLE_OPERATOR;
+    expect_status(visits, COUNT(visits), 202);
+    ask_header = (struct http_header){bytes_of_str("Sec-Fetch-Site"), bytes_of_str("cross-site")};
+    expect_refused(visits, COUNT(visits), 403, "FOREIGN_ORIGIN");
+}
+
+Test(api_callers, whoami_asks_for_a_login_only_on_request)
+{
+    begin(LOGIN_NONE, ROLE_VIEWER, true);
+    expect_answer("/whoami", 200,
+                  "{\"user\":\"\",\"role\":\"viewer\",\"logged_in\":false,\"has_users\":true}");
+    expect_answer("/whoami?login=1", 401, "{\"message\":\"LOGIN_REQUIRED\"}");
+    cr_expect_eq(ask("/whoami?login=2")->status, 400);
+    ask_caller = (struct api_caller){
+        .login = LOGIN_RIGHT, .role = ROLE_OPERATOR, .name = "a\"b", .has_users = true};
+    expect_answer(
+        "/whoami?login=1", 200,
+        "{\"user\":\"a\\\"b\",\"role\":\"operator\",\"logged_in\":true,\"has_users\":true}");
+}
+
+Test(api_callers, logout_accepts_only_the_credentials_that_replace_the_real_ones)
+{
+    begin(LOGIN_NONE, ROLE_NONE, true);
+    ask_header = (struct http_header){bytes_of_str("Authorization"), bytes_of_str("Basic YTpi")};
+    expect_answer("/logout", 401, "{\"message\":\"LOGIN_REQUIRED\"}");
+    ask_header.value = bytes_of_str("Basic bG9nZ2VkLW91dDot");
+    expect_answer("/logout", 200, "{}");
+    expect_refused(reads, COUNT(reads), 401, "LOGIN_REQUIRED");
+}

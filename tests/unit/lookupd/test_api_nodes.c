@@ -130,3 +130,16 @@ Test(api_nodes, tombstoned_node_is_hidden_for_a_minute)
     expect_part("/lookup?subject=foo", "total", "1");
     expect_part("/services/adder", "total", "1");
 }
+
+Test(api_nodes, lost_node_is_dismissed_only_by_a_unique_name)
+{
+    server_leaves(server_registers("ab1"));
+    server_leaves(server_registers("ab2"));
+    server_leaves(server_registers("cd3"));
+    expect_answer("POST /nodes/ab/dismiss", 404, "{\"message\":\"NODE_NOT_FOUND\"}");
+    expect_answer("POST /nodes/x/dismiss", 404, "{\"message\":\"NODE_NOT_FOUND\"}");
+    expect_part("POST /nodes/c/dismiss", "id", "\"cd3\"");
+    expect_part("POST /nodes/name-ab2/dismiss", "id", "\"ab2\"");
+    expect_part("POST /nodes/ab1/dismiss", "id", "\"ab1\"");
+    expect_part("/nodes", "tombstones", "[]");
+}

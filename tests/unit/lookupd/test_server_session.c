@@ -377,3 +377,16 @@ Test(server_session, unregistered_server_may_have_little_unsent_output)
     cr_expect(is_closed(a));
     cr_expect_leq(a->session->out.len, SERVER_SESSION_GREETING_MAX);
 }
+
+Test(server_session, only_a_valid_message_in_the_system_account_introduces_another_daemon)
+{
+    static const char *const invalid[] = {"", "{", "[]", "{}", "{\"id\":7}"};
+    struct server *a = server_registers("a");
+
+    for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
+        says(a, "RMSG $SYS $SYS.LOOKUPD %zu\r\n%s\r\n", strlen(invalid[i]), invalid[i]);
+    says(a, "RMSG $G $SYS.LOOKUPD 10\r\n{\"id\":\"d\"}\r\n");
+    cr_expect_str_empty(hears(a));
+    says(a, "RMSG $SYS $SYS.LOOKUPD 10\r\n{\"id\":\"d\"}\r\n");
+    cr_expect_eq(count_of(hears(a), "\"to\":\"d\",\"after\":0}"), 1);
+}

@@ -283,3 +283,27 @@ Test(access, client_that_leaves_during_a_check_is_forgotten)
         turn();
     /* end() closes the server, and then the thread. */
 }
+
+Test(access, unknown_user_cannot_log_in_with_the_plain_password_of_another)
+{
+    static struct users plain = {
+        .items = {{.name = "ali", .password = "secret", .token = "", .role = ROLE_OPERATOR},
+                  {.name = "prometheus", .password = "", .token = TOKEN, .role = ROLE_VIEWER}},
+        .count = 2};
+
+    access_set_users(&tested, &plain, false);
+    cr_expect_str_eq(log_in("nobody", "secret"), "[wrong nothing ]");
+    cr_expect_str_eq(log_in("prometheus", ""), "[wrong nothing ]");
+    cr_expect_str_eq(log_in("ali", "secret"), "[right operator ali]");
+}
+
+Test(access, no_password_is_right_if_all_users_have_tokens)
+{
+    static struct users tokens = {
+        .items = {{.name = "prometheus", .password = "", .token = TOKEN, .role = ROLE_VIEWER}},
+        .count = 1};
+
+    access_set_users(&tested, &tokens, false);
+    cr_expect_str_eq(log_in("nobody", "x"), "[wrong nothing ]");
+    cr_expect_str_eq(log_in("prometheus", "x"), "[wrong nothing ]");
+}

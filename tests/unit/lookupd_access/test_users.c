@@ -129,3 +129,10 @@ Test(users, number_is_limited)
     cr_expect_str_eq(read_list(list), "257: http.users: there are more than 256 users\n");
     cr_expect_eq(users->count, USERS_MAX);
 }
+
+Test(users, password_that_is_no_text_is_an_error)
+{
+    cr_expect_not_null(strstr(read_list("[ { user: a, password: [x] } ]"), "expected a string"));
+    cr_expect_not_null(
+        strstr(read_list("[ { user: a, password: \"x\\x00y\" } ]"), "expected a string"));
+}

@@ -297,3 +297,12 @@ Test(visit, slow_listener_gets_only_the_number)
                      "event: dropped\ndata: {\"count\":3,\"or_more\":false}\n\n");
     end();
 }
+
+Test(visit, empty_line_is_not_from_a_nats_server)
+{
+    begin("{\"subject\":\"a\",\"password\":\"secret\",\"user\":\"ann\"}", API_PUBLISH);
+    says("\r\n" INFO);
+    cr_expect_eq(visit.phase, VISIT_FAILED);
+    cr_expect_str_empty(take(&visit.out));
+    end();
+}
