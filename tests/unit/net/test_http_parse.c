@@ -511,3 +511,11 @@ Test(http_parse, survives_random_input)
         parse_in_pieces(bytes_of(text, len), 1 + (size_t)rand_r(&seed) % 40);
     }
 }
+
+Test(http_parse, extensions_of_many_chunks_are_limited_together)
+{
+    char chunk[1100];
+
+    snprintf(chunk, sizeof chunk, "1;a=%01000d\r\nx\r\n", 0);
+    expect_events(repeat(CHUNKED, chunk, HTTP_BODY_BYTES_MAX / 100, ""), "refused 413\n");
+}

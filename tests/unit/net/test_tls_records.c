@@ -303,3 +303,12 @@ Test(tls_records, heads_that_cannot_be_right_are_refused_at_once)
                      server.refusal);
     }
 }
+
+Test(tls_records, record_with_nothing_but_padding_is_refused)
+{
+    static const unsigned char zeros[8];
+
+    begin(TLS_CIPHER_AES_128, true);
+    cr_expect_eq(tls_records_open(&server, seal(&client, (enum tls_content)0, zeros, 8), text), 0);
+    cr_expect_eq(server.refusal, MBEDTLS_SSL_ALERT_MSG_UNEXPECTED_MESSAGE);
+}
