@@ -5,6 +5,7 @@
 #include "tests/unit/broker/fixture.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 struct lost_hubs lost_hubs;
 struct leaf_remote fake_hub_remote;
@@ -27,6 +28,8 @@ static void note_closed(void *arg, void *dial, const struct leaf_end *end)
     (void)dial;
     lost_hubs.count++;
     lost_hubs.pause_ns = end->pause_ns;
+    snprintf(lost_hubs.reason, sizeof lost_hubs.reason, "%s",
+             end->reason == NULL ? "" : end->reason);
 }
 
 static void note_learned(void *arg, void *dial, const struct server_urls *urls)

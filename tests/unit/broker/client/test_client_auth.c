@@ -723,3 +723,29 @@ Test(client_auth, disabling_authentication_keeps_all_clients)
     say(eve, "SUB bar 1\r\nPUB bar 0\r\n\r\n");
     cr_expect_str_eq(heard(eve), "MSG bar 1 0\r\n\r\n");
 }
+
+Test(client_auth, login_can_arrive_byte_by_byte)
+{
+    struct client *c;
+
+    open(ALI);
+    fixture.pieces = BYTE_BY_BYTE;
+    c = connect_client(0);
+    say(c, "CONNECT {\"verbose\":false,\"user\":\"ali\",\"pass\":\"ali\"}\r\nPING\r\n");
+    cr_expect_eq(count_of(heard(c), "PONG\r\n"), 1);
+}
+
+Test(client_auth, each_denied_message_between_allowed_ones_gets_an_error)
+{
+    struct client *ali;
+    struct client *eve;
+
+    open("authorization { users: [ { user: ali, password: ali }\n"
+         "{ user: eve, password: eve, permissions { publish: { deny: no } } } ] }");
+    ali = log_in(0, "ali");
+    eve = log_in(0, "eve");
+    say(ali, "SUB * 1\r\n");
+    say(eve, "PUB a 1\r\n1\r\nPUB no 1\r\n2\r\nPUB no 1\r\n3\r\nPUB a 1\r\n4\r\n");
+    cr_expect_str_eq(heard(ali), "MSG a 1 1\r\n1\r\nMSG a 1 1\r\n4\r\n");
+    cr_expect_eq(count_of(heard(eve), "Permissions Violation for Publish to \"no\""), 2);
+}

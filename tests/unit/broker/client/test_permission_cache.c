@@ -198,3 +198,18 @@ Test(cache, no_responses_without_allow_responses)
     cr_expect_not(may_publish("inbox"));
     cr_expect(permission_cache_is_steady(cache));
 }
+
+Test(cache, expired_replies_are_freed_by_the_next_request)
+{
+    size_t bytes_of_one;
+
+    allow_response("inbox.1");
+    bytes_of_one = permission_cache_bytes(cache);
+    allow_response("inbox.2");
+    cr_expect_gt(permission_cache_bytes(cache), bytes_of_one);
+    now_ns += SECONDS(10);
+    allow_response("inbox.3");
+    cr_expect_eq(permission_cache_bytes(cache), bytes_of_one);
+    cr_expect_not(may_publish("inbox.2"));
+    cr_expect(may_publish("inbox.3"));
+}

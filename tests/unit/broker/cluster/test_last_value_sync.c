@@ -333,3 +333,122 @@ Test(last_value_sync, invalid_request_closes_the_route)
     ask(b, "ALL 7:x");
     cr_expect_eq(fake_route_status(b), STATUS_BAD_ARGUMENTS);
 }
+
+Test(last_value_sync, second_request_before_the_answer_closes_the_route)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    fake_route_dials_in("c"); /* the answer waits for its PONG */
+    b = met_node("b");
+    pass(0.01);
+    ask(b, "ALL");
+    cr_expect_eq(fake_route_status(b), STATUS_OK);
+    ask(b, "ALL");
+    cr_expect_eq(fake_route_status(b), STATUS_PROTOCOL_ORDER);
+}
+
+Test(last_value_sync, invalid_time_closes_the_route)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = new_node("b");
+    fake_route_say(b, "LVSYNC $G NOW 1 x\r\n");
+    cr_expect_eq(fake_route_status(b), STATUS_BAD_ARGUMENTS);
+}
+
+Test(last_value_sync, node_without_the_option_is_not_asked_and_cannot_send_values)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = new_node("b");
+    fake_route_heard(b);
+    fake_route_say(b, "LVSYNC $G NOW 0 1\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "");
+    offer(b, "p.a", DEAD, 0, "x");
+    cr_expect_str_eq(value_of("p.a"), "");
+}
+
+Test(last_value_sync, slow_node_is_asked_for_its_time_only_three_times)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = new_node("b");
+    for (int i = 1; i <= 3; i++) {
+        cr_assert_eq(count_of(fake_route_heard(b), "LVSYNC $G TIME "), 1);
+        pass(0.2);
+        fake_route_sayf(b, "LVSYNC $G NOW %llu %lld\r\n", option(), i * SECOND);
+    }
+    cr_expect_str_eq(fake_route_heard(b), "LVSYNC $G OWN\r\n");
+}
+
+Test(last_value_sync, node_asks_again_when_messages_were_lost)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    fake_route_say(b, "LVSYNC $G LOST\r\n");
+    cr_expect_str_eq(answer_time(b), "LVSYNC $G OWN\r\n");
+}
+
+Test(last_value_sync, new_route_permissions_make_both_nodes_ask_again)
+{
+    static struct options before;
+    struct fake_route *b;
+    const char *text;
+
+    begin(1, PRICES "of_nodes { export { deny: p.a } }");
+    b = met_node("b");
+    before = fixture.options; /* the node compares the new options with these */
+    test_cluster.dial_targets.options = &before;
+    configure(PRICES);
+    text = fake_route_heard(b);
+    cr_expect_eq(count_of(text, "LVSYNC $G LOST\r\n"), 1, "%s", text);
+    cr_expect_eq(count_of(text, "LVSYNC $G TIME "), 1, "%s", text);
+}
+
+Test(last_value_sync, request_can_leave_out_the_values_of_this_node)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    say(join(0), "PUB p.a 1\r\n1\r\n");
+    b = met_node("b");
+    ask(b, text_of("BOTH 7:1 %llu", origin_of("m")));
+    cr_expect_str_eq(strstr(fake_route_heard(b), "\r\n"), "\r\nLVSYNC $G END\r\n");
+    ask(b, "ALL 7:1");
+    cr_expect_eq(count_of(fake_route_heard(b), "LVAL $G p.a "), 1);
+}
+
+Test(last_value_sync, copy_never_replaces_a_value_that_entered_here)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    say(join(0), "PUB p.a 1\r\n1\r\n");
+    pass(2);
+    b = new_node("b");
+    answer_time(b);
+    offer(b, "p.a", origin_of("m"), 0, "looks younger");
+    cr_expect_str_eq(value_of("p.a"), "1");
+}
+
+Test(last_value_sync, only_its_origin_replaces_the_value_of_a_connected_node)
+{
+    struct fake_route *b, *c;
+
+    begin(1, PRICES);
+    b = new_node("b");
+    c = new_node("c");
+    answer_time(b);
+    answer_time(c);
+    offer(c, "p.a", origin_of("c"), 5 * SECOND, "first");
+    offer(b, "p.a", origin_of("c"), SECOND, "copy");
+    cr_expect_str_eq(value_of("p.a"), "first");
+    offer(c, "p.a", origin_of("c"), 9 * SECOND, "looks older");
+    cr_expect_str_eq(value_of("p.a"), "looks older");
+}

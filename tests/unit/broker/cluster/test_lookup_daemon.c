@@ -527,3 +527,15 @@ Test(lookup_daemons, only_daemons_reach_other_daemons)
     say(join(0), "PUB $SYS.LOOKUPD 2\r\n{}\r\n");
     cr_expect_null(strstr(fake_route_heard(k), "LOOKUPD"));
 }
+
+Test(lookup_daemon, too_large_message_is_not_passed_to_other_daemons)
+{
+    struct fake_route *l = daemon_answers();
+    struct fake_route *other = introduce_as_daemon(fake_route_connects("k"));
+    size_t size = SERVER_INFO_LOOKUPD_PAYLOAD_MAX + 1;
+
+    fake_route_heard(other);
+    fake_route_sayf(l, "RMSG $SYS $SYS.LOOKUPD %zu\r\n%s\r\n", size, large('x', size));
+    fake_route_say(l, "RMSG $SYS $SYS.LOOKUPD 2\r\n{}\r\n");
+    cr_expect_str_eq(fake_route_heard(other), "RMSG $SYS $SYS.LOOKUPD 2\r\n{}\r\n");
+}

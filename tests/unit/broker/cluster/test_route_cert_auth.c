@@ -61,3 +61,18 @@ Test(route_cert_auth, certificate_with_the_user_or_a_host_replaces_the_password)
     cr_expect_eq(status_with_certificate("client.pem"), STATUS_NOT_AUTHORIZED);
     fixture.options.seeds = (struct seed_list){0};
 }
+
+Test(route_cert_auth, unreadable_certificate_does_not_replace_the_password)
+{
+    struct bytes der = der_of("client.pem");
+    struct fake_route *b;
+
+    cluster_open(1);
+    fixture.options.cluster_user = (char *)"client";
+    fixture.options.cluster_password = (char *)"s3cret";
+    fixture.options.cluster_tls_names_user = true;
+    b = fake_route_connects("b");
+    route_cert_auth_check(b->route, bytes_of(der.data, der.len - 1));
+    fake_route_introduces_itself(b);
+    cr_expect_eq(fake_route_status(b), STATUS_NOT_AUTHORIZED);
+}

@@ -734,3 +734,13 @@ Test(route_session, route_that_reads_nothing_is_closed_after_the_write_deadline)
     }
     cr_expect_eq(fake_route_status(b), STATUS_SLOW_DEADLINE);
 }
+
+Test(route_session, too_long_line_that_announces_an_absurd_size_closes_the_route)
+{
+    struct fake_route *b = fake_route_dials_in("b");
+
+    fake_route_sayf(b, "RMSG $G foo %s", large('p', ROUTE_LINE_MAX + 100));
+    cr_expect_eq(fake_route_status(b), STATUS_OK);
+    fake_route_sayf(b, " %zu\r\n", ROUTE_SKIPPED_BYTES_MAX);
+    cr_expect_eq(fake_route_status(b), STATUS_BAD_ARGUMENTS);
+}

@@ -468,3 +468,11 @@ Test(system_requests_in_cluster, commands_do_not_wait_for_an_unfinished_answer)
     pass(0.001);
     cr_expect_eq(count_of(fake_route_heard(b), "\"drained\":true"), 1);
 }
+
+Test(system_requests, node_without_a_cluster_refuses_to_drain)
+{
+    const char *text = request(join_as(0, "admin"),
+                               text_of("$SYS.REQ.SERVER.%s.DRAIN", fixture.broker.server_id), "");
+
+    cr_expect_eq(count_of(text, "the node has no cluster"), 1, "%s", text);
+}

@@ -1,0 +1,169 @@
+/* Permissions of leaf nodes, logins that fail, and the other lines that a hub or a leaf node can send. */
+#include "lib/base/buffer.h"
+#include "lib/base/clock.h"
+#include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
+
+#include <criterion/criterion.h>
+
+static void begin(void)
+{
+    cluster_open(1);
+    fake_leafs_begin();
+}
+
+TestSuite(leaf_login, .init = begin, .fini = fixture_close);
+
+/* Its user has these permissions. The user bob has all. */
+static struct leaf *leaf_with(const char *permissions)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    configure(text_of("authorization { users: [ { user: bob, password: x }\n"
+                      "{ user: ali, password: x, permissions { %s } } ] }",
+                      permissions));
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"user\":\"ali\",\"pass\":\"x\"}\r\n");
+    fake_leaf_heard(leaf);
+    return leaf;
+}
+
+/* Returns <count> subjects in quotes, with commas between them. */
+static const char *subjects(int count, const char *prefix)
+{
+    struct buffer list;
+    const char *text;
+
+    buffer_init(&list, SIZE_MAX);
+    for (int i = 0; i < count; i++)
+        buffer_printf(&list, "%s\"%s%d\"", i == 0 ? "" : ",", prefix, i);
+    text = text_of("%.*s", BYTES_ARG(buffer_bytes(&list)));
+    buffer_fini(&list);
+    return text;
+}
+
+/* --- the node as a hub ------------------------------------------------------------------------ */
+
+Test(leaf_login, permission_for_one_queue_group_does_not_allow_everything)
+{
+    struct leaf *leaf = leaf_with("subscribe: \"jobs q\"");
+
+    fake_leaf_say(leaf, "LS+ >\r\nLS+ jobs\r\nLS+ * other 1\r\n");
+    say(join_as(0, "bob"), "PUB jobs 1\r\n1\r\nPUB secret 1\r\n1\r\n");
+    cr_expect(!leaf->peer.is_closing);
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG"), 0);
+}
+
+Test(leaf_login, user_that_may_only_respond_cannot_publish)
+{
+    struct leaf *leaf = leaf_with("allow_responses: true");
+    struct client *bob = join_as(0, "bob");
+
+    say(bob, "SUB > 1\r\n");
+    fake_leaf_say(leaf, "LMSG orders 1\r\n1\r\n");
+    cr_expect_str_eq(heard(bob), "");
+    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_PUBLISH_DENIED], 1);
+}
+
+Test(leaf_login, permissions_that_do_not_fit_into_info_close_the_connection)
+{
+    const char *list = subjects(SERVER_INFO_LINE_MAX / 200, large('s', 200));
+
+    cr_expect_eq(leaf_with(text_of("publish { deny: [%s] }", list))->peer.status,
+                 STATUS_LINE_TOO_LONG);
+}
+
+Test(leaf_login, leaf_nodes_without_any_name_receive_the_messages_of_each_other)
+{
+    struct leaf *a = fake_leaf_connects();
+    struct leaf *b = fake_leaf_connects();
+
+    fake_leaf_say(a, "CONNECT {}\r\n");
+    fake_leaf_say(b, "CONNECT {}\r\nLS+ news\r\n");
+    fake_leaf_heard(b);
+    fake_leaf_say(a, "LMSG news 1\r\n1\r\n");
+    cr_expect_str_eq(fake_leaf_heard(b), "LMSG news 1\r\n1\r\n");
+}
+
+Test(leaf_login, only_a_leaf_node_that_answers_ping_stays)
+{
+    struct leaf *silent = fake_leaf_joins("north");
+    struct leaf *leaf = fake_leaf_joins("west");
+
+    for (int i = 0; i < fixture.options.ping_max + 3; i++) {
+        pass((double)fixture.options.ping_interval_ns / CLOCK_NS_A_SECOND);
+        for (unsigned n = count_of(fake_leaf_heard(leaf), "PING\r\n"); n > 0; n--)
+            fake_leaf_say(leaf, "PONG\r\n");
+    }
+    cr_expect_eq(silent->peer.status, STATUS_STALE);
+    cr_expect(!leaf->peer.is_closing);
+}
+
+Test(leaf_login, ok_is_ignored_only_after_the_login)
+{
+    struct leaf *early = fake_leaf_connects();
+    struct leaf *leaf = fake_leaf_joins("west");
+
+    fake_leaf_say(early, "+OK\r\n");
+    cr_expect_eq(early->peer.status, STATUS_NOT_AUTHORIZED);
+    fake_leaf_say(leaf, "+OK\r\nPING\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "PONG\r\n");
+}
+
+Test(leaf_login, new_leaf_node_learns_the_interest_of_other_nodes)
+{
+    struct leaf *leaf = fake_leaf_connects();
+    const char *text;
+
+    fake_route_say(fake_route_dials_in("b"), "RS+ $G news\r\nRS+ $G jobs q 3\r\n");
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\"}\r\n");
+    text = fake_leaf_heard(leaf);
+    cr_expect(count_of(text, "LS+ news\r\n") == 1 && count_of(text, "LS+ jobs q 3\r\n") == 1, "%s",
+              text);
+}
+
+/* --- the node as a leaf node ------------------------------------------------------------------ */
+
+static struct leaf *hub_after_connect(void)
+{
+    struct leaf *hub = fake_hub_is_reached();
+
+    fake_leaf_say(hub, fake_hub_info);
+    return hub;
+}
+
+Test(leaf_login, error_of_the_hub_is_the_reason_for_a_failed_login)
+{
+    struct leaf *hub = hub_after_connect();
+
+    fake_leaf_say(hub, "-ERR 'Authorization Violation'\r\n");
+    peer_close(&hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(count_of(lost_hubs.reason, "Authorization Violation"), 1, "%s", lost_hubs.reason);
+    cr_expect_eq(lost_hubs.pause_ns, 0);
+}
+
+Test(leaf_login, hub_that_closes_without_a_word_may_be_another_port)
+{
+    peer_close(&fake_hub_is_reached()->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(count_of(lost_hubs.reason, "is this the port for leaf nodes?"), 1);
+}
+
+Test(leaf_login, node_pauses_if_the_hub_needs_a_newer_version)
+{
+    struct leaf *hub = hub_after_connect();
+
+    fake_leaf_say(hub,
+                  "-ERR 'connection rejected since minimum version required is \"9.0.0\"'\r\n");
+    peer_close(&hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(lost_hubs.pause_ns, 5 * CLOCK_NS_A_SECOND);
+}
+
+Test(leaf_login, hub_with_too_many_permissions_is_refused)
+{
+    struct leaf *hub = hub_after_connect();
+
+    fake_leaf_say(hub, text_of("INFO {\"connect_info\":true,\"export\":{\"deny\":[%s]}}\r\n",
+                               subjects(LEAF_PERMISSIONS_MAX + 1, "s")));
+    cr_expect(hub->peer.is_closing);
+    cr_expect_str_eq(lost_hubs.reason, "its permissions have more than 2000 subjects");
+}
