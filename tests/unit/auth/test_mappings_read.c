@@ -142,3 +142,14 @@ Test(mappings_read, number_of_destinations_is_limited)
     conf_free(conf);
     mappings_free(mappings);
 }
+
+Test(mappings_read, arguments_of_partition_are_limited)
+{
+    struct mappings *mappings = mappings_new();
+    const char *errors = read_into(mappings, "{ \"a.*\": \"b.{{partition(2"
+                                             ",1,1,1,1,1,1,1,1,1,1,1,1,1,1,1,1"
+                                             ",1,1,1,1,1,1,1,1,1,1,1,1,1,1,1,1,1)}}\" }");
+
+    cr_expect_not_null(strstr(errors, "too many arguments"), "%s", errors);
+    mappings_free(mappings);
+}

@@ -73,3 +73,15 @@ Test(slow_rules, mistakes_are_explained)
         cr_expect_not_null(strstr(complaints, cases[i][1]), "%s: %s", text, complaints);
     }
 }
+
+Test(slow_rules, number_of_rules_is_limited)
+{
+    char text[64 * SLOW_RULES_MAX] = "slow_subscribers: [";
+    size_t len = strlen(text);
+
+    for (int i = 0; i <= SLOW_RULES_MAX; i++)
+        len +=
+            (size_t)snprintf(text + len, sizeof text - len, "{ subject: s%d, keep: latest }\n", i);
+    snprintf(text + len, sizeof text - len, "]");
+    cr_expect(is_refused_with(text, "expected at most 64 rules"));
+}

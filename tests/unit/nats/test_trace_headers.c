@@ -66,3 +66,12 @@ Test(trace_headers, parsers_mark_traced_messages_in_each_form)
     cr_assert_eq(leaf_parser_next(&limits, &in, &event), STATUS_OK);
     cr_expect_eq(event.message.kind, EVENT_TRACED);
 }
+
+Test(trace_headers, copy_of_a_block_without_other_lines_begins_with_the_version)
+{
+    struct bytes block = bytes_of_str("Nats-Trace-Dest: x\r\n\r\n");
+    char out[200];
+    size_t len = trace_headers_write(block, bytes_of_str("y"), bytes_of_str(""), out);
+
+    cr_expect(bytes_equal_str(bytes_of(out, len), "NATS/1.0\r\nNats-Trace-Dest: y\r\n\r\n"));
+}

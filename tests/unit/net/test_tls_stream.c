@@ -304,3 +304,41 @@ Test(tls_stream, data_may_follow_the_handshake_at_once)
     cr_expect_eq(read_into(first == &client ? &server : &client, room, sizeof room), 5);
     cr_expect_arr_eq(room, "early", 5);
 }
+
+Test(tls_stream, both_sides_can_explain_a_damaged_record)
+{
+    char wire[4096];
+    char why[TLS_REASON_SIZE];
+    ssize_t len;
+
+    open_both();
+    cr_expect_eq(write_text(&client, "hello"), 5);
+    len = read(client_wire, wire, sizeof wire);
+    cr_assert_gt(len, 10);
+    wire[len - 1] ^= 1;
+    cr_assert_eq(write(server_wire, wire, (size_t)len), len);
+    cr_expect_eq(read_into(&server, wire, sizeof wire), STREAM_FAILED);
+    tls_stream_explain(&server, why, sizeof why);
+    cr_expect_str_eq(why, "the other side violated the TLS protocol: alert 20");
+
+    carry_both(SIZE_MAX);
+    cr_expect_eq(read_into(&client, wire, sizeof wire), STREAM_FAILED);
+    cr_expect_eq(write_text(&client, "more"), STREAM_FAILED);
+    tls_stream_explain(&client, why, sizeof why);
+    cr_expect_not_null(strstr(why, "20"), "%s", why);
+}
+
+Test(tls_stream, end_within_a_record_delivers_nothing_of_it)
+{
+    char why[TLS_REASON_SIZE];
+    char room[64];
+
+    open_both();
+    cr_expect_eq(write_text(&client, "hello"), 5);
+    cr_assert_eq(carry(client_wire, server_wire, 20), 20);
+    cr_expect_eq(read_into(&server, room, sizeof room), STREAM_AGAIN);
+    close_wire(&server_wire);
+    cr_expect_eq(read_into(&server, room, sizeof room), STREAM_CLOSED);
+    tls_stream_explain(&server, why, sizeof why);
+    cr_expect_str_eq(why, "the other side closed the connection");
+}

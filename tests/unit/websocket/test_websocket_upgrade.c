@@ -251,3 +251,30 @@ Test(websocket_upgrade, survives_failed_allocations)
         buffer_fini(&out);
     }
 }
+
+static bool is_for_leaf_nodes(const char *path)
+{
+    struct websocket_upgrade upgrade;
+    struct buffer out;
+    char text[512];
+    bool is_leafnode;
+
+    snprintf(text, sizeof text, "GET %s HTTP/1.1\r\n" HOST UPGRADE CONNECTION KEY VERSION "\r\n",
+             path);
+    cr_assert(websocket_upgrade_init(&upgrade, &policy));
+    buffer_init(&out, sizeof response);
+    cr_expect_eq(websocket_upgrade_input(&upgrade, bytes_of_str(text), &out),
+                 WEBSOCKET_UPGRADE_DONE);
+    is_leafnode = upgrade.is_leafnode;
+    buffer_fini(&out);
+    websocket_upgrade_fini(&upgrade);
+    return is_leafnode;
+}
+
+Test(websocket_upgrade, path_of_leaf_nodes_begins_or_ends_with_leafnode)
+{
+    cr_expect(is_for_leaf_nodes("/some/path/leafnode"));
+    cr_expect(is_for_leaf_nodes("/leafnodesome/path"));
+    cr_expect_not(is_for_leaf_nodes("/some/leafnode/path"));
+    cr_expect_not(is_for_leaf_nodes("/leaf"));
+}

@@ -92,3 +92,19 @@ Test(address_limits, nothing_is_counted_without_limits)
     cr_expect_not(is_counted);
     cr_expect_eq(table_count(&limits.entries), 0);
 }
+
+Test(address_limits, full_table_keeps_its_limits_and_makes_room_when_failures_expire)
+{
+    bool is_counted;
+
+    cr_assert(enter(1) && enter(1));
+    for (uint64_t network = 2; network <= ADDRESS_ENTRIES_MAX; network++)
+        fail(network);
+    cr_expect(address_limits_enter(&limits, &options, 0, now_ns, &is_counted));
+    cr_expect_not(is_counted);
+    cr_expect_eq(table_count(&limits.entries), ADDRESS_ENTRIES_MAX);
+    now_ns += ADDRESS_FAILURES_NS;
+    cr_expect(enter(0));
+    cr_expect_eq(table_count(&limits.entries), 2);
+    cr_expect_not(enter(1));
+}

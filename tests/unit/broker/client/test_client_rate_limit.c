@@ -4,7 +4,7 @@
 
 #include "node/auth/auth.h"
 #include "node/auth/rate_limit.h"
-#include "tests/unit/broker/fixture.h"
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/support/out_of_memory.h"
 
 #include <criterion/criterion.h>
@@ -195,4 +195,43 @@ Test(client_rate_limit, out_of_memory_closes_only_the_publisher)
     publish(from, 1);
     cr_expect(out_of_memory_end());
     cr_expect(peer_is_closing(&from->peer));
+}
+
+#define DROPS(rate, burst)                                                                         \
+    "over_limit: drop, max_messages_per_second: " #rate ", max_messages_burst: " #burst
+
+/* The user ali and the account have these limits. The user bob has none of its own, and subscribes. */
+static struct client *subscriber_with_limits(const char *of_user, const char *of_account)
+{
+    struct client *bob;
+
+    configure(text_of("accounts { A { limits { %s }, users: [ { user: bob, password: x }\n"
+                      "{ user: ali, password: x, limits { %s } } ] } }",
+                      of_account, of_user));
+    bob = join_as(0, "bob");
+    say(bob, "SUB foo 1\r\n");
+    return bob;
+}
+
+Test(client_rate_limit, message_that_the_account_drops_does_not_count_for_the_user)
+{
+    struct client *bob = subscriber_with_limits(DROPS(1, 4), DROPS(100, 2));
+    struct client *ali = join_as(0, "ali");
+
+    publish(ali, 10);
+    cr_expect_eq(count_messages(bob), 2);
+    pass(0.1);
+    publish(ali, 10);
+    cr_expect_eq(count_messages(bob), 2);
+}
+
+Test(client_rate_limit, limit_that_drops_does_not_delay_beside_one_that_does)
+{
+    struct client *bob = subscriber_with_limits(DROPS(1, 4), "max_messages_per_second: 1000");
+    struct client *ali = join_as(0, "ali");
+
+    publish(ali, 10);
+    say(ali, "PING\r\n");
+    cr_expect_eq(count_messages(bob), 4);
+    cr_expect_eq(count_of(heard(ali), "PONG\r\n"), 1);
 }

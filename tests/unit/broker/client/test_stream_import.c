@@ -248,3 +248,14 @@ Test(stream_import, changed_subscription_is_no_collision)
     cr_expect_eq(table_collisions, 0);
     fixture_close();
 }
+
+Test(stream_import, message_is_not_imported_if_its_prefix_makes_the_subject_too_long)
+{
+    fixture_open(1);
+    fixture.options.max_control_line = 2 * TRANSFORM_RESULT_MAX;
+    configure_and_join(1);
+    cr_expect_str_eq(receive_import(">", text_of("st.%s", large('x', TRANSFORM_RESULT_MAX - 4))),
+                     "");
+    cr_expect_str_eq(receive_import(">", "st.a"), "MSG shop.st.a 7 1\r\nx\r\n");
+    fixture_close();
+}

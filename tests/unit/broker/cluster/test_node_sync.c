@@ -103,3 +103,18 @@ Test(node_sync, invalid_lists_are_harmless)
         fake_route_sayf(b, "INFO {\"server_id\":\"\",\"nodes\":\"%s\"}\r\n", lists[i]);
     cr_expect_eq(fake_route_status(b), STATUS_OK);
 }
+
+Test(node_sync, lookup_daemon_cannot_compare_nodes)
+{
+    struct fake_route *daemon = fake_route_connects("l");
+
+    natter_dials_in("b");
+    daemon->version = NATTER_VERSION;
+    daemon->more = ",\"lookupd\":true";
+    fake_route_introduces_itself(daemon);
+    fake_route_heard(daemon);
+    fake_route_say(daemon,
+                   "INFO {\"server_id\":\"id-l\",\"lookupd\":true,\"nodes_digest\":\"x\"}\r\n");
+    cr_expect_eq(fake_route_status(daemon), STATUS_OK);
+    cr_expect_eq(count_of(fake_route_heard(daemon), "\"nodes\""), 0);
+}

@@ -122,6 +122,17 @@ Test(leaf_login, new_leaf_node_learns_the_interest_of_other_nodes)
               text);
 }
 
+Test(leaf_login, login_that_had_to_wait_can_still_be_refused)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_A_MS);
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"cluster\":\"east\"}\r\n");
+    cr_expect(!leaf->peer.is_closing);
+    pass(1);
+    cr_expect_eq(leaf->peer.status, STATUS_SAME_CLUSTER);
+}
+
 /* --- the node as a leaf node ------------------------------------------------------------------ */
 
 static struct leaf *hub_after_connect(void)
@@ -166,4 +177,24 @@ Test(leaf_login, hub_with_too_many_permissions_is_refused)
                                subjects(LEAF_PERMISSIONS_MAX + 1, "s")));
     cr_expect(hub->peer.is_closing);
     cr_expect_str_eq(lost_hubs.reason, "its permissions have more than 2000 subjects");
+}
+
+Test(leaf_login, failed_tls_handshake_is_the_reason_for_a_failed_login)
+{
+    struct leaf *hub = fake_hub_is_reached();
+
+    leaf_session_handshake_failed(hub, "unknown CA");
+    peer_close(&hub->peer, STATUS_TLS_HANDSHAKE);
+    cr_expect_str_eq(lost_hubs.reason, "unknown CA");
+}
+
+Test(leaf_login, url_without_a_password_contains_a_token)
+{
+    struct seed_url *url = fake_hub_remote.urls.items;
+    char *password = url->password;
+
+    cr_expect_eq(count_of(fake_leaf_heard(hub_after_connect()), "token"), 0);
+    url->password = NULL;
+    cr_expect_eq(count_of(fake_leaf_heard(hub_after_connect()), "token\":\"site\""), 1);
+    url->password = password;
 }
