@@ -45,7 +45,6 @@ endif()
 if(NATTER_COVERAGE)
     set(CMAKE_C_FLAGS_DEBUG "-O1 -g1")
     add_compile_options(--coverage -fprofile-update=atomic) # tests/CMakeLists.txt removes them for the tests
-    add_compile_definitions(XXH_NO_INLINE_HINTS=1) # with -Og, gcc cannot inline what xxHash 0.8.1 demands
     target_link_options(natter_flags INTERFACE --coverage)
 endif()
 
