@@ -2,6 +2,7 @@ include(${CMAKE_SOURCE_DIR}/cmake/tests.cmake) # natter_add_test
 
 if(NATTER_COVERAGE) # only the lines of the programs count
     set_property(DIRECTORY PROPERTY COMPILE_OPTIONS "")
+    add_compile_definitions(NATTER_COVERAGE)
     set(CMAKE_C_FLAGS_DEBUG -g1)
 endif()
 

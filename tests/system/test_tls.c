@@ -11,7 +11,13 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MIB = 1024 * 1024, NUMBERED = 50000, CROWD = 20, IDLE_KIB_MAX = 4500 };
+enum { MIB = 1024 * 1024, NUMBERED = 50000, CROWD = 20 };
+
+#ifdef NATTER_COVERAGE
+#define IDLE_KIB_MAX 6000 /* with the counters */
+#else
+#define IDLE_KIB_MAX 4500
+#endif
 
 TestSuite(tls, .fini = tls_node_stop, .timeout = 300);
 
