@@ -43,6 +43,3 @@ foreach(name system_account trace jetstream jetstream_accounts jetstream_leafnod
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
         ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_${name}.test.js)
 endforeach()
-natter_timed_test(jetstream COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run debian ${CMAKE_COMMAND} -E env
-    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-    ${CMAKE_SOURCE_DIR}/tests/system/js/run "--test-name-pattern=as soon as" mixed_jetstream.test.js)
