@@ -178,23 +178,29 @@ bool signal_command_read(const struct settings_program *program, const char *tex
     return find_by_file(equals + 1, &out->pid, problem);
 }
 
-/* Whether the process neither blocks, ignores nor handles the signal. False if /proc does not tell. */
+/* Whether the set of signals that has this <name> in /proc/PID/status contains the signal. */
+static bool set_has_signal(const char *status, const char *name, int number)
+{
+    const char *at = strstr(status, name);
+
+    return at != NULL && (strtoull(at + strlen(name), NULL, 16) >> (number - 1) & 1) != 0;
+}
+
+/* Whether the process neither holds back, ignores nor handles the signal. False if /proc does not tell. A new process
+ * blocks all signals for a moment, but a server never blocks SIGTERM. */
 static bool has_default_action(const struct signal_command *command)
 {
-    static const char *const masks[] = {"\nSigBlk:", "\nSigIgn:", "\nSigCgt:"};
     char path[64], text[4096] = "";
     struct bytes status;
 
     snprintf(path, sizeof path, "/proc/%d/status", (int)command->pid);
     if (!system_file_read(path, text, sizeof text - 1, &status))
         return false;
-    for (size_t i = 0; i < sizeof masks / sizeof masks[0]; i++) {
-        const char *at = strstr(text, masks[i]);
-
-        if (at == NULL || (strtoull(at + strlen(masks[i]), NULL, 16) >> (command->signal - 1) & 1))
-            return false;
-    }
-    return true;
+    if (set_has_signal(text, "SigBlk:", command->signal) &&
+        !set_has_signal(text, "SigBlk:", SIGTERM))
+        return false;
+    return !set_has_signal(text, "SigIgn:", command->signal) &&
+           !set_has_signal(text, "SigCgt:", command->signal);
 }
 
 /* kill() succeeds for a zombie, although nothing receives the signal. */
