@@ -23,6 +23,7 @@ static void on_signal(struct ev_loop *loop, ev_signal *watcher, int events)
 /* Some senders repeat the signal: `timeout`, for example, signals the process and its group. */
 static bool is_repetition(uint64_t stopped_ns)
 {
+    /* NOLINTNEXTLINE(bugprone-signal-handler): it only calls clock_gettime(), which is safe there */
     return stopped_ns != 0 && clock_now_ns() < stopped_ns + SIGNAL_WATCH_REPEAT_NS;
 }
 
