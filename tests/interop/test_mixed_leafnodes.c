@@ -458,10 +458,7 @@ Test(leafnodes, credentials_file_logs_in_to_a_hub_with_jwts)
 /* Waits until the log says <event> this often. */
 static void await(struct node *node, const char *event, int count)
 {
-    const struct timespec pause = {.tv_nsec = 1000000};
-
-    while (node_log_count(node, event) < count)
-        nanosleep(&pause, NULL);
+    cr_assert_geq(node_await_log_count(node, event, count), count, "%s", event);
 }
 
 static void reload(struct node *node, const char *config, int reloads)

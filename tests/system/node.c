@@ -215,6 +215,15 @@ int node_log_count(struct node *node, const char *text)
     return process_log_count(node->process, text);
 }
 
+int node_await_log_count(struct node *node, const char *text, int count)
+{
+    int64_t end = now_ms() + NODE_DEADLINE_MS;
+
+    while (node_log_count(node, text) < count && now_ms() < end)
+        sleep_ms(POLL_INTERVAL_MS);
+    return node_log_count(node, text);
+}
+
 void node_print_log(struct node *node)
 {
     process_print_log(node->process);

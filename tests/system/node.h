@@ -81,7 +81,10 @@ void node_configure(struct node *node, const char *config);
 /* Waits until a line of the log contains <text>. False: none did before the deadline. */
 bool node_logs(struct node *node, const char *text);
 
-/* How often the log contains <text> now. */
+/* Waits until the log contains <text> at least <count> times, or until the deadline. Returns how often it does. */
+int node_await_log_count(struct node *node, const char *text, int count);
+
+/* How often the log contains <text> now. A thread of its own writes the log, so a line may follow its event late. */
 int node_log_count(struct node *node, const char *text);
 
 /* Prints the end of the log. */

@@ -49,8 +49,7 @@ static void write_passwords(size_t at, const char *passwords)
 static void change_passwords(struct cluster *cluster, size_t at, const char *passwords, int reloads)
 {
     write_passwords(at, passwords);
-    while (node_log_count(cluster_node(cluster, at), "changed=yes") < reloads)
-        sleep_ms(1);
+    cr_assert_geq(node_await_log_count(cluster_node(cluster, at), "changed=yes", reloads), reloads);
 }
 
 static void restart(struct cluster *cluster, size_t at)

@@ -132,7 +132,8 @@ Test(logging, start_has_the_lines_of_nats_server)
              node_port(node));
     cr_expect(node_logs(node, "[INF] Server is ready\n"));
     cr_expect_eq(node_log_count(node, listening), 1);
-    cr_expect_eq(node_log_count(node, "] Listening for websocket clients on ws://127.0.0.1:"), 1);
+    cr_expect_eq(
+        node_await_log_count(node, "] Listening for websocket clients on ws://127.0.0.1:", 1), 1);
     cr_expect(node_logs(node, "] Listening for route connections on [::1]:"));
     cr_expect(node_stop(node));
 }

@@ -389,6 +389,7 @@ Test(operation, log_and_monitoring_show_no_password)
     node_signal(node, SIGHUP);
     cr_expect(wire_expect(&client, "-ERR 'Authorization Violation'\r\n"));
     wire_close(&client);
+    cr_expect(node_end(node)); /* the log is complete */
     cr_expect_eq(node_log_count(node, "xyzzyq"), 0);
     cr_expect(node_stop(node));
 }
@@ -563,6 +564,7 @@ Test(operation, logtime_utc_logs_in_utc)
     strftime(before, sizeof before, "%Y/%m/%d %H:", gmtime(&now));
     setenv("TZ", "EAST-5", 1);
     node = node_start("logtime_utc: true\n");
+    cr_expect(node_logs(node, "Server is ready"));
     now = time(NULL);
     strftime(after, sizeof after, "%Y/%m/%d %H:", gmtime(&now));
     cr_expect_gt(node_log_count(node, before) + node_log_count(node, after), 0);

@@ -199,7 +199,7 @@ Test(unauthenticated, ten_thousand_silent_connections_cost_little)
         wire_close(&wires[i]);
     cr_expect(wait_for_open_files(files, 0, false), "they are still connected");
     cr_expect(is_in_time(answer_ms(), ANSWER_MAX_MS));
-    cr_expect_eq(node_log_count(node, "client.handshake_failed"), 1);
+    cr_expect_eq(node_await_log_count(node, "client.handshake_failed", 1), 1);
 }
 
 /* --- invalid input --- */
@@ -365,7 +365,7 @@ Test(unauthenticated, failed_logins_are_disconnected_in_time_and_logged_once)
     fail_after_handshake();
     fail_after_handshake();
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
-        cr_expect_eq(node_log_count(node, events[i].name), 1, "%s was logged %d times",
+        cr_expect_eq(node_await_log_count(node, events[i].name, 1), 1, "%s was logged %d times",
                      events[i].name, node_log_count(node, events[i].name));
         cr_expect_eq(count_in_metrics(events[i].name), events[i].count, "%s was counted %d times",
                      events[i].name, count_in_metrics(events[i].name));
@@ -429,6 +429,7 @@ Test(unauthenticated, trace_contains_no_secrets)
     cr_assert(wire_open(&wire, route_port, 0));
     wire_send_text(&wire, ROUTER("west"));
     expect_closed(&wire, "another cluster's name");
+    cr_expect(node_logs(node, "route.wrong_cluster")); /* the last event */
     cr_expect_gt(node_log_count(node, "op=CONNECT"), 0);
     cr_expect_eq(node_log_count(node, "sesame"), 0);
     cr_expect_eq(node_log_count(node, "simsim"), 0);

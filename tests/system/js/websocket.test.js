@@ -9,7 +9,7 @@ const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
 const WebSocket = require('ws');
-const { TIMEOUT_MS, freePort, tcpResponse, webSocketConversation } = require('../support.js');
+const { TIMEOUT_MS, freePort, tcpResponse, until, webSocketConversation } = require('../support.js');
 const { Server, isReference, onFreePorts } = require('./server.js');
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-websocket-'));
@@ -180,6 +180,6 @@ describe('the WebSocket port', () => {
             assert.ok(Date.now() - startTime < TIMEOUT_MS);
         }
         await server.stop();
-        if (!isReference) assert.match(server.log, /websocket\.origin_refused origin="https:\/\/evil\.example"/);
+        if (!isReference) await until(() => /websocket\.origin_refused origin="https:\/\/evil\.example"/.test(server.log));
     });
 });

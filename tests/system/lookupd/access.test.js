@@ -31,6 +31,7 @@ describe('a lookup daemon without users', () => {
         const daemon = await cluster.daemon({ http: '' });
         await cluster.node({ name: 'a' });
         await until(async () => (await daemon.nodes()).length === 1);
+        await until(() => daemon.log.includes('http.read_only'));
         assert.equal((daemon.log.match(/http\.read_only .*set http\.users/g) ?? []).length, 1, daemon.log);
         assert.equal(await ask(daemon, '/metrics'), 200);
         assert.equal(await ask(daemon, '/nodes', '-u', 'admin:sesame'), 200);
