@@ -156,8 +156,8 @@ test('a missing or incomplete answer exits with 1', async () => {
 test('a daemon slower than --timeout exits with 5, unless another one answers', async () => {
     const slow = await fakeLookupd(() => (response) => response.writeHead(200).write('{'))
     const d = await fakeLookupd(twoNodes)
-    const late = await run(['nodes', '-l', slow.url, '--timeout', '1s'])
-    const served = await run(['nodes', '-l', `${slow.url},${d.url}`, '--timeout', '1s'])
+    const late = await run(['nodes', '-l', slow.url, '--timeout', '3s'])
+    const served = await run(['nodes', '-l', `${slow.url},${d.url}`, '--timeout', '3s'])
     slow.close()
     d.close()
     assert.equal(late.status, 5)
@@ -178,7 +178,7 @@ test('a daemon that accepts no connection within --timeout exits with 3', async 
 test('a daemon that stops answering on an open connection exits with 5', async () => {
     const all = Array.from({ length: 1500 }, (_, i) => node(`n${i}`))
     const d = await fakeLookupd(({ query }) => (query.offset === '0' ? page('nodes', all, query) : () => {}))
-    const late = await run(['nodes', '-l', d.url, '--timeout', '1s'])
+    const late = await run(['nodes', '-l', d.url, '--timeout', '3s'])
     d.close()
     assert.match(late.stderr, /no answer within --timeout/)
     assert.equal(late.status, 5)

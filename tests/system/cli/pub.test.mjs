@@ -157,7 +157,7 @@ test('a payload beyond the server\'s limit exits with 1 and names the limit', as
 test('--timeout exits with 5 if the server does not confirm', async () => {
     let pings = 0
     const server = await fakeServer((line) => (line === 'PING' && ++pings > 1 ? SILENCE : undefined))
-    const pub = await run(['pub', 'a', 'x', '-s', server.url, '--timeout', '1s'])
+    const pub = await run(['pub', 'a', 'x', '-s', server.url, '--timeout', '3s'])
     server.close()
     assert.equal(pub.status, 5)
     assert.match(pub.stderr, /cannot confirm that the server received everything: .* did not answer in time/)

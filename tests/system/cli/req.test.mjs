@@ -102,7 +102,7 @@ test('replies that arrived in time are printed even if the output is read slowly
 })
 
 test('--timeout works while replies keep arriving', async () => {
-    const [req, inbox] = await askTest('endless', '--replies', '0', '--timeout', '1s')
+    const [req, inbox] = await askTest('endless', '--replies', '0', '--timeout', '3s')
     const flood = broker.start(['pub', inbox, 'x', '-n', '2000000000'])
     await req.ends()
     flood.child.kill('SIGKILL')

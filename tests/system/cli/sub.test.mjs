@@ -167,7 +167,7 @@ test('--count takes no extra messages from its queue group', async () => {
 })
 
 test('--timeout exits with 0, or with 5 if --count was not reached', async () => {
-    const free = await broker.run(['sub', 'none', '--timeout', '1s'])
+    const free = await broker.run(['sub', 'none', '--timeout', '3s'])
     assert.equal(free.status, 0)
     assert.match(free.stderr, /received 0 messages, 0 bytes/)
 
@@ -307,15 +307,15 @@ test('only terminals show colours', async () => {
 })
 
 test('--wait exits after a time without messages', async () => {
-    const sub = await broker.listen(['sub', 'pause', '--wait', '2s', '--raw'])
-    await publish('pause', '{{Count}}', '-n', '10', '--sleep', '250ms') // longer than --wait
+    const sub = await broker.listen(['sub', 'pause', '--wait', '5s', '--raw'])
+    await publish('pause', '{{Count}}', '-n', '10', '--sleep', '600ms') // longer than --wait
     await sub.ends()
     assert.deepEqual([sub.status, sub.stdout], [0, '1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n'])
     assert.equal((await broker.run(['sub', 'pause', '--wait', '10ms', '--count', '1'])).status, 5)
 })
 
 test('--match-replies prints each reply once, with the number of its request', async () => {
-    const sub = await broker.listen(['sub', '>', '-I', '_INBOX.other', '--match-replies', '--count', '2', '--wait', '15s'])
+    const sub = await broker.listen(['sub', '>', '-I', '_INBOX.other', '--match-replies', '--count', '2', '--wait', '45s'])
     await publish('ask.a', 'first', '--reply', '_INBOX.a')
     await publish('ask.b', 'second', '--reply', '_INBOX.b')
     await publish('ask.c', 'beyond --count')

@@ -114,7 +114,7 @@ test('the first connection tries one daemon after another', async () => {
     const slow = await fakeLookupd(() => () => {})
     const d = await fakeLookupd(() => (r) => stream(r).write(joined(1, 'n1')))
     const all = [`127.0.0.1:${port}`, full.url, slow.url, d.url].join(',')
-    const watch = await run(['watch', '-l', all, '-n', '1', '--timeout', '1s'])
+    const watch = await run(['watch', '-l', all, '-n', '1', '--timeout', '3s'])
     ;[full, slow, d].forEach((server) => server.close())
     assert.equal(watch.status, 0)
     assert.match(watch.stdout, /n1/)

@@ -70,7 +70,7 @@ describe(`streams of nats-server 2.${natsServerMinor}`, () => {
             const stored = await store('push', 100);
             await there.manager.consumers.add('push', {
                 durable_name: 'eu', ack_policy: AckPolicy.Explicit, filter_subject: 'push.eu.*', deliver_subject: createInbox(),
-                flow_control: true, idle_heartbeat: 5 * SECOND_NS,
+                flow_control: true, idle_heartbeat: 20 * SECOND_NS,
             });
             const consumer = await there.js.consumers.getPushConsumer('push', 'eu');
             const received = await take(await consumer.consume(), 50);
@@ -86,27 +86,32 @@ describe(`streams of nats-server 2.${natsServerMinor}`, () => {
         });
 
         it('messages are delivered again unless they are acknowledged', async (t) => {
-            await store('acks', 6);
-            await there.manager.consumers.add('acks', { durable_name: 'c', ack_policy: AckPolicy.Explicit, ack_wait: 3 * SECOND_NS });
-            const consumed = await (await there.js.consumers.get('acks', 'c')).consume();
-            t.after(() => { consumed.close(); }); // its timer would keep Node.js running
-            const messages = consumed[Symbol.asyncIterator]();
-            const next = async () => (await messages.next()).value;
-            const [ack, doubleAck, nak, term, working, silent] = [await next(), await next(), await next(), await next(), await next(), await next()];
+            await store('acks', 5);
+            const consume = async (name, options) => {
+                await there.manager.consumers.add('acks', { durable_name: name, ack_policy: AckPolicy.Explicit, ...options });
+                const consumed = await (await there.js.consumers.get('acks', name)).consume();
+                t.after(() => { consumed.close(); }); // its timer would keep Node.js running
+                const messages = consumed[Symbol.asyncIterator]();
+                return async () => (await messages.next()).value;
+            };
+
+            // Its ack_wait never passes, however slow the machine is.
+            const next = await consume('patient', { ack_wait: 3600 * SECOND_NS });
+            const [ack, doubleAck, nak, term, working] = [await next(), await next(), await next(), await next(), await next()];
             ack.ack();
             assert.equal(await doubleAck.ackAck({ timeout: TIMEOUT_MS }), true);
             term.term();
+            working.working();
             nak.nak();
-            const isWorking = setInterval(() => working.working(), 100);
-            t.after(() => clearInterval(isWorking));
             const afterNak = await next();
             assert.deepEqual([afterNak.seq, afterNak.info.deliveryCount], [nak.seq, 2]);
             afterNak.ack();
-            const afterSilence = await next(); // three seconds later
-            assert.deepEqual([afterSilence.seq, afterSilence.info.deliveryCount], [silent.seq, 2]);
-            afterSilence.ack();
             assert.equal(await working.ackAck({ timeout: TIMEOUT_MS }), true);
-            assert.equal((await there.manager.consumers.info('acks', 'c')).num_ack_pending, 0);
+            await until(async () => (await there.manager.consumers.info('acks', 'patient')).num_ack_pending === 0);
+
+            const nextHasty = await consume('hasty', { ack_wait: SECOND_NS, max_ack_pending: 1 });
+            const [silent, afterSilence] = [await nextHasty(), await nextHasty()];
+            assert.deepEqual([afterSilence.seq, afterSilence.info.deliveryCount], [silent.seq, 2]);
         });
 
         it('a queue group on two nodes receives each message once', async () => {

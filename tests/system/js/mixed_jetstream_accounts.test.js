@@ -60,7 +60,7 @@ describe(`accounts with streams of nats-server 2.${natsServerMinor}`, () => {
         const web = await login(cluster.nodes[1], 'web');
         const options = { apiPrefix: 'shop.API', timeout: TIMEOUT_MS };
         const [manager, js] = [await jetstreamManager(web, options), jetstream(web, options)];
-        assert.equal((await jetstream(shop).publish('orders.1', 'from shop')).seq, 1);
+        assert.equal((await jetstream(shop, { timeout: TIMEOUT_MS }).publish('orders.1', 'from shop')).seq, 1);
         assert.equal((await js.publish('orders.2', 'from web')).seq, 2);
 
         await manager.consumers.add('ORDERS', { durable_name: 'pull', ack_policy: AckPolicy.Explicit });

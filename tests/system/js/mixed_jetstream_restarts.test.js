@@ -20,7 +20,7 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
     const connections = [];
     const publishers = [];
     const consumers = {};
-    let cluster, manager, isEnding = false;
+    let cluster, manager, hastyManager, isEnding = false;
 
     // Connects to this node, and to the other one when it ends.
     const open = async (node) => {
@@ -65,8 +65,9 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
         return ids;
     };
 
-    const leader = async () => (await manager.streams.info('ORDERS')).cluster.leader;
-    const waitForLeaderOtherThan = (old) => until(async () => ![old, undefined, ''].includes(await leader()), 'the stream has a new leader', 60_000);
+    const group = async () => (await hastyManager.streams.info('ORDERS')).cluster;
+    const leader = () => until(async () => (await group()).leader, 'the stream has a leader');
+    const waitForLeaderOtherThan = (old) => until(async () => await leader() !== old, 'the stream has a new leader', 60_000);
 
     before(async () => {
         cluster = await StorageCluster.start({
@@ -75,13 +76,16 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
         });
         await cluster.settle();
         const [first, second] = cluster.nodes;
-        manager = await jetstreamManager(await open(first), { timeout: 2000 });
+        const options = { timeout: TIMEOUT_MS };
+        manager = await jetstreamManager(await open(first), options);
+        // For questions that are repeated: they get lost while a stream has no leader.
+        hastyManager = await jetstreamManager(connections[0], { timeout: 2000, checkAPI: false });
         await manager.streams.add({ name: 'ORDERS', subjects: ['orders.>'], num_replicas: 3 });
         const config = { ack_policy: AckPolicy.Explicit, ack_wait: 3 * SECOND_NS };
         await manager.consumers.add('ORDERS', { durable_name: 'pull', ...config });
         await manager.consumers.add('ORDERS', { durable_name: 'push', deliver_subject: 'deliver.push', ...config });
-        const pull = await jetstream(await open(first)).consumers.get('ORDERS', 'pull');
-        const push = await jetstream(await open(second)).consumers.getPushConsumer('ORDERS', 'push');
+        const pull = await jetstream(await open(first), options).consumers.get('ORDERS', 'pull');
+        const push = await jetstream(await open(second), options).consumers.getPushConsumer('ORDERS', 'push');
         // How soon the client notices that its request was lost.
         consumers.pull = receive(await pull.consume({ expires: 2000 }));
         consumers.push = receive(await push.consume());
@@ -136,7 +140,7 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
         await waitForLeaderOtherThan(old);
         await flow();
         await cluster.startStore(at);
-        await until(async () => (await manager.streams.info('ORDERS')).cluster.replicas.every((one) => one.current), 'the server has all messages');
+        await until(async () => (await group()).replicas.every((one) => one.current), 'the server has all messages');
         await flow();
     });
 

@@ -7,7 +7,7 @@ const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
 const { connect, createInbox, StringCodec } = require('nats');
-const { until } = require('../support.js');
+const { TIMEOUT_MS, until } = require('../support.js');
 const { Server, isReference } = require('./server.js');
 const { commands, ask: askAsTool } = require('./nats_requests.js');
 const tools = require('./tools.js');
@@ -36,7 +36,7 @@ describe('system account', () => {
         return nc;
     };
     const ask = async (nc, subject, options) => JSON.parse(codec.decode(
-        (await nc.request(subject, codec.encode(options === undefined ? '' : JSON.stringify(options)), { timeout: 10_000 })).data));
+        (await nc.request(subject, codec.encode(options === undefined ? '' : JSON.stringify(options)), { timeout: TIMEOUT_MS })).data));
     const hasNoResponders = (nc, subject) => assert.rejects(ask(nc, subject), { code: '503' });
     // Collects the events of <subject>; next() waits for one that fits.
     const watch = async (subject) => {

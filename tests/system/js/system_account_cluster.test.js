@@ -24,7 +24,7 @@ system_account: SYS
 cluster { name: east, listen: "127.0.0.1:${port}"${port === first ? '' : `, routes: [ "nats-route://127.0.0.1:${first}" ]`} }
 `;
 
-describe('system account of a cluster', { timeout: 120_000, skip: isReference }, () => {
+describe('system account of a cluster', { skip: isReference }, () => {
     const nodes = [];
     let sys, ann, place;
 

@@ -4,7 +4,7 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const nats = require('nats');
-const { until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, until, withCluster } = require('./cluster.js');
 const { assertInTime } = require('../support.js');
 
 // Sends numbered messages from a client of <from> to a client of <to>. Both nodes stay up, so every message must arrive
@@ -156,7 +156,7 @@ describe('clusters that share a lookup daemon', () => {
         await there.flush();
         await until(async () => (await daemon.get('/lookup?subject=secret')).status === 200);
         assert.equal((await daemon.get('/lookup?subject=secret&cluster=shop')).status, 404);
-        await assert.rejects(here.request('secret', '', { timeout: 5000 }), { code: '503' });
+        await assert.rejects(here.request('secret', '', { timeout: TIMEOUT_MS }), { code: '503' });
         await Promise.all([here.close(), there.close()]);
         await cluster.isMeshed(shop);
     }));

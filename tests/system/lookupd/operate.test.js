@@ -4,7 +4,7 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const nats = require('nats');
-const { until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, until, withCluster } = require('./cluster.js');
 
 // Starts a micro-service with one endpoint, which fails for the payload "bad".
 async function startAdder(url, options = {}) {
@@ -21,7 +21,7 @@ async function startAdder(url, options = {}) {
 }
 
 async function sendRequests(connection) {
-    for (const payload of ['1', '2', 'bad']) await connection.request('sum', payload);
+    for (const payload of ['1', '2', 'bad']) await connection.request('sum', payload, { timeout: TIMEOUT_MS });
 }
 
 describe('statistics of micro-services', () => {
