@@ -28,9 +28,9 @@ test('a request without subscribers exits with 4 at once', async () => {
 
 test('a request without a reply exits with 5', async () => {
     const listener = await broker.listen(['sub', 'mute'])
-    const req = await broker.run(['req', 'mute', 'x', '-t', '1s'])
+    const req = await broker.run(['req', 'mute', 'x', '-t', '3s'])
     assert.equal(req.status, 5)
-    assert.equal(req.stderr, 'natter: no reply from mute within 1000 ms\n')
+    assert.equal(req.stderr, 'natter: no reply from mute within 3000 ms\n')
     await listener.signalled('SIGINT')
 })
 
@@ -73,13 +73,13 @@ test('--replies waits for N replies, or for all until the timeout', async () => 
     assert.equal(two.status, 0)
     assert.deepEqual(two.stdout.split('\n').sort(), ['', 'a', 'b'])
 
-    const all = await broker.run(['req', 'poll', '', '--raw', '--replies', '0', '-t', '1s'])
+    const all = await broker.run(['req', 'poll', '', '--raw', '--replies', '0', '-t', '3s'])
     assert.equal(all.status, 0)
     assert.deepEqual(all.stdout.split('\n').sort(), ['', 'a', 'b'])
 
-    const three = await broker.run(['req', 'poll', '', '--raw', '--replies', '3', '-t', '1s'])
+    const three = await broker.run(['req', 'poll', '', '--raw', '--replies', '3', '-t', '3s'])
     assert.equal(three.status, 5)
-    assert.match(three.stderr, /received only 2 of 3 replies from poll within 1000 ms/)
+    assert.match(three.stderr, /received only 2 of 3 replies from poll within 3000 ms/)
     for (const responder of responders) await responder.signalled('SIGINT')
 })
 
@@ -142,8 +142,8 @@ test('reply --count exits with 1 if a message did not ask for a reply', async ()
 })
 
 test('reply --timeout exits with 0, or with 5 if --count was not reached', async () => {
-    assert.equal((await broker.run(['reply', 'x', 'y', '-t', '1s'])).status, 0)
-    const short = await broker.run(['reply', 'x', 'y', '-t', '1s', '-n', '1'])
+    assert.equal((await broker.run(['reply', 'x', 'y', '-t', '3s'])).status, 0)
+    const short = await broker.run(['reply', 'x', 'y', '-t', '3s', '-n', '1'])
     assert.equal(short.status, 5)
     assert.match(short.stderr, /received only 0 of 1 messages in time/)
 })

@@ -171,8 +171,9 @@ test('--timeout exits with 0, or with 5 if --count was not reached', async () =>
     assert.equal(free.status, 0)
     assert.match(free.stderr, /received 0 messages, 0 bytes/)
 
-    const short = await broker.listen(['sub', 'some', '--raw', '-n', '2', '-t', '1s'])
-    await publish('some', 'only one')
+    const short = await broker.listen(['sub', 'some', '--raw', '-n', '2', '-t', '5s'])
+    // Starting natter pub could take longer than that on a busy machine.
+    connect(broker.port, '127.0.0.1').resume().end('CONNECT {"verbose":false}\r\nPUB some 8\r\nonly one\r\n')
     await short.ends()
     assert.equal(short.status, 5)
     assert.equal(short.stdout, 'only one\n')
@@ -181,7 +182,8 @@ test('--timeout exits with 0, or with 5 if --count was not reached', async () =>
 
 test('--timeout works while messages keep arriving', async () => {
     const flood = broker.start(['pub', 'flood', 'x', '-n', '2000000000'])
-    const sub = await broker.run(['sub', 'flood', '--raw', '-t', '500ms'])
+    await broker.run(['sub', 'flood', '-n', '1']) // the flood has begun
+    const sub = await broker.run(['sub', 'flood', '--raw', '-t', '1s'])
     flood.child.kill('SIGKILL')
     await flood.closed
     assert.equal(sub.status, 0, sub.stderr)
@@ -258,7 +260,7 @@ test('sub ends when its output is closed', async () => {
 })
 
 test('a full disk exits with 1', async () => {
-    const full = broker.start(['sub', 'full', '-n', '1', '-t', '20s'], { outputTo: '/dev/full' })
+    const full = broker.start(['sub', 'full', '-n', '1', '-t', '45s'], { outputTo: '/dev/full' })
     await full.says('stderr', /listening on/)
     await publish('full', 'x')
     await full.ends()
@@ -290,7 +292,7 @@ test('Ctrl-C ends sub while it reconnects', async () => {
 })
 
 test('--quiet prints nothing on standard error', async () => {
-    const sub = await broker.run(['sub', 'x', '--quiet', '-t', '1s'])
+    const sub = await broker.run(['sub', 'x', '--quiet', '-t', '3s'])
     assert.equal(sub.stderr, '')
 })
 

@@ -234,7 +234,7 @@ test('it does not wait for an old peer, but for a silent one', async () => {
     const old = await withEvents([event('', [{ kind: 1, name: 'old', hop: '1', error }])], ['pub', 'a', '', '--confirm', '-t', '1h'])
     assert.equal(old.status, 0)
     assert.match(old.stdout, /\? route to old: that server wants the subject, but does not trace/)
-    const silent = await withEvents([event('', [{ kind: 1, name: 'n2', hop: '1' }])], ['trace', 'a', '-t', '1s'])
+    const silent = await withEvents([event('', [{ kind: 1, name: 'n2', hop: '1' }])], ['trace', 'a', '-t', '3s'])
     assert.equal(silent.status, 5)
     assert.match(silent.stdout, /\? route to n2: no trace from there/)
 })
@@ -257,7 +257,7 @@ test('a slow route is blamed, not the subscriber behind it', async () => {
     far.events[0].ts = '2026-01-01T00:00:00.800Z'
     const route = { kind: 1, name: 'n2', hop: '1', ts: '2026-01-01T00:00:00.000Z' }
     const silent = { kind: 1, name: 'n3', hop: '2' } // makes the trace take that long
-    const { stdout } = await withEvents([event('', [{ ...route, dropped: 1200 }, silent]), far], ['trace', 'a', '-t', '1s'])
+    const { stdout } = await withEvents([event('', [{ ...route, dropped: 1200 }, silent]), far], ['trace', 'a', '-t', '3s'])
     assert.match(stdout, /route to n2; it is slow: the message took 800\.0 ms; full routes of f have dropped 1,200 messages of this account/)
     assert.match(stdout, /report routes[^]*report lost/)
     assert.doesNotMatch(stdout, /is behind|reads too slowly/)

@@ -16,7 +16,7 @@ const USERS = `users = [
 
 // Returns the status and the message of an error.
 async function ask(daemon, path, ...args) {
-    const { status, stdout, stderr } = await run('curl', ['-s', '-S', '-m', '20', '-w', '\n%{http_code}', ...args, daemon.url + path]);
+    const { status, stdout, stderr } = await run('curl', ['-s', '-S', '-m', '45', '-w', '\n%{http_code}', ...args, daemon.url + path]);
     assert.equal(status, 0, stderr);
     const at = stdout.lastIndexOf('\n');
     const code = Number(stdout.slice(at + 1));

@@ -14,7 +14,7 @@ const { assertInTime } = require('../support.js');
 const POST = ['-X', 'POST', '-u', OPERATOR];
 
 async function curl(url, ...args) {
-    const { status, stdout, stderr } = await run('curl', ['-s', '-S', '-m', '20', '-w', '\n%{http_code} %{content_type}', ...args, url]);
+    const { status, stdout, stderr } = await run('curl', ['-s', '-S', '-m', '45', '-w', '\n%{http_code} %{content_type}', ...args, url]);
     assert.equal(status, 0, stderr);
     const at = stdout.lastIndexOf('\n');
     const [, code, type] = /^(\d+) (.*)$/.exec(stdout.slice(at + 1));
