@@ -61,8 +61,8 @@ static enum status read_message(const struct line_operation *operation,
     return st;
 }
 
-/* An LMSG on a route has two sizes even without headers; then the first is 0. What can be forwarded begins after it,
- * and a reply before it prevents that. */
+/* An LMSG on a route has two sizes even without headers; then the first is 0. The text that can be forwarded
+ * begins after that 0. A message with a reply subject has no such text. */
 static struct bytes origin_tail(struct bytes before, struct line_sizes *sizes,
                                 const struct event *message)
 {
