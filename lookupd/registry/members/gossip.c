@@ -1,7 +1,6 @@
 #include "lookupd/registry/members/gossip.h"
 
 #include "lookupd/registry/members/member.h"
-#include "lookupd/registry/members/mutation.h"
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -50,8 +49,6 @@ void registry_gossip_announce(struct registry *registry, struct member *newcomer
     struct bytes text = render_info(newcomer, false, line);
     struct bytes short_text = render_info(newcomer, true, short_line);
 
-    if (REGISTRY_MUTATED(REGISTRY_MUTATION_FORGET_INTRODUCTION))
-        return; /* the node may still be found by periodic gossip */
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         if (m == newcomer || !member_may_meet(m, newcomer))
             continue;

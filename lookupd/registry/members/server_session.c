@@ -7,7 +7,6 @@
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/gossip.h"
 #include "lookupd/registry/members/member.h"
-#include "lookupd/registry/members/mutation.h"
 #include "lookupd/registry/members/registration.h"
 #include "lookupd/registry/members/split.h"
 
@@ -126,8 +125,7 @@ static void ping_or_close(struct server_session *session)
         session->ping_due_ns = session->heard_ns + interval_ns;
         return;
     }
-    if ((int64_t)session->pings_out >= session->registry->options->ping_max &&
-        !REGISTRY_MUTATED(REGISTRY_MUTATION_KEEP_SILENT)) {
+    if ((int64_t)session->pings_out >= session->registry->options->ping_max) {
         server_session_close(session, STATUS_STALE);
         return;
     }
@@ -246,12 +244,6 @@ static bool is_system_interest(const struct server_session *session, const struc
            bytes_start_with(e->message.subject, bytes_of_str("$SYS."));
 }
 
-static struct bytes account_of(const struct route_event *e)
-{
-    return REGISTRY_MUTATED(REGISTRY_MUTATION_MIX_ACCOUNTS) ? bytes_of_str(REGISTRY_GLOBAL_ACCOUNT)
-                                                            : e->account;
-}
-
 static bool is_ignored(enum subjects_change change)
 {
     return change == SUBJECTS_OVER || change == SUBJECTS_FULL || change == SUBJECTS_BAD;
@@ -264,7 +256,7 @@ static enum status update_interest(struct server_session *session, const struct 
     int64_t max = registry->options->max_subjects;
     struct interest_update want = {
         .member = session->member,
-        .subject = {.account = account_of(e), .pattern = e->message.subject},
+        .subject = {.account = e->account, .pattern = e->message.subject},
         .queue = e->message.queue,
         .weight = weight,
         .max = max > UINT32_MAX ? UINT32_MAX : (uint32_t)max,
@@ -299,8 +291,6 @@ static enum status on_interest(struct server_session *session, const struct rout
 
 static enum status on_no_interest(struct server_session *session, const struct route_event *e)
 {
-    if (REGISTRY_MUTATED(REGISTRY_MUTATION_KEEP_UNWANTED))
-        return STATUS_OK;
     return update_interest(session, e, 0);
 }
 

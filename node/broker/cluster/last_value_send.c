@@ -5,7 +5,6 @@
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route_permissions.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 
 #include <stddef.h>
@@ -75,8 +74,7 @@ static void advance_fences(struct cluster *cluster)
 {
     struct last_value_send *send = &cluster->last_value_send;
     struct shard *home = cluster->home;
-    uint64_t used_shards =
-        MUTATED(MUTATION_VALUES_OVERTAKE_SHARDS) ? 0 : atomic_load(&home->broker->used_shards);
+    uint64_t used_shards = atomic_load(&home->broker->used_shards);
 
     while (send->answers_due == 0) {
         send->fences_ended = send->fences_begun;
@@ -277,8 +275,7 @@ static bool append_value(void *arg, const struct last_value *value)
     size_t len;
 
     if (!is_wanted(step->transfer, value->origin) ||
-        !route_permissions_export(p->shard, account, value->subject) ||
-        (last_value_is_deletion(value) && MUTATED(MUTATION_VALUES_FORGET_DELETIONS)))
+        !route_permissions_export(p->shard, account, value->subject))
         return true;
     out = writer_reserve(writer, VALUE_OVERHEAD + account->name_len + value->subject.len +
                                      value->payload.len);
@@ -324,8 +321,7 @@ static bool take_step(struct route *route, struct value_transfer *transfer, size
         peer_close(p, STATUS_OUT_OF_MEMORY);
         return true;
     }
-    if (route_queue_has_mark(&route->queue, transfer->account) &&
-        !MUTATED(MUTATION_VALUES_OVERTAKE_QUEUE))
+    if (route_queue_has_mark(&route->queue, transfer->account))
         return false;
     is_done = last_values_read(transfer->cursor, p->shard->now_ns, &visits, append_value, &step);
     if (step.has_failed)

@@ -12,7 +12,6 @@
 #include "node/broker/cluster/route_permissions.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
@@ -349,8 +348,7 @@ static void report_losses(struct synced_account *synced)
 
         if (route->queue.pending > 0)
             continue;
-        if (link->dropped != route->dropped && link->lost != lost && can_ask(route) &&
-            !MUTATED(MUTATION_VALUES_IGNORE_LOSSES))
+        if (link->dropped != route->dropped && link->lost != lost && can_ask(route))
             last_value_send_line(route, account_name(synced->account), "LOST");
         link->dropped = route->last_values.dropped = route->dropped;
         link->lost = lost;
@@ -568,12 +566,12 @@ static bool offer_wins(void *arg, const struct last_value *offered,
     bool is_younger = offered->time_ns >= present->time_ns;
 
     if (offered->origin != present->origin)
-        return is_younger || MUTATED(MUTATION_VALUES_IGNORE_AGE);
+        return is_younger;
     if (last_value_is_deletion(offered) ? last_value_is_deletion(present)
                                         : bytes_equal(offered->payload, present->payload))
         return false;
-    if (offered->origin == 0 || MUTATED(MUTATION_VALUES_TRUST_LATE_COPIES))
-        return is_younger && offered->origin != 0;
+    if (offered->origin == 0)
+        return false;
     if (source != NULL && source->has_same_option)
         return source->route->last_values.origin == offer->from->route->last_values.origin;
     return !came_on_route(present, source) && (offer->is_current || is_younger);
@@ -583,7 +581,7 @@ static bool offer_wins(void *arg, const struct last_value *offered,
 static bool read_origin_and_age(const struct value_link *link, struct bytes args,
                                 struct last_value *value)
 {
-    uint64_t passed_ns = MUTATED(MUTATION_VALUES_IGNORE_DELAY) ? 0 : now_of(link) - link->time_ns;
+    uint64_t passed_ns = now_of(link) - link->time_ns;
     bool is_negative;
     uint64_t age_ns;
 
@@ -643,8 +641,7 @@ enum status last_value_sync_value(struct route *route, const struct route_event 
     if (source != NULL)
         source->was_offered |= offer.is_current;
     if (source != NULL && value.origin != route->last_values.origin &&
-        value.age_ns <= now_of(link) - source->route->last_values.settled_ns &&
-        !MUTATED(MUTATION_VALUES_OVERTAKE_ORIGIN)) {
+        value.age_ns <= now_of(link) - source->route->last_values.settled_ns) {
         note_too_young(link, source, value.subject);
         return STATUS_OK; /* the message, or an earlier one, may be on its way from the origin */
     }
@@ -739,8 +736,7 @@ void last_value_sync_route_closed(struct route *route)
         synced->origin = 0;
         synced->origin_link = NULL;
         synced->rounds = 0;
-        if (!MUTATED(MUTATION_VALUES_IGNORE_LOST_NODES))
-            compare_with_all(synced);
+        compare_with_all(synced);
         if (link->state != REQUEST_NONE)
             end_request(link);
     }

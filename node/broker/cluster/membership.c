@@ -10,7 +10,6 @@
 #include "node/broker/cluster/route_cert_auth.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
@@ -478,8 +477,7 @@ static enum status check_node(struct cluster *cluster, struct route *route)
         return STATUS_SELF_ROUTE;
     }
     other = cluster_find(cluster, info->server_id);
-    if (other != NULL && !other_side_decides(cluster, route) &&
-        !MUTATED(MUTATION_KEEP_DUPLICATE_ROUTE)) {
+    if (other != NULL && !other_side_decides(cluster, route)) {
         if (route->dial_target != NULL)
             dial_targets_connected(&cluster->dial_targets, route->dial_target, info->server_id,
                                    now_of(cluster));
@@ -503,8 +501,6 @@ static enum status check_node(struct cluster *cluster, struct route *route)
 void membership_close_duplicates(struct cluster *cluster, struct route *route)
 {
     route->is_duplicate = false;
-    if (MUTATED(MUTATION_KEEP_DUPLICATE_ROUTE))
-        return;
     /* A closed route keeps its pointer to the next one. */
     for (struct route *r = cluster_find(cluster, route->info.server_id); r != NULL;
          r = cluster_next_route(cluster, ROUTE_BY_ID, route->info.server_id, r)) {

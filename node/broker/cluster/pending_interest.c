@@ -4,7 +4,6 @@
 #include "lib/base/list.h"
 #include "node/broker/account/account.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
@@ -26,7 +25,7 @@ void interest_line_write(struct buffer *text, const struct account *account,
     size_t len = account_name(account).len + change->pattern.len + change->queue.len +
                  change->origin.len + sizeof "    4294967295";
 
-    if (len > ROUTE_SENT_LINE_MAX || (change->weight == 0 && MUTATED(MUTATION_FORGET_RS_MINUS)))
+    if (len > ROUTE_SENT_LINE_MAX)
         return;
     buffer_put_str(text, change->origin.len > 0 ? "L" : "R");
     buffer_put_str(text, change->weight > 0 ? "S+ " : "S- ");

@@ -15,7 +15,6 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 #include "node/broker/shard/trace.h"
@@ -631,8 +630,7 @@ static bool is_in_scope(const struct delivery *d, const struct plan_queue *q)
     if (d->scope == DELIVER_TO_QUEUE)
         return bytes_equal(d->queues, plan_text(d->plan, q->name_at, q->name_len));
     return d->scope == DELIVER_TO_ALL || d->is_mapped ||
-           (delivery_names_queues(d->scope) &&
-            (q->named_in == d->routed_batches || MUTATED(MUTATION_QUEUE_TWICE)));
+           (delivery_names_queues(d->scope) && q->named_in == d->routed_batches);
 }
 
 /* The batch went only to other shards, <asked> of them. Notes the requests in it, in case all
@@ -658,8 +656,7 @@ uint32_t deliver_batch(struct shard *shard)
     bool goes_to_shards = d->scope == DELIVER_TO_ALL || delivery_names_queues(d->scope);
     bool goes_to_nodes =
         d->scope == DELIVER_TO_ALL ||
-        (delivery_names_queues(d->scope) &&
-         (p->leaf_count > 0 || d->scope == DELIVER_FROM_LEAF || MUTATED(MUTATION_SKIP_ONE_HOP)));
+        (delivery_names_queues(d->scope) && (p->leaf_count > 0 || d->scope == DELIVER_FROM_LEAF));
     uint32_t reached = 0;
     bool is_for_queue = d->scope == DELIVER_TO_QUEUE || (d->refused_by & REFUSED_BY_NODE) != 0;
     uint32_t asked = 0; /* other shards that got it; their subscribers may have left meanwhile */

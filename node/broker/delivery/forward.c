@@ -12,7 +12,6 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 
@@ -76,8 +75,7 @@ static void append_to_route(struct shard *shard, struct route *route, const stru
         route_queue_added(&route->queue, &route->peer, outbox, bytes);
     } else {
         route->dropped += what->count;
-        if (!MUTATED(MUTATION_FORGET_ROUTE_FULL))
-            delivery_lose(shard, LOSS_ROUTE_FULL, what->count, &route->peer);
+        delivery_lose(shard, LOSS_ROUTE_FULL, what->count, &route->peer);
     }
 }
 
@@ -325,8 +323,7 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
  * nodes. */
 static uint32_t first_plain_route(const struct delivery *d)
 {
-    bool skips_nodes = (d->scope == DELIVER_ROUTED || d->scope == DELIVER_FROM_HUB) &&
-                       !MUTATED(MUTATION_SKIP_ONE_HOP);
+    bool skips_nodes = d->scope == DELIVER_ROUTED || d->scope == DELIVER_FROM_HUB;
 
     return skips_nodes ? d->plan->plain_node_count : 0;
 }

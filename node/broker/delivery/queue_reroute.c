@@ -11,7 +11,6 @@
 #include "node/broker/delivery/plan.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 
@@ -300,7 +299,7 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
     uint32_t reached = 0;
     enum loss obstacle;
 
-    if (first == BATCH_END || MUTATED(MUTATION_LOSE_REROUTED))
+    if (first == BATCH_END)
         return 0;
     obstacle = find_obstacle(shard, queue);
     if (obstacle != LOSS_NONE) {

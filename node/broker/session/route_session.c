@@ -15,7 +15,6 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
 #include "node/broker/system_account/account_connections.h"
@@ -118,8 +117,6 @@ static struct account *find_account(struct route *route, const struct route_even
 {
     struct account *account = route_account(route, e->account);
 
-    if (MUTATED(MUTATION_MIX_ACCOUNTS) && account != &route->peer.shard->broker->system)
-        return &route->peer.shard->broker->global;
     return account != NULL && may_use_account(route, account, e) ? account : NULL;
 }
 

@@ -1,7 +1,6 @@
 #include "node/broker/shard/keepalive.h"
 
 #include "lib/base/clock.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
@@ -119,8 +118,7 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
     if (p->pings_out > 0 && needs_ping(p, now_ns)) {
         if (is_alive(p, p->ping_sent_ns))
             p->pings_out = 0;
-        else if ((int64_t)p->pings_out + 1 > p->kind->ping_rules(p).unanswered_max &&
-                 !MUTATED(MUTATION_KEEP_LOST_INTEREST))
+        else if ((int64_t)p->pings_out + 1 > p->kind->ping_rules(p).unanswered_max)
             return STATUS_STALE;
     }
     return STATUS_OK;

@@ -4,7 +4,6 @@
 #include "lib/nats/message_trace.h"
 #include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/mutation.h"
 #include "node/broker/shard/shard.h"
 
 #define LOGGED_SUBJECT_MAX 100
@@ -136,8 +135,7 @@ static void drop_unsent(struct shard *shard, struct unsent *unsent, const struct
         lost.count = lost_count_routed(shard, &lost, &unsent->outbox, unsent->unconfirmed);
     } else {
         lost.count = outbox_unwritten_messages(&unsent->outbox, unsent->out_msgs);
-        if (!MUTATED(MUTATION_FORGET_UNSENT))
-            count_and_log(shard, &lost);
+        count_and_log(shard, &lost);
     }
     if ((unsent->is_broken || unsent->outbox.pending > 0) && unsent->unconfirmed > lost.count) {
         add(&shard->broker->losses.perhaps, unsent->unconfirmed - lost.count);
