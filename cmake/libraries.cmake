@@ -35,7 +35,7 @@ pkg_check_modules(CRYPT REQUIRED IMPORTED_TARGET libcrypt)
 add_library(natter::crypt ALIAS PkgConfig::CRYPT)
 
 # mbedTLS 2.28 ships no pkg-config file. It is linked statically, so that the linker can replace the slow
-# parts of handshakes by lib/net/tls_cost.c.
+# parts of handshakes by lib/net/tls/cost.c.
 find_path(MBEDTLS_INCLUDE mbedtls/ssl.h REQUIRED)
 foreach(name mbedcrypto mbedx509 mbedtls)
     string(TOUPPER ${name} variable)
@@ -57,7 +57,7 @@ execute_process(COMMAND ${CMAKE_NM} ${MBEDCRYPTO_ARCHIVE} ${MBEDX509_ARCHIVE} ${
     OUTPUT_VARIABLE symbols ERROR_QUIET)
 foreach(function ${replaced})
     if(NOT symbols MATCHES " U mbedtls_${function}\n")
-        message(FATAL_ERROR "This version of mbedTLS does not call mbedtls_${function}() where natter can replace it: see lib/net/tls_cost.h")
+        message(FATAL_ERROR "This version of mbedTLS does not call mbedtls_${function}() where natter can replace it: see lib/net/tls/cost.h")
     endif()
     target_link_options(natter::mbedtls INTERFACE LINKER:--wrap=mbedtls_${function})
 endforeach()
@@ -70,7 +70,7 @@ pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 add_library(natter::sodium ALIAS PkgConfig::SODIUM)
 
 # Of OpenSSL's libcrypto, only encryption and signatures are used: it has the fastest ones for each processor.
-# lib/net/libcrypto.h loads it when it is needed. Static programs cannot do that.
+# lib/net/tls/libcrypto.h loads it when it is needed. Static programs cannot do that.
 pkg_check_modules(LIBCRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 add_library(natter::libcrypto INTERFACE IMPORTED)
 if(NATTER_STATIC)

@@ -6,8 +6,8 @@
  *               lame duck mode */
 #include "lib/base/log.h"
 #include "lib/base/service_notify.h"
-#include "lib/net/process_files.h"
-#include "lib/net/signal_watch.h"
+#include "lib/process/files.h"
+#include "lib/process/signal_watch.h"
 #include "lib/settings/settings_main.h"
 #include "node/runtime/lame_duck.h"
 #include "node/runtime/node.h"

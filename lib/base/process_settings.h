@@ -3,7 +3,7 @@
  *     struct options { ... struct process_settings process; ... };
  *
  * Plain data, part of a program's options. lib/settings/shared_options.h has the rows, settings_main.h opens the log,
- * and lib/net/process_files.h writes the files. */
+ * and lib/process/files.h writes the files. */
 #ifndef NATTER_LIB_BASE_PROCESS_SETTINGS_H
 #define NATTER_LIB_BASE_PROCESS_SETTINGS_H
 

@@ -1,4 +1,4 @@
-file(GLOB sources CONFIGURE_DEPENDS *.c)
+file(GLOB sources CONFIGURE_DEPENDS *.c */*.c)
 add_library(natter_net STATIC ${sources})
 target_link_libraries(natter_net
     PUBLIC natter_flags natter_base natter::ev

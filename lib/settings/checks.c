@@ -1,7 +1,7 @@
 #include "lib/settings/checks.h"
 
 #include "lib/base/clock.h"
-#include "lib/net/tls_context.h"
+#include "lib/net/tls/context.h"
 #include "lib/settings/option_field.h"
 #include "lib/settings/settings_url.h"
 

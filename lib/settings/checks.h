@@ -7,7 +7,7 @@
 #ifndef NATTER_LIB_SETTINGS_CHECKS_H
 #define NATTER_LIB_SETTINGS_CHECKS_H
 
-#include "lib/net/tls_settings.h"
+#include "lib/net/tls/settings.h"
 #include "lib/settings/settings.h"
 
 /* Checks a name that is sent to other servers: at most <max> bytes of UTF-8, without spaces or control characters.

@@ -1,6 +1,6 @@
 #include "lib/settings/settings.h"
 
-#include "lib/net/file_watch.h"
+#include "lib/process/file_watch.h"
 #include "lib/settings/password_file.h"
 #include "lib/settings/settings_help.h"
 #include "lib/settings/settings_show.h"

@@ -5,8 +5,8 @@
 #include "lib/base/random.h"
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
-#include "lib/net/health_check.h"
-#include "lib/net/signal_watch.h"
+#include "lib/process/health_check.h"
+#include "lib/process/signal_watch.h"
 
 #include <errno.h>
 #include <signal.h>

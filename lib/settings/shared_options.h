@@ -18,9 +18,9 @@
 #define NATTER_LIB_SETTINGS_SHARED_OPTIONS_H
 
 #include "lib/base/process_settings.h"
-#include "lib/net/origin.h"
-#include "lib/net/tls_choice.h"
-#include "lib/net/tls_settings.h"
+#include "lib/net/http/origin.h"
+#include "lib/net/tls/choice.h"
+#include "lib/net/tls/settings.h"
 #include "lib/settings/program.h"
 
 /* --- for every row ------------------------------------------------------------------------------ */
@@ -97,7 +97,7 @@
      .default_text = "0.0.0.0",                                                                    \
      .help = "Listen for WebSocket clients on this address or host name"}
 
-/* See lib/net/origin.h. */
+/* See lib/net/http/origin.h. */
 #define WEBSOCKET_ORIGIN_OPTIONS(in_section)                                                       \
     {"websocket.same_origin", NULL, NULL, NULL, in_section, OPTION_BOOL,                           \
      FIELD(websocket_same_origin), .is_reloadable = true,                                          \

@@ -14,8 +14,8 @@
 #define NATTER_LIB_WEBSOCKET_WEBSOCKET_UPGRADE_H
 
 #include "lib/base/buffer.h"
-#include "lib/net/http_parse.h"
-#include "lib/net/origin.h"
+#include "lib/net/http/origin.h"
+#include "lib/net/http/parse.h"
 
 struct websocket_upgrade {
     struct http_parse *parse;

@@ -5,7 +5,7 @@
 #include "lib/base/secret.h"
 #include "lib/login/password.h"
 #include "lib/net/address.h"
-#include "lib/net/http_authorization.h"
+#include "lib/net/http/authorization.h"
 #include "lookupd/api/api.h"
 
 #include <assert.h>

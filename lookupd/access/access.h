@@ -19,7 +19,7 @@
 
 #include "lib/login/login_limits.h"
 #include "lib/login/password_thread.h"
-#include "lib/net/http_server.h"
+#include "lib/net/http/server.h"
 #include "lookupd/access/users.h"
 
 #define ACCESS_CHECKS_MAX 256

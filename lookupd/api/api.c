@@ -1,6 +1,6 @@
 #include "lookupd/api/api.h"
 
-#include "lib/net/origin.h"
+#include "lib/net/http/origin.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
 

@@ -8,8 +8,8 @@
 #define NATTER_LOOKUPD_API_API_H
 
 #include "lib/base/buffer.h"
-#include "lib/net/http_message.h"
-#include "lib/net/tls_report.h"
+#include "lib/net/http/message.h"
+#include "lib/net/tls/report.h"
 #include "lookupd/api/caller.h"
 #include "lookupd/registry/members/registry.h"
 
@@ -80,7 +80,7 @@ enum api_role api_needed_role(const struct http_request *request);
 bool api_is_logged_out(const struct http_request *request);
 
 /* Answers the request, or refuses it if <caller> may not send it. Web pages of other servers may not change anything,
- * even with the password of an operator (lib/net/origin.h). */
+ * even with the password of an operator (lib/net/http/origin.h). */
 void api_answer(struct registry *registry, const struct api_facts *facts,
                 const struct api_caller *caller, const struct http_request *request,
                 struct api_reply *reply);

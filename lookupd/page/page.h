@@ -8,7 +8,7 @@
 #ifndef NATTER_LOOKUPD_PAGE_PAGE_H
 #define NATTER_LOOKUPD_PAGE_PAGE_H
 
-#include "lib/net/http_server.h"
+#include "lib/net/http/server.h"
 
 #include <stdbool.h>
 

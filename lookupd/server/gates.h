@@ -12,8 +12,8 @@
 #define NATTER_LOOKUPD_SERVER_GATES_H
 
 #include "lib/net/acceptor.h"
-#include "lib/net/channel.h"
-#include "lib/net/origin.h"
+#include "lib/net/channel/channel.h"
+#include "lib/net/http/origin.h"
 #include "lookupd/registry/members/registry.h"
 
 #define GATES_MAX 10000

@@ -9,7 +9,7 @@
 #define NATTER_LOOKUPD_SERVER_OPTIONS_H
 
 #include "lib/base/process_settings.h"
-#include "lib/net/tls_settings.h"
+#include "lib/net/tls/settings.h"
 #include "lib/settings/text_map.h"
 #include "lookupd/access/users.h"
 
@@ -56,7 +56,7 @@ struct options {
     int64_t websocket_port; /* 0: closed; -1: any free port */
     bool websocket_no_tls;
     char *websocket_advertise;  /* empty: none */
-    bool websocket_same_origin; /* these two: see lib/net/origin.h */
+    bool websocket_same_origin; /* these two: see lib/net/http/origin.h */
     char *websocket_origins;
 
     /* HTTP API */

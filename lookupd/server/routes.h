@@ -12,7 +12,7 @@
 #define NATTER_LOOKUPD_SERVER_ROUTES_H
 
 #include "lib/net/acceptor.h"
-#include "lib/net/channel.h"
+#include "lib/net/channel/channel.h"
 #include "lookupd/registry/members/registry.h"
 
 /* Connections that have not registered. All nodes of a cluster may connect at the same moment. Beyond this the oldest

@@ -5,8 +5,8 @@
 #include "lib/base/log.h"
 #include "lib/base/random.h"
 #include "lib/net/address.h"
-#include "lib/net/process_files.h"
-#include "lib/net/tls_context.h"
+#include "lib/net/tls/context.h"
+#include "lib/process/files.h"
 #include "lookupd/registry/gate/balance.h"
 
 #include <assert.h>

@@ -12,8 +12,8 @@
 #ifndef NATTER_LOOKUPD_SERVER_SERVER_H
 #define NATTER_LOOKUPD_SERVER_SERVER_H
 
-#include "lib/net/file_watch.h"
-#include "lib/net/tls_report.h"
+#include "lib/net/tls/report.h"
+#include "lib/process/file_watch.h"
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/server/gates.h"
 #include "lookupd/server/incident_file.h"

@@ -2,7 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/nats/version.h"
-#include "lib/net/health_check.h"
+#include "lib/process/health_check.h"
 #include "lib/settings/checks.h"
 #include "lib/settings/shared_options.h"
 #include "lookupd/registry/catalog/zones.h"

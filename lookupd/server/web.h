@@ -1,19 +1,19 @@
 /* web: the daemon's HTTP port.
  *
- * It serves the files of lookupd/page, passes other requests from lib/net/http_server to lookupd/api,
+ * It serves the files of lookupd/page, passes other requests from lib/net/http/server to lookupd/api,
  * and streams events to the readers of /events:
  *
  *     GET /events --> behind: sends stored events in portions --> live: sends each event as it happens
  *
  * Ownership  Owns the HTTP server and the readers.
  * Threads    The loop's thread, which is also the registry's.
- * Limits     Those of http_server.h. A reader that is behind gets more only after it has read
+ * Limits     Those of http/server.h. A reader that is behind gets more only after it has read
  *            most of what was sent. If stored events are dropped before they could be sent, it
  *            receives "reset" and must reload everything. */
 #ifndef NATTER_LOOKUPD_SERVER_WEB_H
 #define NATTER_LOOKUPD_SERVER_WEB_H
 
-#include "lib/net/http_server.h"
+#include "lib/net/http/server.h"
 #include "lookupd/access/access.h"
 #include "lookupd/api/api.h"
 #include "lookupd/visit/visits.h"

@@ -10,8 +10,8 @@
 #ifndef NATTER_LOOKUPD_VISIT_VISITS_H
 #define NATTER_LOOKUPD_VISIT_VISITS_H
 
-#include "lib/net/channel.h"
-#include "lib/net/http_server.h"
+#include "lib/net/channel/channel.h"
+#include "lib/net/http/server.h"
 #include "lib/net/resolver.h"
 #include "lookupd/api/api.h"
 #include "lookupd/registry/members/registry.h"

@@ -9,7 +9,7 @@
 #define NATTER_NODE_BROKER_OPTIONS_H
 
 #include "lib/base/process_settings.h"
-#include "lib/net/tls_settings.h"
+#include "lib/net/tls/settings.h"
 #include "lib/settings/seeds.h"
 
 #include <stdbool.h>
@@ -82,7 +82,7 @@ struct options {
     char *websocket_advertise;         /* like client_advertise */
     struct tls_settings websocket_tls; /* if it has no certificate, <tls> applies */
     bool websocket_no_tls;
-    bool websocket_same_origin; /* this and the next: see lib/net/origin.h */
+    bool websocket_same_origin; /* this and the next: see lib/net/http/origin.h */
     char *websocket_origins;
     int64_t websocket_timeout_ns;       /* for a client to send its WebSocket request */
     int64_t websocket_ping_interval_ns; /* 0: ping_interval_ns */

@@ -12,7 +12,7 @@
 #define NATTER_NODE_MONITOR_ENDPOINTS_H
 
 #include "lib/base/buffer.h"
-#include "lib/net/http_message.h"
+#include "lib/net/http/message.h"
 #include "node/monitor/facts.h"
 
 #define MONITOR_ANSWER_MAX ((size_t)4 << 20)

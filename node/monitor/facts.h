@@ -7,7 +7,7 @@
 #ifndef NATTER_NODE_MONITOR_FACTS_H
 #define NATTER_NODE_MONITOR_FACTS_H
 
-#include "lib/net/tls_report.h"
+#include "lib/net/tls/report.h"
 #include "node/broker/account/usage.h"
 #include "node/broker/cluster/admission.h"
 

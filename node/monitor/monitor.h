@@ -2,13 +2,13 @@
  *
  * Ownership  It owns its port, its connections and a reference to the TLS context.
  * Threads    the loop's thread
- * Limits     See lib/net/http_server.h.
+ * Limits     See lib/net/http/server.h.
  * Cost       Some ten microseconds for a small page. Large pages are written in steps of a millisecond, one page after
  *            another, so many requests do not stop the node. */
 #ifndef NATTER_NODE_MONITOR_MONITOR_H
 #define NATTER_NODE_MONITOR_MONITOR_H
 
-#include "lib/net/http_server.h"
+#include "lib/net/http/server.h"
 #include "node/monitor/facts.h"
 
 struct slow_page;

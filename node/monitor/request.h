@@ -19,7 +19,7 @@
 #ifndef NATTER_NODE_MONITOR_REQUEST_H
 #define NATTER_NODE_MONITOR_REQUEST_H
 
-#include "lib/net/http_message.h"
+#include "lib/net/http/message.h"
 #include "node/monitor/endpoints.h"
 #include "node/monitor/page.h"
 

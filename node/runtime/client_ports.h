@@ -9,7 +9,7 @@
 #define NATTER_NODE_RUNTIME_CLIENT_PORTS_H
 
 #include "lib/net/acceptor.h"
-#include "lib/net/tls_context.h"
+#include "lib/net/tls/context.h"
 #include "node/broker/options.h"
 
 #include <stdbool.h>

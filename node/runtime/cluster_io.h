@@ -10,7 +10,7 @@
 
 #include "lib/net/acceptor.h"
 #include "lib/net/resolver.h"
-#include "lib/net/tls_context.h"
+#include "lib/net/tls/context.h"
 #include "node/broker/cluster/cluster.h"
 
 #include <stdbool.h>

@@ -13,7 +13,7 @@
 #include "lib/net/acceptor.h"
 #include "lib/net/address.h"
 #include "lib/net/resolver.h"
-#include "lib/net/tls_context.h"
+#include "lib/net/tls/context.h"
 #include "node/broker/leafnode/leaf.h"
 
 #include <stdbool.h>

@@ -2,7 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
-#include "lib/net/process_files.h"
+#include "lib/process/files.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"

@@ -8,8 +8,8 @@
 #ifndef NATTER_NODE_RUNTIME_NODE_H
 #define NATTER_NODE_RUNTIME_NODE_H
 
-#include "lib/net/file_watch.h"
 #include "lib/net/interfaces.h"
+#include "lib/process/file_watch.h"
 #include "node/broker/options.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/system_account/system_account.h"

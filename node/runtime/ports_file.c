@@ -1,7 +1,7 @@
 #include "node/runtime/ports_file.h"
 
 #include "lib/base/log.h"
-#include "lib/net/process_files.h"
+#include "lib/process/files.h"
 #include "node/runtime/node.h"
 #include "node/runtime/settings/settings_table.h"
 

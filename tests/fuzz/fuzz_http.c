@@ -2,9 +2,9 @@
  *
  * The first byte chooses the size of the pieces. The rest is the stream. However it is split, the parser must return
  * the same requests and end in the same state. All views must point into the input and stay within the limits. */
-#include "lib/net/http_authorization.h"
-#include "lib/net/http_parse.h"
-#include "lib/net/origin.h"
+#include "lib/net/http/authorization.h"
+#include "lib/net/http/origin.h"
+#include "lib/net/http/parse.h"
 
 #include <assert.h>
 #include <stdlib.h>

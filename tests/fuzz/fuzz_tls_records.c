@@ -2,7 +2,7 @@
  *
  * The first byte chooses the version, the cipher and the side. Then come records: a byte that says whether the record
  * is encrypted as it should be, damaged, or sent as it is; its content type, its length and its content. */
-#include "lib/net/tls_records.h"
+#include "lib/net/tls/records.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #ifndef NATTER_TESTS_SYSTEM_SECURE_H
 #define NATTER_TESTS_SYSTEM_SECURE_H
 
-#include "lib/net/tls_stream.h"
+#include "lib/net/tls/stream.h"
 #include "tests/system/wire.h"
 
 struct secure {

@@ -1,7 +1,7 @@
 /* Clients and routes that fail to authenticate with a node that requires TLS and a login. They must cost little
  * memory, be disconnected in time, and leave one line in the log, however often they try. An authenticated client
  * must not notice. */
-#include "lib/net/tls_records.h"
+#include "lib/net/tls/records.h"
 #include "tests/system/node.h"
 #include "tests/system/secure.h"
 #include "tests/unit/support/tls_keys.h"

@@ -1,5 +1,5 @@
 /* Clients over TLS: libnats, and raw connections with valid and invalid handshakes. */
-#include "lib/net/tls_library.h"
+#include "lib/net/tls/library.h"
 #include "tests/system/tls_node.h"
 #include "tests/unit/support/tls_keys.h"
 

@@ -1,7 +1,7 @@
 /* TLS between natter's streams and the tools of OpenSSL and GnuTLS, in both roles, with each version and cipher. Go,
  * Node.js and libnats are tried elsewhere, as clients and nodes. */
-#include "lib/net/tls_library.h"
-#include "lib/net/tls_stream.h"
+#include "lib/net/tls/library.h"
+#include "lib/net/tls/stream.h"
 #include "tests/system/process.h"
 #include "tests/unit/support/tls_keys.h"
 

@@ -97,8 +97,12 @@ BEGIN {
     login = layer("lib/login", base)
     nats = layer("lib/nats", base)
     net = layer("lib/net", base)
-    layer("lib/websocket", nats " lib/net")
-    settings = layer("lib/settings", net)
+    net = layer("lib/net/tls", net)
+    net = layer("lib/net/channel", net)
+    net = layer("lib/net/http", net)
+    layer("lib/websocket", nats " " net)
+    settings = layer("lib/process", net)
+    settings = layer("lib/settings", settings)
 
     broker = layer("node/auth", nats " lib/login")
     broker = layer("node/broker", broker) # options.h
@@ -111,7 +115,7 @@ BEGIN {
     broker = layer("node/broker/delivery", broker)
     broker = layer("node/broker/system_account", broker)
     broker = layer("node/broker/session", broker)
-    node = layer("node/monitor", broker " lib/net lib/settings")
+    node = layer("node/monitor", broker " " settings)
     node = layer("node/runtime/settings", node)
     node = layer("node/runtime/system", node)
     node = layer("node/runtime/loop", node " lib/websocket")
@@ -121,11 +125,11 @@ BEGIN {
     registry = layer("lookupd/registry/catalog", nats)
     registry = layer("lookupd/registry/members", registry)
     registry = layer("lookupd/registry/gate", registry)
-    api = layer("lookupd/api", registry " lib/net") # lib/net: HTTP requests as plain data
+    api = layer("lookupd/api", registry " " net) # lib/net: HTTP requests as plain data
     access = layer("lookupd/access", api " lib/login")
     visit = layer("lookupd/visit", api)
     page = layer("lookupd/page", net)
-    server = layer("lookupd/server", access " " visit " " page " lib/settings lib/websocket")
+    server = layer("lookupd/server", access " " visit " " page " " settings " lib/websocket")
     layer("lookupd", server)
 
     layer("deploy/bundle", base)
@@ -137,7 +141,7 @@ BEGIN {
 # The runtime reads the configuration. The broker may only use the resulting data.
 function is_plain_data(from, target)
 {
-    return from ~ /^node\/broker(\/|$)/ && target ~ /^lib\/(settings\/seeds|net\/tls_settings)\.h$/
+    return from ~ /^node\/broker(\/|$)/ && target ~ /^lib\/(settings\/seeds|net\/tls\/settings)\.h$/
 }
 
 function check_own_include(line,    target)
@@ -173,7 +177,7 @@ function check_calls(code)
     if (is_test && calls(code, "sleep|usleep"))
         error(FNR, "test-sleeps", "wait for a condition, not for a time")
     # signal_watch.c has the handler of the signals that end a server at once.
-    if (folder ~ /^(lib|node|lookupd)\// && FILENAME != "lib/net/signal_watch.c" && calls(code, "exit|_exit|quick_exit"))
+    if (folder ~ /^(lib|node|lookupd)\// && FILENAME != "lib/process/signal_watch.c" && calls(code, "exit|_exit|quick_exit"))
         error(FNR, "library-exits", "only a main.c may end the program")
 }
 
@@ -206,9 +210,12 @@ function check_function_length(line,    lines)
     }
 }
 
-function check_header_line(line)
+# A module may have its folder's name in front: tls/context.h is tls_context.
+function check_header_line(line,    last_folder)
 {
-    if (FNR == 1 && index(line, "/* " stem ": ") != 1)
+    last_folder = folder
+    sub(/.*\//, "", last_folder)
+    if (FNR == 1 && index(line, "/* " stem ": ") != 1 && index(line, "/* " last_folder "_" stem ": ") != 1)
         error(1, "header-opening", "begin with /* " stem ": what it is, and a blank line before details")
     if (guard == "" && line ~ /^#ifndef /)
         guard = substr(line, 9)

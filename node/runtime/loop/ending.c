@@ -1,7 +1,7 @@
 #include "node/runtime/loop/ending.h"
 
 #include "lib/base/clock.h"
-#include "lib/net/tls_stream.h"
+#include "lib/net/tls/stream.h"
 #include "lib/websocket/websocket.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"

@@ -2,8 +2,8 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
-#include "lib/net/tls_hello.h"
-#include "lib/net/tls_stream.h"
+#include "lib/net/tls/hello.h"
+#include "lib/net/tls/stream.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_auth.h"

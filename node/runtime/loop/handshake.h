@@ -18,7 +18,7 @@
 #ifndef NATTER_NODE_RUNTIME_LOOP_HANDSHAKE_H
 #define NATTER_NODE_RUNTIME_LOOP_HANDSHAKE_H
 
-#include "lib/net/tls_context.h"
+#include "lib/net/tls/context.h"
 #include "node/broker/options.h"
 #include "node/broker/shard/peer.h"
 

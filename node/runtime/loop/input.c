@@ -1,7 +1,7 @@
 #include "node/runtime/loop/input.h"
 
 #include "lib/base/clock.h"
-#include "lib/net/tls_stream.h"
+#include "lib/net/tls/stream.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/runtime/loop/connection.h"

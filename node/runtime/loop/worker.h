@@ -9,7 +9,7 @@
 #ifndef NATTER_NODE_RUNTIME_LOOP_WORKER_H
 #define NATTER_NODE_RUNTIME_LOOP_WORKER_H
 
-#include "lib/net/tls_queue.h"
+#include "lib/net/tls/queue.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/runtime/loop/pressure.h"
 #include "node/runtime/loop/shard_rings.h"

@@ -3,7 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/nats/subject.h"
-#include "lib/net/tls_context.h"
+#include "lib/net/tls/context.h"
 #include "lib/settings/option_field.h"
 #include "lib/settings/settings.h"
 #include "lib/settings/settings_url.h"

@@ -1,7 +1,7 @@
 #include "node/runtime/settings/settings_table.h"
 
 #include "lib/base/clock.h"
-#include "lib/net/health_check.h"
+#include "lib/process/health_check.h"
 #include "lib/settings/shared_options.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/options.h"

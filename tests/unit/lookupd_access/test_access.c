@@ -1,7 +1,7 @@
 /* Logins over HTTP. HASH is of "sesame", with the lowest cost. */
 #include "lookupd/access/access.h"
 
-#include "tests/unit/net/http_client.h"
+#include "tests/unit/net/http/http_client.h"
 
 #include <sched.h>
 #include <sodium.h>

@@ -9,7 +9,7 @@
 #ifndef NATTER_TESTS_UNIT_RUNTIME_RUNNING_NODE_H
 #define NATTER_TESTS_UNIT_RUNTIME_RUNNING_NODE_H
 
-#include "lib/net/tls_stream.h"
+#include "lib/net/tls/stream.h"
 #include "lib/settings/settings.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"

@@ -1,5 +1,5 @@
 #include "lib/base/clock.h"
-#include "lib/net/tls_library.h"
+#include "lib/net/tls/library.h"
 #include "node/auth/auth.h"
 #include "tests/unit/runtime/settings_case.h"
 #include "tests/unit/support/tls_keys.h"

@@ -1,6 +1,6 @@
 /* How settings are read, with a small program made up for this test: a kiln. The tables of the real programs have
  * their own tests. */
-#include "lib/net/file_watch.h"
+#include "lib/process/file_watch.h"
 #include "lib/settings/checks.h"
 #include "lib/settings/command_line.h"
 #include "lib/settings/option_field.h"

@@ -1,0 +1,87 @@
+#include "lib/net/http/authorization.h"
+
+#include <sodium.h>
+#include <strings.h>
+
+/* "user:password", decoded */
+#define PAIR_SIZE ((size_t)2 * HTTP_CREDENTIAL_MAX + 2)
+
+/* Copies <text>. False if it is too long or contains a NUL. */
+static bool copy_text(struct bytes text, char out[HTTP_CREDENTIAL_MAX + 1])
+{
+    if (text.len > HTTP_CREDENTIAL_MAX || (text.len > 0 && memchr(text.data, '\0', text.len)))
+        return false;
+    memcpy(out, text.data, text.len);
+    out[text.len] = '\0';
+    return true;
+}
+
+static enum http_credentials_kind read_token(struct bytes token, struct http_credentials *out)
+{
+    return token.len > 0 && copy_text(token, out->secret) ? HTTP_CREDENTIALS_TOKEN
+                                                          : HTTP_CREDENTIALS_BAD;
+}
+
+static enum http_credentials_kind read_pair(struct bytes pair, struct http_credentials *out)
+{
+    const char *colon = pair.len == 0 ? NULL : memchr(pair.data, ':', pair.len);
+    struct bytes user;
+
+    if (colon == NULL)
+        return HTTP_CREDENTIALS_BAD;
+    user = bytes_of(pair.data, (size_t)(colon - pair.data));
+    pair = bytes_after(pair, user.len + 1);
+    if (pair.len == 0)
+        return read_token(user, out);
+    return copy_text(user, out->user) && copy_text(pair, out->secret) ? HTTP_CREDENTIALS_PASSWORD
+                                                                      : HTTP_CREDENTIALS_BAD;
+}
+
+static enum http_credentials_kind read_basic(struct bytes text, struct http_credentials *out)
+{
+    char pair[PAIR_SIZE];
+    size_t len = 0;
+    enum http_credentials_kind kind = HTTP_CREDENTIALS_BAD;
+
+    if (sodium_base642bin((unsigned char *)pair, sizeof pair, text.data, text.len, NULL, &len, NULL,
+                          sodium_base64_VARIANT_ORIGINAL) == 0)
+        kind = read_pair(bytes_of(pair, len), out);
+    explicit_bzero(pair, sizeof pair);
+    return kind;
+}
+
+/* Removes "scheme " from the front of *text. */
+static bool take_scheme(struct bytes *text, const char *scheme)
+{
+    size_t len = strlen(scheme);
+
+    if (text->len <= len || strncasecmp(text->data, scheme, len) != 0 || text->data[len] != ' ')
+        return false;
+    while (len < text->len && text->data[len] == ' ')
+        len++;
+    *text = bytes_after(*text, len);
+    return true;
+}
+
+static enum http_credentials_kind read_header(struct bytes text, struct http_credentials *out)
+{
+    if (take_scheme(&text, "Basic"))
+        return read_basic(text, out);
+    return take_scheme(&text, "Bearer") ? read_token(text, out) : HTTP_CREDENTIALS_BAD;
+}
+
+void http_authorization_read(const struct http_request *request, struct http_credentials *out)
+{
+    const struct bytes name = bytes_of_str("Authorization");
+
+    *out = (struct http_credentials){.kind = HTTP_CREDENTIALS_NONE};
+    for (size_t i = 0; i < request->header_count; i++) {
+        const struct http_header *header = &request->headers[i];
+
+        if (header->name.len != name.len ||
+            strncasecmp(header->name.data, name.data, name.len) != 0)
+            continue;
+        out->kind = out->kind == HTTP_CREDENTIALS_NONE ? read_header(header->value, out)
+                                                       : HTTP_CREDENTIALS_BAD;
+    }
+}

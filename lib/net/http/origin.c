@@ -1,0 +1,125 @@
+#include "lib/net/http/origin.h"
+
+#include "lib/net/address.h"
+
+#include <strings.h>
+
+struct origin {
+    char scheme[8];
+    struct address address;
+};
+
+static int default_port(const char *scheme)
+{
+    return strcmp(scheme, "https") == 0 || strcmp(scheme, "wss") == 0 ? 443 : 80;
+}
+
+static void to_lower_case(char *text)
+{
+    for (; *text != '\0'; text++) {
+        if (*text >= 'A' && *text <= 'Z')
+            *text = (char)(*text - 'A' + 'a');
+    }
+}
+
+/* "host" or "host:port" */
+static bool parse_host(struct bytes text, int port, struct address *out)
+{
+    struct net_error error;
+
+    if (!address_parse(text, port, out, &error) || out->host[0] == '\0' || out->port <= 0)
+        return false;
+    to_lower_case(out->host);
+    return true;
+}
+
+/* "scheme://host:port", with any path after it. */
+static bool parse_origin(struct bytes url, struct origin *out)
+{
+    const char *mark = url.len == 0 ? NULL : memmem(url.data, url.len, "://", 3);
+    size_t scheme_len = mark == NULL ? 0 : (size_t)(mark - url.data);
+    struct bytes host;
+    const char *path;
+
+    if (scheme_len == 0 || scheme_len >= sizeof out->scheme)
+        return false;
+    memcpy(out->scheme, url.data, scheme_len);
+    out->scheme[scheme_len] = '\0';
+    to_lower_case(out->scheme);
+    host = bytes_after(url, scheme_len + 3);
+    path = host.len == 0 ? NULL : memchr(host.data, '/', host.len);
+    if (path != NULL)
+        host.len = (size_t)(path - host.data);
+    return parse_host(host, default_port(out->scheme), &out->address);
+}
+
+static bool is_same_address(const struct address *a, const struct address *b)
+{
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+static bool is_from_request_host(const struct origin *origin, const struct http_request *request,
+                                 bool is_encrypted)
+{
+    struct address here;
+    struct bytes host;
+
+    return http_request_header(request, "Host", &host) &&
+           parse_host(host, is_encrypted ? 443 : 80, &here) &&
+           is_same_address(&origin->address, &here);
+}
+
+static bool is_listed(const struct origin *origin, const char *list)
+{
+    while (*list != '\0') {
+        size_t len = strcspn(list, " ");
+        struct origin one;
+
+        if (parse_origin(bytes_of(list, len), &one) && strcmp(one.scheme, origin->scheme) == 0 &&
+            is_same_address(&one.address, &origin->address))
+            return true;
+        list += len + (list[len] == ' ');
+    }
+    return false;
+}
+
+bool origin_of(const struct http_request *request, struct bytes *out)
+{
+    return http_request_header(request, "Origin", out) ||
+           http_request_header(request, "Sec-WebSocket-Origin", out);
+}
+
+bool origin_is_allowed(const struct origin_policy *policy, const struct http_request *request)
+{
+    bool has_list = policy->allowed != NULL && policy->allowed[0] != '\0';
+    struct origin origin;
+    struct bytes text;
+
+    if ((!policy->is_same && !has_list) || !origin_of(request, &text))
+        return true;
+    return parse_origin(text, &origin) &&
+           (!policy->is_same || is_from_request_host(&origin, request, policy->is_encrypted)) &&
+           (!has_list || is_listed(&origin, policy->allowed));
+}
+
+bool origin_is_own(const struct http_request *request)
+{
+    struct origin origin;
+    struct bytes text;
+
+    if (http_request_header(request, "Sec-Fetch-Site", &text))
+        return bytes_equal_str(text, "same-origin") || bytes_equal_str(text, "none");
+    if (!http_request_header(request, "Origin", &text))
+        return true;
+    /* A proxy may have removed the encryption, so take the default port from the page's URL. */
+    return parse_origin(text, &origin) &&
+           is_from_request_host(&origin, request, default_port(origin.scheme) == 443);
+}
+
+const char *origin_check(const char *url)
+{
+    struct origin origin;
+
+    return parse_origin(bytes_of_str(url), &origin) ? NULL
+                                                    : "expected a URL such as https://app.example";
+}

@@ -1,0 +1,38 @@
+/* origin: which web pages may open a WebSocket to this server, or change something on it.
+ *
+ * Browsers name the page's origin in the "Origin" header. Requests without it come from other programs, and are
+ * allowed. The rules are those of nats-server: scheme, host and port are compared, ignoring case. A missing port means
+ * the default port of the scheme.
+ *
+ * Threads  Any.
+ * Memory   Allocates nothing. */
+#ifndef NATTER_LIB_NET_HTTP_ORIGIN_H
+#define NATTER_LIB_NET_HTTP_ORIGIN_H
+
+#include "lib/net/http/message.h"
+
+/* If neither of the first two is set, all pages are allowed. */
+struct origin_policy {
+    bool is_same; /* only pages from the host and port in the request's Host header */
+    /* Only pages of these origins, separated by blanks: "https://app.example:8443". NULL or empty: any. */
+    const char *allowed;
+    bool is_encrypted; /* the port uses TLS: a Host header without a port means 443 instead of 80 */
+};
+
+/* The page's origin, as the browser names it. False if there is none. */
+bool origin_of(const struct http_request *request, struct bytes *out);
+
+bool origin_is_allowed(const struct origin_policy *policy, const struct http_request *request);
+
+/* Whether a request comes from a page of this server, or from no web page at all. Check this before you change
+ * anything: browsers let every page send a POST to every server, with the password that the user has entered there
+ * (CSRF).
+ *
+ * The browser says it in Sec-Fetch-Site. Older ones, and all without encryption, only send the page's Origin. Its host
+ * and port must then be those of the Host header. */
+bool origin_is_own(const struct http_request *request);
+
+/* Checks an entry of <allowed>. Returns NULL if it is valid, or what was expected instead. */
+const char *origin_check(const char *url);
+
+#endif

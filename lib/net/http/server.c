@@ -1,0 +1,612 @@
+#include "lib/net/http/server.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/list.h"
+#include "lib/base/log.h"
+#include "lib/net/acceptor.h"
+#include "lib/net/channel/channel.h"
+#include "lib/net/http/parse.h"
+#include "lib/net/http/render.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define REFUSAL_BYTES_MAX 1024
+#define REFUSED_CONNECTIONS_MAX 64 /* that get a 503 at a time; others are just closed */
+
+/* While a connection has more output pending than this, its next request has to wait. */
+#define ANSWERS_HIGH ((size_t)64 << 10)
+#define OUTPUT_MAX (ANSWERS_HIGH + HTTP_ANSWER_BYTES_MAX + HTTP_HEAD_TEXT_MAX)
+#define INPUT_MAX ((size_t)16 << 10) /* read at once; the parser keeps incomplete requests */
+
+/* The program uses the loop for other work too. When a turn has spent this much time on requests, the others wait. */
+#define ANSWERING_NS_A_TURN CLOCK_NS_A_MS
+#define ANSWERING_NS_A_TURN CLOCK_NS_A_MS
+
+struct http_stream {
+    struct http_connection *connection;
+    void (*gone)(void *arg, struct http_stream *stream);
+    void *arg;
+    bool is_chunked;
+};
+
+struct http_wait {
+    struct http_connection *connection;
+    struct http_wait_callbacks callbacks;
+    struct http_request request; /* the parser keeps its texts until it is called again */
+};
+
+struct http_connection {
+    struct http_server *server;
+    struct http_connection *next;
+    struct http_connection **link; /* see list.h */
+    struct http_connection *next_waiting;
+    bool is_waiting; /* in the queue for the next turn */
+    struct channel *channel;
+    struct http_parse *parse;
+    struct http_stream stream;
+    struct http_wait *wait; /* NULL: no answer is postponed */
+    bool is_streaming;
+    bool is_leaving;           /* disconnected to make room for another connection */
+    uint64_t pending_since_ns; /* when output began to wait */
+};
+
+struct http_server {
+    struct acceptor acceptor;
+    struct channels channels;
+    struct tls_context *tls; /* for new connections; NULL: plain text */
+    struct http_server_callbacks callbacks;
+    struct http_limits limits;
+    struct http_connection *connections;
+    struct http_counts counts;
+    uint32_t leaving;                /* connections with is_leaving */
+    struct http_connection *waiting; /* those with a request for the next turn, oldest first */
+    struct http_connection **waiting_end;
+    unsigned turn;     /* the loop's turn that spent_ns belongs to */
+    uint64_t spent_ns; /* time spent on requests in that turn */
+};
+
+struct http_exchange {
+    struct http_connection *connection;
+    const struct http_request *request;
+    struct http_response_format manner;
+    bool is_answered;
+};
+
+/* --- responses ----------------------------------------------------------------------------------*/
+
+static void count_answer(struct http_server *server, int status)
+{
+    assert(status >= 200 && status <= 599);
+    server->counts.answers[status / 100]++;
+}
+
+static void write_head(struct http_connection *connection, const struct http_head *head)
+{
+    struct buffer text;
+
+    buffer_init(&text, HTTP_HEAD_TEXT_MAX);
+    http_render_head(&text, head);
+    if (text.has_failed)
+        channel_abort(connection->channel);
+    else
+        channel_write(connection->channel, buffer_bytes(&text));
+    buffer_fini(&text);
+}
+
+static void write_answer(struct http_connection *connection, const struct http_answer *answer,
+                         const char *connection_option, bool with_body)
+{
+    struct http_head head = {.status = answer->status,
+                             .content_type = answer->content_type,
+                             .allow = answer->allow,
+                             .authenticate = answer->authenticate,
+                             .allow_origin = answer->allow_origin,
+                             .fields = answer->fields,
+                             .connection = connection_option,
+                             .framing = HTTP_BY_LENGTH,
+                             .length = answer->body.len};
+
+    count_answer(connection->server, answer->status);
+    write_head(connection, &head);
+    if (with_body && http_status_has_body(answer->status))
+        channel_write(connection->channel, answer->body);
+}
+
+/* Sends an error with a body written by the program, and closes the connection. */
+static void send_error(struct http_connection *connection, int status, bool with_body)
+{
+    struct http_server *server = connection->server;
+    struct http_answer answer = {.status = status};
+    char body[REFUSAL_BYTES_MAX];
+    size_t len = server->callbacks.refuse(server->callbacks.arg, status, body, sizeof body,
+                                          &answer.content_type);
+
+    assert(len <= sizeof body);
+    log_event(LOG_DEBUG, "http.refused", "ip=%s status=%d", channel_peer(connection->channel)->ip,
+              status);
+    answer.body = bytes_of(body, len);
+    write_answer(connection, &answer, "close", with_body);
+    channel_close(connection->channel);
+}
+
+static size_t pending_bytes(const struct http_server *server)
+{
+    size_t sum = 0;
+
+    for (struct http_connection *at = server->connections; at != NULL; at = at->next)
+        sum += channel_pending(at->channel);
+    return sum;
+}
+
+/* Returns the error status for a response that is too long to keep in memory, or 0. */
+static int check_length(const struct http_server *server, size_t len)
+{
+    if (len > HTTP_ANSWER_BYTES_MAX)
+        return 500;
+    if (len > ANSWERS_HIGH && pending_bytes(server) + len > HTTP_PENDING_BYTES_MAX)
+        return 503;
+    return 0;
+}
+
+void http_exchange_answer(struct http_exchange *exchange, const struct http_answer *answer)
+{
+    struct http_connection *connection = exchange->connection;
+    struct http_response_format manner = exchange->manner;
+    const char *option = !manner.keeps_alive ? "close" : manner.is_old ? "keep-alive" : NULL;
+    int error_status = check_length(connection->server, answer->body.len);
+
+    assert(!exchange->is_answered);
+    exchange->is_answered = true;
+    if (error_status != 0)
+        send_error(connection, error_status, !manner.is_head);
+    else
+        write_answer(connection, answer, option, !manner.is_head);
+}
+
+const char *http_exchange_ip(const struct http_exchange *exchange)
+{
+    return channel_peer(exchange->connection->channel)->ip;
+}
+
+struct http_stream *http_exchange_stream(struct http_exchange *exchange, const char *content_type,
+                                         void (*gone)(void *arg, struct http_stream *stream),
+                                         void *arg)
+{
+    struct http_connection *connection = exchange->connection;
+    struct http_server *server = connection->server;
+    bool is_chunked = !exchange->manner.is_old;
+    struct http_head head = {.status = 200,
+                             .content_type = content_type,
+                             .connection = "close",
+                             .framing = is_chunked ? HTTP_BY_CHUNKS : HTTP_BY_CLOSING};
+
+    assert(!exchange->is_answered);
+    if (server->counts.streams >= server->limits.streams_max)
+        return NULL;
+    exchange->is_answered = true;
+    connection->is_streaming = true;
+    connection->stream = (struct http_stream){
+        .connection = connection, .gone = gone, .arg = arg, .is_chunked = is_chunked};
+    server->counts.streams++;
+    count_answer(server, head.status);
+    write_head(connection, &head);
+    channel_set_output_max(connection->channel, server->limits.stream_pending_max);
+    if (exchange->manner.is_head)
+        channel_close(connection->channel);
+    return &connection->stream;
+}
+
+void http_stream_send(struct http_stream *stream, struct bytes bytes)
+{
+    struct channel *channel = stream->connection->channel;
+    char size[sizeof "0123456789abcdef\r\n"];
+    int len;
+
+    if (bytes.len == 0) /* an empty chunk would end the stream */
+        return;
+    if (!stream->is_chunked) {
+        channel_write(channel, bytes);
+        return;
+    }
+    len = snprintf(size, sizeof size, "%zx\r\n", bytes.len);
+    channel_write(channel, bytes_of(size, (size_t)len));
+    channel_write(channel, bytes);
+    channel_write(channel, bytes_of("\r\n", 2));
+}
+
+void http_stream_end(struct http_stream *stream)
+{
+    struct channel *channel = stream->connection->channel;
+
+    if (stream->is_chunked)
+        channel_write(channel, bytes_of_str("0\r\n\r\n"));
+    channel_close(channel);
+}
+
+size_t http_stream_pending(const struct http_stream *stream)
+{
+    return channel_pending(stream->connection->channel);
+}
+
+/* --- the queue for the next turn ----------------------------------------------------------------*/
+
+static void join_queue(struct http_connection *connection)
+{
+    struct http_server *server = connection->server;
+
+    if (connection->is_waiting)
+        return;
+    connection->is_waiting = true;
+    connection->next_waiting = NULL;
+    *server->waiting_end = connection;
+    server->waiting_end = &connection->next_waiting;
+}
+
+static void leave_queue(struct http_connection *connection)
+{
+    struct http_server *server = connection->server;
+    struct http_connection **at = &server->waiting;
+
+    if (!connection->is_waiting)
+        return;
+    while (*at != connection)
+        at = &(*at)->next_waiting;
+    *at = connection->next_waiting;
+    if (*at == NULL)
+        server->waiting_end = at;
+    connection->is_waiting = false;
+}
+
+/* Whether this connection's request can be answered in this turn. If not, the connection joins the queue. */
+static bool may_answer_now(struct http_connection *connection)
+{
+    struct http_server *server = connection->server;
+    unsigned turn = ev_iteration(server->channels.loop);
+
+    if (server->turn != turn)
+        server->spent_ns = 0;
+    server->turn = turn;
+    while (server->waiting != NULL && channel_is_closing(server->waiting->channel))
+        leave_queue(server->waiting);
+    if (server->spent_ns >= ANSWERING_NS_A_TURN ||
+        (server->waiting != NULL && server->waiting != connection)) {
+        join_queue(connection);
+        return false;
+    }
+    leave_queue(connection);
+    return true;
+}
+
+/* --- requests -----------------------------------------------------------------------------------*/
+
+/* Calls <serve>, which answers or postpones the request. */
+static void call_serve(struct http_connection *connection, const struct http_request *request,
+                       void (*serve)(void *arg, const struct http_request *request,
+                                     struct http_exchange *exchange),
+                       void *arg)
+{
+    struct http_server *server = connection->server;
+    struct http_exchange exchange = {.connection = connection,
+                                     .request = request,
+                                     .manner = http_parse_manner(connection->parse)};
+    uint64_t begun_ns = clock_now_ns();
+
+    if (channel_pending(connection->channel) == 0)
+        connection->pending_since_ns = begun_ns;
+    serve(arg, request, &exchange);
+    server->spent_ns += clock_now_ns() - begun_ns;
+    assert(exchange.is_answered != (connection->wait != NULL));
+    if (connection->is_streaming || connection->wait != NULL)
+        return;
+    if (exchange.manner.keeps_alive)
+        channel_set_deadline(connection->channel, server->limits.idle_seconds);
+    else
+        channel_close(connection->channel);
+}
+
+static void serve_request(struct http_connection *connection, const struct http_request *request)
+{
+    const struct http_server_callbacks *callbacks = &connection->server->callbacks;
+
+    channel_set_deadline(connection->channel, 0);
+    call_serve(connection, request, callbacks->serve, callbacks->arg);
+}
+
+struct http_wait *http_exchange_wait(struct http_exchange *exchange,
+                                     const struct http_wait_callbacks *callbacks)
+{
+    struct http_connection *connection = exchange->connection;
+    struct http_wait *wait = malloc(sizeof *wait);
+
+    assert(!exchange->is_answered && connection->wait == NULL);
+    if (wait == NULL)
+        return NULL;
+    *wait = (struct http_wait){
+        .connection = connection, .callbacks = *callbacks, .request = *exchange->request};
+    connection->wait = wait;
+    channel_pause(connection->channel);
+    return wait;
+}
+
+void http_wait_end(struct http_wait *wait)
+{
+    struct http_connection *connection = wait->connection;
+
+    connection->wait = NULL;
+    channel_resume(connection->channel);
+    call_serve(connection, &wait->request, wait->callbacks.answer, wait->callbacks.arg);
+    free(wait);
+}
+
+/* Parses up to one request from the front of *in. Returns whether it was complete, so that another may follow. */
+static bool read_request(struct http_connection *connection, struct bytes *in)
+{
+    struct http_parse *parse = connection->parse;
+    bool was_amid = http_parse_has_begun(parse);
+    struct http_request request;
+    enum http_parse_result result = http_parse_next(parse, in, &request);
+
+    if (!was_amid && http_parse_has_begun(parse))
+        channel_set_deadline(connection->channel, connection->server->limits.request_seconds);
+    if (result == HTTP_PARSE_EXPECTS)
+        channel_write(connection->channel, bytes_of_str("HTTP/1.1 100 Continue\r\n\r\n"));
+    else if (result == HTTP_PARSE_WHOLE)
+        serve_request(connection, &request);
+    else if (result == HTTP_PARSE_REFUSED)
+        send_error(connection, http_parse_status(parse), !http_parse_manner(parse).is_head);
+    return result == HTTP_PARSE_WHOLE;
+}
+
+/* Whether the connection's next request can be parsed now. */
+static bool accepts_request(const struct http_connection *connection)
+{
+    return !connection->is_streaming && !channel_is_closing(connection->channel) &&
+           channel_pending(connection->channel) <= ANSWERS_HIGH;
+}
+
+/* Answers one request in each turn: a response can take time, and one read can hold many small requests. */
+static size_t on_input(void *arg, struct channel *channel, struct bytes in)
+{
+    struct http_connection *connection = arg;
+    struct bytes rest = in;
+
+    if (accepts_request(connection) &&
+        (!may_answer_now(connection) || read_request(connection, &rest)))
+        channel_yield(channel);
+    /* A stream is the last response: ignore further requests. */
+    return connection->is_streaming ? in.len : in.len - rest.len;
+}
+
+static void on_expired(void *arg, struct channel *channel)
+{
+    struct http_connection *connection = arg;
+
+    if (http_parse_has_begun(connection->parse))
+        send_error(connection, 408, !http_parse_manner(connection->parse).is_head);
+    else if (channel_pending(channel) > 0) /* the client is still reading the response */
+        channel_set_deadline(channel, connection->server->limits.idle_seconds);
+    else
+        channel_close(channel);
+}
+
+/* --- connections --------------------------------------------------------------------------------*/
+
+static void end_stream(struct http_connection *connection)
+{
+    if (!connection->is_streaming)
+        return;
+    connection->is_streaming = false;
+    connection->server->counts.streams--;
+    connection->stream.gone(connection->stream.arg, &connection->stream);
+}
+
+static void drop_wait(struct http_connection *connection)
+{
+    struct http_wait *wait = connection->wait;
+
+    if (wait == NULL)
+        return;
+    connection->wait = NULL;
+    wait->callbacks.gone(wait->callbacks.arg);
+    free(wait);
+}
+
+static void free_connection(struct http_connection *connection)
+{
+    leave_queue(connection);
+    LIST_REMOVE(connection);
+    connection->server->counts.connections--;
+    connection->server->leaving -= connection->is_leaving;
+    http_parse_free(connection->parse);
+    free(connection);
+}
+
+static void on_closed(void *arg, struct channel *channel, enum channel_end end)
+{
+    struct http_connection *connection = arg;
+
+    (void)channel;
+    (void)end;
+    end_stream(connection);
+    drop_wait(connection);
+    free_connection(connection);
+}
+
+static const struct channel_handler channel_handler = {
+    .input = on_input, .closed = on_closed, .expired = on_expired};
+
+static struct http_connection *new_connection(struct http_server *server)
+{
+    struct http_connection *connection = calloc(1, sizeof *connection);
+
+    if (connection == NULL)
+        return NULL;
+    connection->parse = http_parse_new();
+    if (connection->parse == NULL) {
+        free(connection);
+        return NULL;
+    }
+    connection->server = server;
+    connection->pending_since_ns = clock_now_ns();
+    LIST_ADD(&server->connections, connection);
+    server->counts.connections++;
+    return connection;
+}
+
+static uint32_t connections_staying(const struct http_server *server)
+{
+    return server->counts.connections - server->leaving;
+}
+
+/* Whether the client neither reads a response nor waits for one. */
+static bool is_idle(const struct http_connection *connection)
+{
+    return !connection->is_streaming && connection->wait == NULL && !connection->is_waiting &&
+           !channel_is_closing(connection->channel) && channel_pending(connection->channel) == 0;
+}
+
+/* Whether the client had enough time to read its response. */
+static bool is_slow_reader(const struct http_connection *connection, uint64_t now_ns)
+{
+    return !connection->is_streaming && channel_pending(connection->channel) > 0 &&
+           (double)(now_ns - connection->pending_since_ns) >=
+               connection->server->limits.answer_seconds * 1e9;
+}
+
+/* Returns the oldest connection whose answer is postponed, or NULL. */
+static struct http_connection *oldest_with_wait(const struct http_server *server)
+{
+    struct http_connection *oldest = NULL;
+
+    for (struct http_connection *at = server->connections; at != NULL; at = at->next) {
+        if (at->wait != NULL && !at->is_leaving)
+            oldest = at;
+    }
+    return oldest;
+}
+
+/* Disconnects the oldest connection that is idle, or reads its response slowly. Otherwise one client could occupy all
+ * connections and lock out those that monitor the program. For the same reason, a request that waits for its turn, or
+ * for its answer, is no protection if all others are busy, too. */
+static void disconnect_oldest(struct http_server *server)
+{
+    uint64_t now_ns = clock_now_ns();
+    struct http_connection *oldest = NULL;
+
+    for (struct http_connection *at = server->connections; at != NULL; at = at->next) {
+        if (!at->is_leaving && (is_idle(at) || is_slow_reader(at, now_ns)))
+            oldest = at;
+    }
+    for (struct http_connection *at = server->waiting; oldest == NULL && at != NULL;
+         at = at->next_waiting)
+        oldest = at->is_leaving ? NULL : at;
+    if (oldest == NULL)
+        oldest = oldest_with_wait(server);
+    if (oldest == NULL)
+        return;
+    oldest->is_leaving = true;
+    server->leaving++;
+    channel_abort(oldest->channel);
+}
+
+static void on_accepted(void *arg, const struct listener_accepted *accepted)
+{
+    struct http_server *server = arg;
+    uint32_t max = server->limits.connections_max;
+    struct http_connection *connection = NULL;
+
+    if (connections_staying(server) >= max)
+        disconnect_oldest(server);
+    if (connections_staying(server) < max + REFUSED_CONNECTIONS_MAX)
+        connection = new_connection(server);
+    if (connection == NULL) {
+        close(accepted->fd);
+        return;
+    }
+    connection->channel = channel_open(&server->channels, accepted->fd, &accepted->peer,
+                                       &channel_handler, connection);
+    if (connection->channel == NULL) {
+        free_connection(connection);
+        return;
+    }
+    channel_encrypt(connection->channel, server->tls);
+    if (connections_staying(server) > max)
+        send_error(connection, 503, true);
+    else
+        channel_set_deadline(connection->channel, server->limits.idle_seconds);
+}
+
+/* --- the server ---------------------------------------------------------------------------------*/
+
+static const struct http_limits default_limits = {
+    .request_seconds = HTTP_REQUEST_SECONDS,
+    .idle_seconds = HTTP_IDLE_SECONDS,
+    .write_seconds = HTTP_WRITE_SECONDS,
+    .answer_seconds = HTTP_ANSWER_SECONDS,
+    .connections_max = HTTP_CONNECTIONS_MAX,
+    .streams_max = HTTP_STREAMS_MAX,
+    .stream_pending_max = HTTP_STREAM_PENDING_MAX,
+};
+
+struct http_server *http_server_open(struct ev_loop *loop, const char *host, int port,
+                                     const struct http_server_callbacks *callbacks,
+                                     struct net_error *error)
+{
+    struct http_server *server = calloc(1, sizeof *server);
+    struct channel_limits limits = {.input_max = INPUT_MAX,
+                                    .output_max = OUTPUT_MAX,
+                                    .output_high = ANSWERS_HIGH,
+                                    .close_seconds = HTTP_CLOSE_SECONDS};
+
+    if (server == NULL) {
+        net_error_set(error, "out of memory");
+        return NULL;
+    }
+    if (!acceptor_listen(&server->acceptor, loop, host, port, error)) {
+        free(server);
+        return NULL;
+    }
+    server->waiting_end = &server->waiting;
+    server->callbacks = *callbacks;
+    server->limits = callbacks->limits != NULL ? *callbacks->limits : default_limits;
+    limits.write_seconds = server->limits.write_seconds;
+    channels_init(&server->channels, loop, &limits);
+    acceptor_serve(&server->acceptor, on_accepted, server);
+    return server;
+}
+
+void http_server_close(struct http_server *server)
+{
+    if (server == NULL)
+        return;
+    acceptor_close(&server->acceptor);
+    for (struct http_connection *at = server->connections; at != NULL; at = at->next) {
+        end_stream(at);
+        drop_wait(at);
+    }
+    channels_fini(&server->channels);
+    for (struct http_connection *at = server->connections, *next; at != NULL; at = next) {
+        next = at->next;
+        free_connection(at);
+    }
+    tls_context_unref(server->tls);
+    free(server);
+}
+
+void http_server_encrypt(struct http_server *server, struct tls_context *context)
+{
+    tls_context_replace(&server->tls, context);
+}
+
+unsigned http_server_port(const struct http_server *server)
+{
+    return listener_port(server->acceptor.listener);
+}
+
+struct http_counts http_server_counts(const struct http_server *server)
+{
+    return server->counts;
+}

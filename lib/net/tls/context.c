@@ -1,0 +1,552 @@
+#include "lib/net/tls/context.h"
+
+#include "lib/base/bytes.h"
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/base/system_file.h"
+#include "lib/base/token_bucket.h"
+#include "lib/net/tls/choice.h"
+#include "lib/net/tls/handshake.h"
+#include "lib/net/tls/libcrypto.h"
+#include "lib/net/tls/library.h"
+#include "lib/net/tls/seal.h"
+#include "lib/net/tls/signature.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <mbedtls/error.h>
+#include <mbedtls/oid.h>
+#include <mbedtls/ssl_ticket.h>
+#include <sodium.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#define TICKET_SECONDS (24u * 3600)
+
+struct tls_context {
+    mbedtls_ssl_config config;
+    mbedtls_x509_crt chain; /* its own certificate, and those that signed it */
+    mbedtls_x509_crt roots; /* to verify the peer's */
+    mbedtls_pk_context key;
+    struct tls_signer signer; /* for <key> */
+    mbedtls_ssl_ticket_context tickets;
+    int suites[TLS_SUITES_MAX + 1];
+    library_curve curves[TLS_CURVES_MAX + 1];
+    char *pins;    /* NULL: any key is accepted */
+    bool can_sign; /* keyUsage of its own certificate */
+    struct token_bucket handshakes;
+    enum tls_side side;
+    bool is_mutual;
+    double seconds;                                 /* the time limit for a handshake */
+    unsigned char digest[crypto_generichash_BYTES]; /* of the settings and certificates */
+    atomic_uint refs;
+};
+
+static bool is_given(const char *file)
+{
+    return file != NULL && file[0] != '\0';
+}
+
+/* --- files ----------------------------------------------------------------------------------- */
+
+/* A server reads these files several times, while it runs. A pipe could make it wait forever. */
+static bool check_readable(const char *what, const char *file, struct net_error *error)
+{
+    struct stat st;
+
+    if (access(file, R_OK) == 0 && stat(file, &st) == 0) {
+        if (S_ISFIFO(st.st_mode)) {
+            net_error_set(error, "cannot read the %s %s: it is a pipe", what, file);
+            return false;
+        }
+        if (!S_ISDIR(st.st_mode))
+            return true;
+        errno = EISDIR;
+    }
+    net_error_set(error, "cannot read the %s %s: %s", what, file, strerror(errno));
+    return false;
+}
+
+/* An error code of mbedTLS is the sum of a high-level and a low-level code. */
+static bool is_unsupported_algorithm(int failure)
+{
+    int above = -(-failure & 0xff80);
+
+    return above == MBEDTLS_ERR_PK_UNKNOWN_PK_ALG || above == MBEDTLS_ERR_PK_UNKNOWN_NAMED_CURVE ||
+           above == MBEDTLS_ERR_PK_FEATURE_UNAVAILABLE;
+}
+
+/* A certificate in place of a key, or a key in place of a certificate. */
+static bool is_wrong_content(int failure)
+{
+    return failure == MBEDTLS_ERR_X509_INVALID_FORMAT ||
+           failure == MBEDTLS_ERR_PK_KEY_INVALID_FORMAT;
+}
+
+static void explain_file_error(const char *what, const char *file, int failure,
+                               struct net_error *error)
+{
+    char reason[128];
+
+    if (failure == MBEDTLS_ERR_PK_PASSWORD_REQUIRED) {
+        net_error_set(error, "the %s %s is encrypted: remove its password", what, file);
+    } else if (is_unsupported_algorithm(failure)) {
+        net_error_set(
+            error,
+            "the %s %s uses an unsupported algorithm: use RSA, or ECDSA with P-256, P-384 or "
+            "P-521 (Ed25519 is not supported)",
+            what, file);
+    } else if (is_wrong_content(failure)) {
+        net_error_set(error, "the %s %s cannot be used: the file contains something else", what,
+                      file);
+    } else {
+        mbedtls_strerror(failure, reason, sizeof reason);
+        net_error_set(error, "the %s %s cannot be used: %s", what, file, reason);
+    }
+}
+
+/* Up to <skipped_max> certificates can be of kinds that the library does not support. */
+static bool read_certificates(mbedtls_x509_crt *out, const char *what, const char *file,
+                              int skipped_max, struct net_error *error)
+{
+    int failure;
+
+    if (!check_readable(what, file, error))
+        return false;
+    failure = mbedtls_x509_crt_parse_file(out, file);
+    if (failure > skipped_max) {
+        net_error_set(error,
+                      "%d of the certificates in the %s %s cannot be read: they are damaged, or "
+                      "use an unsupported algorithm such as Ed25519",
+                      failure, what, file);
+        return false;
+    }
+    if (failure < 0)
+        explain_file_error(what, file, failure, error);
+    return failure >= 0;
+}
+
+static bool read_key(struct tls_context *context, const struct tls_settings *settings,
+                     struct net_error *error)
+{
+    const char *file = settings->key_file;
+    int failure;
+
+    if (!is_given(file)) {
+        net_error_set(error, "the certificate %s has no key: name its key file",
+                      settings->cert_file);
+        return false;
+    }
+    if (!check_readable("key", file, error))
+        return false;
+    failure = library_read_key(&context->key, file);
+    if (failure != 0) {
+        explain_file_error("key", file, failure, error);
+        return false;
+    }
+    if (!library_is_pair(&context->chain.pk, &context->key)) {
+        net_error_set(error, "the key %s does not match the certificate %s", file,
+                      settings->cert_file);
+        return false;
+    }
+    return true;
+}
+
+static bool has_purpose(const mbedtls_x509_crt *certificate, const char *oid)
+{
+    return mbedtls_x509_crt_check_extended_key_usage(certificate, oid, strlen(oid)) == 0;
+}
+
+/* nats-server ignores keyUsage, of its own certificate and of others. Many for RSA have only keyEncipherment. */
+static void ignore_key_usage(mbedtls_x509_crt *certificate)
+{
+    certificate->ext_types &= ~MBEDTLS_X509_EXT_KEY_USAGE;
+}
+
+/* Servers: whether a handshake can succeed with this certificate. */
+static bool check_usable(const struct tls_context *context, const char *file,
+                         struct net_error *error)
+{
+    bool is_rsa = mbedtls_pk_can_do(&context->key, MBEDTLS_PK_RSA);
+
+    if (!has_purpose(&context->chain, MBEDTLS_OID_SERVER_AUTH)) {
+        net_error_set(
+            error, "the certificate %s is not for servers: its extendedKeyUsage lacks serverAuth",
+            file);
+        return false;
+    }
+    if (!tls_suites_fit_key(context->suites, is_rsa)) {
+        net_error_set(error,
+                      "cipher_suites: none of them fits the certificate %s, which has an %s key",
+                      file, is_rsa ? "RSA" : "ECDSA");
+        return false;
+    }
+    return true;
+}
+
+static bool read_own_certificate(struct tls_context *context, const struct tls_settings *settings,
+                                 struct net_error *error)
+{
+    int failure;
+
+    if (!is_given(settings->cert_file)) {
+        if (context->side == TLS_CLIENT && !is_given(settings->key_file))
+            return true;
+        net_error_set(error, "there is no certificate: name a certificate file and its key file");
+        return false;
+    }
+    if (!read_certificates(&context->chain, "certificate", settings->cert_file, 0, error) ||
+        !read_key(context, settings, error))
+        return false;
+    if (context->side == TLS_SERVER && !check_usable(context, settings->cert_file, error))
+        return false;
+    context->can_sign =
+        mbedtls_x509_crt_check_key_usage(&context->chain, MBEDTLS_X509_KU_DIGITAL_SIGNATURE) == 0;
+    ignore_key_usage(&context->chain);
+    tls_signer_init(&context->signer, &context->key);
+    failure = mbedtls_ssl_conf_own_cert(&context->config, &context->chain, &context->key);
+    if (failure != 0)
+        explain_file_error("certificate", settings->cert_file, failure, error);
+    return failure == 0;
+}
+
+static bool verifies_peer(const struct tls_context *context, const struct tls_settings *settings)
+{
+    return context->side == TLS_SERVER ? settings->verify : !settings->insecure;
+}
+
+/* Reads the CA certificates. Those of the system are too many to send their names to each client. */
+static bool read_roots(struct tls_context *context, const struct tls_settings *settings,
+                       struct net_error *error)
+{
+    bool is_system = !is_given(settings->ca_file);
+    const char *file = is_system ? system_file_ca_certificates() : settings->ca_file;
+
+    if (!verifies_peer(context, settings) && is_system)
+        return true;
+    if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error))
+        return false;
+    mbedtls_ssl_conf_ca_chain(&context->config, &context->roots, NULL);
+    if (is_system)
+        mbedtls_ssl_conf_cert_req_ca_list(&context->config, MBEDTLS_SSL_CERT_REQ_CA_LIST_DISABLED);
+    return true;
+}
+
+/* --- rules ----------------------------------------------------------------------------------- */
+
+static const char *text_or_empty(const char *text)
+{
+    return text == NULL ? "" : text;
+}
+
+/* The names were checked when the options were read. mbedTLS may still refuse some, depending on its version. */
+static bool choose_ciphers(struct tls_context *context, const struct tls_settings *settings,
+                           struct tls_versions versions, struct net_error *error)
+{
+    int curves[TLS_CURVES_MAX + 1] = {0};
+
+    if (!tls_choose_suites(text_or_empty(settings->cipher_suites), versions, context->suites)) {
+        net_error_set(error, "cipher_suites: none of them belongs to TLS 1.2, and this port has "
+                             "only that version (" MBEDTLS_VERSION_STRING_FULL ")");
+        return false;
+    }
+    tls_choose_curves(text_or_empty(settings->curve_preferences), curves);
+    for (size_t i = 0; i < sizeof curves / sizeof curves[0]; i++)
+        context->curves[i] = (library_curve)curves[i];
+    mbedtls_ssl_conf_ciphersuites(&context->config, context->suites);
+    library_set_curves(&context->config, context->curves);
+    return true;
+}
+
+static struct tls_versions choose_versions(const struct tls_settings *settings)
+{
+    return (struct tls_versions){.has_1_2 = settings->min_version != TLS_1_3,
+                                 .has_1_3 = LIBRARY_HAS_TLS_1_3};
+}
+
+static bool set_versions(struct tls_context *context, struct tls_versions versions,
+                         struct net_error *error)
+{
+    if (!versions.has_1_2 && !versions.has_1_3) {
+        net_error_set(
+            error,
+            "min_version 1.3 is not available: natter is built with " MBEDTLS_VERSION_STRING_FULL
+            ", which supports TLS 1.2 at most");
+        return false;
+    }
+    library_set_versions(&context->config, versions.has_1_2, versions.has_1_3);
+    return true;
+}
+
+/* Called for each certificate of the peer's chain; its own has depth 0. */
+static int check_peer(void *arg, mbedtls_x509_crt *certificate, int depth, uint32_t *doubts)
+{
+    const struct tls_context *context = arg;
+    unsigned char digest[crypto_hash_sha256_BYTES];
+
+    (void)doubts;
+    if (depth > 0)
+        return 0;
+    ignore_key_usage(certificate);
+    crypto_hash_sha256(digest, certificate->pk_raw.p, certificate->pk_raw.len);
+    return context->pins == NULL || tls_is_pinned(context->pins, digest) ? 0 : TLS_NOT_PINNED;
+}
+
+static bool choose_pins(struct tls_context *context, const struct tls_settings *settings,
+                        struct net_error *error)
+{
+    if (!is_given(settings->pinned_certs))
+        return true;
+    if (context->side == TLS_SERVER && !settings->verify) {
+        net_error_set(error, "pinned_certs needs client certificates: set verify");
+        return false;
+    }
+    context->pins = bytes_dup(bytes_of_str(settings->pinned_certs));
+    if (context->pins == NULL) {
+        net_error_set(error, "cannot set up TLS: out of memory");
+        return false;
+    }
+    return true;
+}
+
+/* A TLS 1.3 ticket does not contain the client's certificate, which other modules need. So clients that must show one
+ * do a full handshake each time. */
+static int choose_tickets(struct tls_context *context, const struct tls_settings *settings)
+{
+    int failure = mbedtls_ssl_ticket_setup(&context->tickets, library_random, NULL,
+                                           MBEDTLS_CIPHER_AES_256_GCM, TICKET_SECONDS);
+    if (settings->verify)
+        library_disable_1_3_tickets(&context->config);
+    if (failure == 0)
+        mbedtls_ssl_conf_session_tickets_cb(&context->config, mbedtls_ssl_ticket_write,
+                                            mbedtls_ssl_ticket_parse, &context->tickets);
+    return failure;
+}
+
+/* Whether the peer needs a valid certificate, or any certificate (to check its pin), or none. */
+static int auth_mode(const struct tls_context *context, const struct tls_settings *settings)
+{
+    if (verifies_peer(context, settings))
+        return MBEDTLS_SSL_VERIFY_REQUIRED;
+    return is_given(settings->pinned_certs) ? MBEDTLS_SSL_VERIFY_OPTIONAL : MBEDTLS_SSL_VERIFY_NONE;
+}
+
+static bool set_rules(struct tls_context *context, const struct tls_settings *settings,
+                      struct net_error *error)
+{
+    struct tls_versions versions = choose_versions(settings);
+    mbedtls_ssl_config *config = &context->config;
+    int failure = mbedtls_ssl_config_defaults(
+        config, context->side == TLS_SERVER ? MBEDTLS_SSL_IS_SERVER : MBEDTLS_SSL_IS_CLIENT,
+        MBEDTLS_SSL_TRANSPORT_STREAM, MBEDTLS_SSL_PRESET_DEFAULT);
+
+    if (libcrypto_load() != NULL) {
+        net_error_set(error, "%s", libcrypto_load());
+        return false;
+    }
+    mbedtls_ssl_conf_rng(config, tls_signer_random, &context->signer);
+    tls_handshake_export_keys(config);
+    if (failure == 0 && context->side == TLS_SERVER)
+        failure = choose_tickets(context, settings);
+    if (failure != 0 || !library_init() || !tls_seal_init()) {
+        net_error_set(error, "cannot set up TLS: out of memory");
+        return false;
+    }
+    mbedtls_ssl_conf_authmode(config, auth_mode(context, settings));
+    mbedtls_ssl_conf_verify(config, check_peer, context);
+    mbedtls_ssl_conf_renegotiation(config, MBEDTLS_SSL_RENEGOTIATION_DISABLED);
+    return set_versions(context, versions, error) &&
+           choose_ciphers(context, settings, versions, error) &&
+           choose_pins(context, settings, error);
+}
+
+/* --- a digest to notice changes -------------------------------------------------------------- */
+
+static void hash_text(crypto_generichash_state *digest, const char *text)
+{
+    text = text_or_empty(text);
+    crypto_generichash_update(digest, (const unsigned char *)text, strlen(text) + 1);
+}
+
+static void hash_certificates(crypto_generichash_state *digest, const mbedtls_x509_crt *first)
+{
+    for (const mbedtls_x509_crt *at = first; at != NULL && at->version != 0; at = at->next)
+        crypto_generichash_update(digest, at->raw.p, at->raw.len);
+    hash_text(digest, "the end"); /* separates the lists */
+}
+
+/* Leaves out the key: it matches the certificate, which is included. */
+static void compute_digest(struct tls_context *context, const struct tls_settings *settings)
+{
+    const int64_t numbers[] = {context->side,        settings->verify,
+                               settings->insecure,   settings->min_version,
+                               settings->timeout_ns, settings->connection_rate_limit};
+    crypto_generichash_state digest;
+
+    crypto_generichash_init(&digest, NULL, 0, sizeof context->digest);
+    crypto_generichash_update(&digest, (const unsigned char *)numbers, sizeof numbers);
+    hash_text(&digest, settings->cipher_suites);
+    hash_text(&digest, settings->curve_preferences);
+    hash_text(&digest, settings->pinned_certs);
+    hash_certificates(&digest, &context->chain);
+    hash_certificates(&digest, &context->roots);
+    crypto_generichash_final(&digest, context->digest, sizeof context->digest);
+}
+
+static bool has_same_digest(const struct tls_context *a, const struct tls_context *b)
+{
+    return a != NULL && b != NULL && memcmp(a->digest, b->digest, sizeof a->digest) == 0;
+}
+
+/* --- beginning and end ----------------------------------------------------------------------- */
+
+static void init_context(struct tls_context *context, enum tls_side side)
+{
+    mbedtls_ssl_config_init(&context->config);
+    mbedtls_x509_crt_init(&context->chain);
+    mbedtls_x509_crt_init(&context->roots);
+    mbedtls_pk_init(&context->key);
+    mbedtls_ssl_ticket_init(&context->tickets);
+    context->side = side;
+    atomic_init(&context->refs, 1);
+}
+
+struct tls_context *tls_context_new(enum tls_side side, const struct tls_settings *settings,
+                                    struct net_error *error)
+{
+    struct tls_context *context = calloc(1, sizeof *context);
+
+    if (context == NULL) {
+        net_error_set(error, "cannot set up TLS: out of memory");
+        return NULL;
+    }
+    init_context(context, side);
+    context->is_mutual = settings->verify;
+    context->seconds = (double)settings->timeout_ns / 1e9;
+    token_bucket_init(&context->handshakes, (uint64_t)settings->connection_rate_limit, 0);
+    if (set_rules(context, settings, error) && read_own_certificate(context, settings, error) &&
+        read_roots(context, settings, error)) {
+        compute_digest(context, settings);
+        return context;
+    }
+    tls_context_unref(context);
+    return NULL;
+}
+
+struct tls_context *tls_context_ref(struct tls_context *context)
+{
+    atomic_fetch_add_explicit(&context->refs, 1, memory_order_relaxed);
+    return context;
+}
+
+void tls_context_unref(struct tls_context *context)
+{
+    if (context == NULL || atomic_fetch_sub_explicit(&context->refs, 1, memory_order_acq_rel) > 1)
+        return;
+    mbedtls_ssl_config_free(&context->config);
+    mbedtls_ssl_ticket_free(&context->tickets);
+    mbedtls_x509_crt_free(&context->chain);
+    mbedtls_x509_crt_free(&context->roots);
+    tls_signer_fini(&context->signer);
+    mbedtls_pk_free(&context->key);
+    free(context->pins);
+    free(context);
+}
+
+void tls_context_replace(struct tls_context **slot, struct tls_context *context)
+{
+    struct tls_context *before = *slot;
+
+    *slot = context == NULL ? NULL : tls_context_ref(context);
+    tls_context_unref(before);
+}
+
+bool tls_context_load(struct tls_context **slot, enum tls_side side,
+                      const struct tls_settings *settings, const char *label)
+{
+    struct tls_context *fresh = NULL;
+    struct net_error error;
+
+    if (tls_is_configured(settings)) {
+        fresh = tls_context_new(side, settings, &error);
+        if (fresh == NULL) {
+            log_event(LOG_ERROR, "tls.failed", "for=%s reason=\"%s\"", label, error.text);
+            return false;
+        }
+        log_event(LOG_INFO, "tls.loaded", "for=%s certificate=\"%s\" verify=%s", label,
+                  settings->cert_file, settings->verify ? "yes" : "no");
+    }
+    if (!has_same_digest(*slot, fresh))
+        tls_context_replace(slot, fresh);
+    tls_context_unref(fresh);
+    return true;
+}
+
+double tls_context_seconds(const struct tls_context *context)
+{
+    return context->seconds;
+}
+
+bool tls_context_is_mutual(const struct tls_context *context)
+{
+    return context->is_mutual;
+}
+
+bool tls_context_admit(struct tls_context *context)
+{
+    if (token_bucket_take(&context->handshakes, clock_now_ns(), 1) == 0)
+        return true;
+    log_ratelimited(LOG_WARN, "tls.throttled", "connection_rate_limit=%llu",
+                    (unsigned long long)context->handshakes.rate);
+    return false;
+}
+
+static uint64_t seconds_since_1970(const mbedtls_x509_time *time)
+{
+    struct tm fields = {.tm_year = time->year - 1900,
+                        .tm_mon = time->mon - 1,
+                        .tm_mday = time->day,
+                        .tm_hour = time->hour,
+                        .tm_min = time->min,
+                        .tm_sec = time->sec};
+    time_t seconds = timegm(&fields);
+
+    return seconds < 0 ? 0 : (uint64_t)seconds;
+}
+
+uint64_t tls_context_expires(const struct tls_context *context)
+{
+    uint64_t first = 0;
+
+    for (const mbedtls_x509_crt *at = &context->chain; at != NULL && at->version != 0;
+         at = at->next) {
+        uint64_t end = seconds_since_1970(&at->valid_to);
+
+        first = first == 0 || end < first ? end : first;
+    }
+    return first;
+}
+
+bool tls_context_can_sign(const struct tls_context *context)
+{
+    return context->can_sign;
+}
+
+bool tls_context_can_dial(const struct tls_context *context)
+{
+    return has_purpose(&context->chain, MBEDTLS_OID_CLIENT_AUTH);
+}
+
+const struct mbedtls_ssl_config *tls_context_config(const struct tls_context *context)
+{
+    return &context->config;
+}
+
+enum tls_side tls_context_side(const struct tls_context *context)
+{
+    return context->side;
+}

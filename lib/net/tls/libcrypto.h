@@ -1,0 +1,72 @@
+/* libcrypto: functions of OpenSSL's library, which is loaded with the first TLS configuration.
+ *
+ * Linked as usual, it would take 1.5 MB of memory, even without TLS. So it is opened at run time, and called by
+ * pointers:
+ *
+ *     libcrypto.ERR_clear_error();
+ *
+ * Static programs (NATTER_STATIC) cannot open libraries. They contain it.
+ *
+ * Threads  Any. */
+#ifndef NATTER_LIB_NET_TLS_LIBCRYPTO_H
+#define NATTER_LIB_NET_TLS_LIBCRYPTO_H
+
+#include <openssl/crypto.h>
+#include <openssl/ec.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/rsa.h>
+
+/* Add functions that you need here. */
+#define LIBCRYPTO_FUNCTIONS(X)                                                                     \
+    X(BN_bin2bn)                                                                                   \
+    X(BN_clear_free)                                                                               \
+    X(BN_secure_new)                                                                               \
+    X(BN_set_flags)                                                                                \
+    X(EC_GROUP_new_by_curve_name)                                                                  \
+    X(EC_POINT_clear_free)                                                                         \
+    X(EC_POINT_mul)                                                                                \
+    X(EC_POINT_new)                                                                                \
+    X(EC_POINT_oct2point)                                                                          \
+    X(EC_POINT_point2oct)                                                                          \
+    X(ERR_clear_error)                                                                             \
+    X(EVP_CIPHER_CTX_ctrl)                                                                         \
+    X(EVP_CIPHER_CTX_free)                                                                         \
+    X(EVP_CIPHER_CTX_new)                                                                          \
+    X(EVP_CIPHER_fetch)                                                                            \
+    X(EVP_CipherFinal_ex)                                                                          \
+    X(EVP_CipherInit_ex2)                                                                          \
+    X(EVP_CipherUpdate)                                                                            \
+    X(EVP_PKEY_CTX_free)                                                                           \
+    X(EVP_PKEY_CTX_new)                                                                            \
+    X(EVP_PKEY_CTX_new_from_name)                                                                  \
+    X(EVP_PKEY_CTX_set_rsa_padding)                                                                \
+    X(EVP_PKEY_CTX_set_rsa_pss_saltlen)                                                            \
+    X(EVP_PKEY_CTX_set_signature_md)                                                               \
+    X(EVP_PKEY_free)                                                                               \
+    X(EVP_PKEY_fromdata)                                                                           \
+    X(EVP_PKEY_fromdata_init)                                                                      \
+    X(EVP_PKEY_get_base_id)                                                                        \
+    X(EVP_PKEY_sign)                                                                               \
+    X(EVP_PKEY_sign_init)                                                                          \
+    X(EVP_PKEY_verify)                                                                             \
+    X(EVP_PKEY_verify_init)                                                                        \
+    X(EVP_sha256)                                                                                  \
+    X(EVP_sha384)                                                                                  \
+    X(EVP_sha512)                                                                                  \
+    X(OPENSSL_init_crypto)                                                                         \
+    X(OSSL_PARAM_construct_end)                                                                    \
+    X(OSSL_PARAM_construct_octet_string)                                                           \
+    X(OSSL_PARAM_construct_utf8_string)                                                            \
+    X(OpenSSL_version)                                                                             \
+    X(d2i_AutoPrivateKey)
+
+#define LIBCRYPTO_POINTER(function) __typeof__(function) *function;
+extern struct libcrypto {
+    LIBCRYPTO_FUNCTIONS(LIBCRYPTO_POINTER)
+} libcrypto;
+
+/* Call this before anything else. Returns NULL, or the reason why the library cannot be used. */
+const char *libcrypto_load(void);
+
+#endif

@@ -1,0 +1,71 @@
+/* tls_stream: TLS as a transport of a stream.
+ *
+ *     tls_stream_begin(&stream, context, NULL);     the next bytes belong to the handshake
+ *     tls_stream_handshake(&stream);                repeat until it returns 0
+ *     stream_read(), stream_write(), ...            as with plain TCP
+ *
+ * Reading and writing continue the handshake too, and return STREAM_AGAIN until it is done; meanwhile also watch for
+ * writability if stream_wants_write() says so. Writes are collected into records of 16 KiB, so many small messages are
+ * encrypted at once. A closed connection is STREAM_CLOSED, with or without close_notify. A protocol violation is
+ * STREAM_FAILED, and so is every later call.
+ *
+ * stream_shutdown_write() sends close_notify. stream_close() sends it only in reply to the peer's, so that the peer can
+ * tell a complete stream from one that was cut off.
+ *
+ * Ownership  The stream owns the TLS state, which holds a reference to its context, until stream_close().
+ * Threads    One at a time, as for the stream.
+ * Memory     400 bytes for an idle connection, and 40 KiB during the handshake. A busy one keeps the parts of records
+ *            that have not arrived, or that the socket has not accepted: up to 17 and 145 KiB. */
+#ifndef NATTER_LIB_NET_TLS_STREAM_H
+#define NATTER_LIB_NET_TLS_STREAM_H
+
+#include "lib/base/bytes.h"
+#include "lib/net/stream.h"
+#include "lib/net/tls/context.h"
+
+/* The first byte of a TLS handshake. No NATS operation starts with it. */
+#define TLS_FIRST_BYTE 0x16
+
+/* The time between the last message to a client and close_notify. Go clients lose a message that they read together
+ * with close_notify, and that message is the reason for closing. */
+#define TLS_END_DELAY_MS 100
+
+/* Switches <stream> from plain TCP to TLS. A client passes the server's host name or IP address, which the server's
+ * certificate must contain; NULL accepts any name. Returns false if out of memory; then the stream is unchanged. */
+bool tls_stream_begin(struct stream *stream, struct tls_context *context, const char *server_name);
+
+/* For a client that named a server: also accept a certificate that contains the IP address <ip> instead of that name.
+ * Call it before the handshake. Does nothing if <ip> is not an IP address. */
+void tls_stream_accept_address(struct stream *stream, const char *ip);
+
+/* The same for another host name. Returns false if out of memory. */
+bool tls_stream_accept_name(struct stream *stream, const char *name);
+
+/* Continues the handshake. Returns 0 when it is done, or one of the results of stream.h. */
+ssize_t tls_stream_handshake(struct stream *stream);
+
+/* For servers: waits for a client's handshake, then performs it. The stream stays plain TCP until the handshake begins,
+ * so silent clients cost no memory. Returns
+ *   0              the handshake is done
+ *   STREAM_AGAIN   call again when the socket is ready
+ *   STREAM_CLOSED  the client closed without sending anything
+ *   STREAM_FAILED  anything else; <reason> says why, without a full stop */
+#define TLS_REASON_SIZE 256
+ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context,
+                          char reason[TLS_REASON_SIZE]);
+
+/* Writes why the stream ended, without a full stop. Call it after STREAM_CLOSED or STREAM_FAILED. */
+void tls_stream_explain(const struct stream *stream, char *out, size_t size);
+
+/* The peer's certificate in DER, after the handshake; empty if there is none. Valid until the stream is read, written
+ * or closed: ask for it before. */
+struct bytes tls_stream_certificate(const struct stream *stream);
+
+/* Whether the key of the peer's certificate is in <pins>, a list as in tls/settings.h. */
+bool tls_stream_is_pinned(const struct stream *stream, const char *pins);
+
+/* The names of the protocol version and cipher suite in use, after the handshake. */
+const char *tls_stream_version(const struct stream *stream);
+const char *tls_stream_suite(const struct stream *stream);
+
+#endif

@@ -1,0 +1,150 @@
+#include "lib/process/files.h"
+
+#include "lib/base/buffer.h"
+#include "lib/base/log.h"
+#include "lib/net/interfaces.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define URL_BYTES_MAX (ADDRESS_URL_SIZE + 64) /* of a URL in the ports file, with scheme and name */
+#define PORTS_BYTES_MAX (PROCESS_PORTS_MAX * INTERFACES_MAX * URL_BYTES_MAX)
+
+static bool is_set(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+/* Like nats-server, names the file after argv[0]. Test tools wait for "nats-server_<pid>.ports". */
+static void format_ports_path(const struct process_files *files, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/%s_%d.ports", files->ports_dir, program_invocation_short_name,
+             (int)getpid());
+}
+
+static bool log_write_failure(const char *path, int error_number)
+{
+    log_event(LOG_ERROR, "file.failed", "reason=\"cannot write %s: %s\"", path,
+              strerror(error_number));
+    return false;
+}
+
+static bool write_file(const char *path, struct bytes text)
+{
+    FILE *file = fopen(path, "we");
+    bool is_written = file != NULL && fwrite(text.data, 1, text.len, file) == text.len;
+
+    if (file != NULL && fclose(file) != 0)
+        is_written = false;
+    return is_written || log_write_failure(path, errno);
+}
+
+static bool write_pid(const struct process_files *files)
+{
+    char text[32];
+
+    snprintf(text, sizeof text, "%d", (int)getpid());
+    return write_file(files->pid_file, bytes_of_str(text));
+}
+
+/* Lists the addresses of a server that listens on every address. For any other <host> the list is empty. */
+static void list_addresses(const char *host, struct interfaces *out)
+{
+    bool is_ipv4 = strcmp(host, "0.0.0.0") == 0;
+    struct net_error error;
+
+    out->count = 0;
+    if (is_ipv4 || host[0] == '\0' || strcmp(host, "::") == 0)
+        interfaces_list_with_loopback(is_ipv4 ? AF_INET : AF_UNSPEC, out, &error);
+}
+
+static void append_url(struct buffer *out, const struct process_port *port, const char *host)
+{
+    char url[ADDRESS_URL_SIZE];
+
+    address_to_url(host, port->port, url);
+    buffer_printf(out, "\"%s://%s\"", port->scheme, url);
+}
+
+static void append_port(struct buffer *out, const struct process_port *port)
+{
+    struct interfaces hosts;
+
+    list_addresses(port->host, &hosts);
+    buffer_printf(out, "\"%s\":[", port->name);
+    if (hosts.count == 0)
+        append_url(out, port, port->host);
+    for (size_t i = 0; i < hosts.count; i++) {
+        buffer_put_str(out, i > 0 ? "," : "");
+        append_url(out, port, hosts.ips[i]);
+    }
+    buffer_put_str(out, "]");
+}
+
+static bool write_ports(const struct process_files *files, const struct process_port ports[],
+                        size_t count)
+{
+    char path[PATH_MAX];
+    struct buffer text;
+    bool is_written;
+
+    assert(count <= PROCESS_PORTS_MAX);
+    buffer_init(&text, PORTS_BYTES_MAX);
+    buffer_put_str(&text, "{");
+    for (size_t i = 0; i < count; i++) {
+        if (ports[i].port == 0)
+            continue;
+        buffer_put_str(&text, text.len > 1 ? "," : "");
+        append_port(&text, &ports[i]);
+    }
+    buffer_put_str(&text, "}");
+    format_ports_path(files, path);
+    is_written =
+        text.has_failed ? log_write_failure(path, ENOMEM) : write_file(path, buffer_bytes(&text));
+    buffer_fini(&text);
+    return is_written;
+}
+
+/* Does not change an existing file: it may belong to the process that now uses the port. */
+bool process_files_check(const struct process_files *files)
+{
+    const char *path = files->pid_file;
+    int fd;
+
+    if (!is_set(path))
+        return true;
+    fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+    if (fd >= 0)
+        unlink(path);
+    else if (errno == EEXIST)
+        fd = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return log_write_failure(path, errno);
+    close(fd);
+    return true;
+}
+
+bool process_files_write(const struct process_files *files, const struct process_port ports[],
+                         size_t count)
+{
+    if (is_set(files->ports_dir))
+        write_ports(files, ports, count);
+    return !is_set(files->pid_file) || write_pid(files);
+}
+
+void process_files_remove(const struct process_files *files)
+{
+    char path[PATH_MAX];
+
+    if (is_set(files->pid_file))
+        unlink(files->pid_file);
+    if (!is_set(files->ports_dir))
+        return;
+    format_ports_path(files, path);
+    unlink(path);
+}
