@@ -131,7 +131,7 @@ static uint64_t ring_number(const char *server_id, const struct account *account
 static void tell_ring_subjects(struct leaf *leaf)
 {
     const struct shard *shard = leaf->peer.shard;
-    char loop[LEAF_LOOP_SUBJECT_LEN];
+    char loop[LEAF_LOOP_SUBJECT_LEN] = "";
     char ring[RING_SUBJECT_LEN + 1];
     struct interest_change what = {.pattern = bytes_of(loop, sizeof loop), .weight = 1};
 
