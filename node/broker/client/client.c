@@ -557,7 +557,7 @@ void client_check(const struct peer *p)
     stream_import_check(c);
     assert(c->is_checked || !c->pedantic);
     assert((c->permission_cache != NULL) == (c->permissions != NULL));
-    assert(c->peer.is_suspended == (c->verification != NULL || client_rate_limit_is_awaited(c)));
+    assert(c->peer.is_suspended == (c->verification != NULL || c->peer.resume_due_ns != 0));
     if (c->permission_cache != NULL)
         permission_cache_check(c->permission_cache);
 }

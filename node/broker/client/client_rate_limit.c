@@ -3,7 +3,6 @@
 #include "lib/base/log.h"
 #include "node/auth/auth.h"
 #include "node/broker/client/client.h"
-#include "node/broker/shard/deadline.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
@@ -11,11 +10,8 @@
 enum { USER_LIMIT, ACCOUNT_LIMIT, LIMIT_COUNT };
 
 struct client_rate_limit {
-    struct deadline resume; /* first */
-    struct client *client;
     struct rate_limit *reserved[LIMIT_COUNT]; /* limits that have counted the message; or NULL */
     size_t bytes;                             /* size of the message */
-    bool is_awaited;                          /* the client is waiting */
     bool is_paid; /* the message is counted, and may pass after the wait */
 };
 
@@ -57,26 +53,6 @@ bool client_rate_limit_spend(struct client *c, size_t bytes)
 }
 
 /* --- limits that delay messages -------------------------------------------------------------- */
-
-static void on_wait_over(struct deadline *deadline, uint64_t now_ns)
-{
-    struct client_rate_limit *state = (struct client_rate_limit *)deadline;
-
-    (void)now_ns;
-    state->is_awaited = false;
-    peer_resume(&state->client->peer);
-}
-
-static struct client_rate_limit *get_state(struct client *c)
-{
-    if (c->client_rate_limit == NULL) {
-        c->client_rate_limit = calloc(1, sizeof *c->client_rate_limit);
-        if (c->client_rate_limit != NULL)
-            *c->client_rate_limit =
-                (struct client_rate_limit){.resume.act = on_wait_over, .client = c};
-    }
-    return c->client_rate_limit;
-}
 
 static void return_tokens(struct client_rate_limit *state)
 {
@@ -123,36 +99,17 @@ bool client_rate_limit_allows(struct client *c, size_t bytes)
     wait_ns = reserve_tokens(c, bytes, reserved);
     if (wait_ns <= CLIENT_RATE_LIMIT_WAIT_MIN_NS)
         return true;
-    state = get_state(c);
-    if (state == NULL ||
-        !timers_set(&shard->timers, &state->resume.timer, shard->now_ns + wait_ns)) {
+    if (state == NULL)
+        state = c->client_rate_limit = calloc(1, sizeof *state);
+    if (state == NULL || !peer_suspend_until(&c->peer, shard->now_ns + wait_ns)) {
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         return false;
     }
     memcpy(state->reserved, reserved, sizeof reserved);
     state->bytes = bytes;
     shard->stats.held++;
-    state->is_awaited = true;
     state->is_paid = true;
-    peer_suspend(&c->peer);
     return false;
-}
-
-void client_rate_limit_wait(struct client *c, uint64_t wait_ns)
-{
-    struct shard *shard = c->peer.shard;
-    struct client_rate_limit *state = get_state(c);
-
-    if (state == NULL || state->is_awaited ||
-        !timers_set(&shard->timers, &state->resume.timer, shard->now_ns + wait_ns))
-        return;
-    state->is_awaited = true;
-    peer_suspend(&c->peer);
-}
-
-bool client_rate_limit_is_awaited(const struct client *c)
-{
-    return c->client_rate_limit != NULL && c->client_rate_limit->is_awaited;
 }
 
 /* --- creation and removal -------------------------------------------------------------------- */
@@ -161,13 +118,10 @@ void client_rate_limit_end(struct client *c)
 {
     struct client_rate_limit *state = c->client_rate_limit;
 
-    if (state == NULL)
-        return;
-    timers_cancel(&c->peer.shard->timers, &state->resume.timer);
-    if (state->is_paid)
-        return_tokens(state);
-    if (state->is_awaited)
+    if (c->peer.resume_due_ns != 0)
         peer_resume(&c->peer);
+    if (state != NULL && state->is_paid)
+        return_tokens(state);
     free(state);
     c->client_rate_limit = NULL;
 }

@@ -37,10 +37,4 @@ bool client_rate_limit_allows(struct client *c, size_t bytes);
 /* Whether the message may be published, by the limits that drop. If not, it has been counted. */
 bool client_rate_limit_spend(struct client *c, size_t bytes);
 
-/* Suspends the client between two operations, whatever its limits are. Has no effect when out of memory. */
-void client_rate_limit_wait(struct client *c, uint64_t wait_ns);
-
-/* Whether it has suspended the client. */
-bool client_rate_limit_is_awaited(const struct client *c);
-
 #endif

@@ -96,7 +96,6 @@ struct route {
     bool is_restricted;       /* see route_permissions.h */
     bool is_lookupd;          /* a lookup daemon, not a node */
     struct route_queue queue; /* messages that do not fit into the outbox yet */
-    struct deadline resume;   /* set while the rest of its input waits for others */
     struct server_info info;  /* of the other node; its strings are NULL until INFO arrives */
     /* by account index: tables of struct subscription by pattern and queue group */
     struct table *interest;

@@ -63,7 +63,6 @@ struct leaf {
     void *dial;                 /* for leaf_callbacks */
     bool needs_tls;             /* whatever the first INFO says, which is not encrypted */
     uint64_t pause_ns;          /* at least, before it connects again */
-    struct deadline resume;     /* ends peer_suspend() */
     uint64_t paused_until_ns;   /* by the rate limit of its account */
     bool is_hub;                /* the other side is the hub */
     bool is_natter;             /* the other side is natter, by its version */

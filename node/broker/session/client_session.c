@@ -456,10 +456,11 @@ static uint64_t account_wait_ns(const struct client *c)
 
 static void throttle(struct client *c, uint64_t wait_ns)
 {
-    struct random *random = &c->peer.shard->random;
+    struct shard *shard = c->peer.shard;
 
-    client_rate_limit_wait(
-        c, wait_ns == 0 ? 0 : wait_ns - random_below(random, (uint32_t)WORK_TOLERANCE_NS));
+    if (wait_ns > 0)
+        wait_ns -= random_below(&shard->random, (uint32_t)WORK_TOLERANCE_NS);
+    peer_suspend_until(&c->peer, shard->now_ns + wait_ns);
 }
 
 /* Lets the client wait if it has used up its budget of work: until its account is no longer throttled, at least until

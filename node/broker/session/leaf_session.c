@@ -214,9 +214,8 @@ static bool delay_login(struct leaf *leaf, const struct account *account)
     struct shard *shard = leaf->peer.shard;
     uint64_t wait_ns = work_budget_throttled_ns(&account->work_budget, shard->now_ns);
 
-    if (wait_ns == 0 || !timers_set(&shard->timers, &leaf->resume.timer, shard->now_ns + wait_ns))
+    if (wait_ns == 0 || !peer_suspend_until(&leaf->peer, shard->now_ns + wait_ns))
         return false;
-    peer_suspend(&leaf->peer);
     keepalive_expect(&leaf->peer, 0);
     return true;
 }
@@ -615,16 +614,12 @@ static enum status handle_event(struct leaf *leaf, const struct route_event *e,
     return handlers[e->kind](leaf, e, holder);
 }
 
-static void resume_leaf(struct deadline *deadline, uint64_t now_ns)
+static void leaf_session_resumed(struct peer *p)
 {
-    struct leaf *leaf = (struct leaf *)((char *)deadline - offsetof(struct leaf, resume));
+    struct leaf *leaf = leaf_of(p);
     enum status st;
 
-    (void)now_ns;
-    if (leaf->verification != NULL)
-        return; /* its password is still being checked */
-    peer_resume(&leaf->peer);
-    if (leaf->connect == NULL || leaf->peer.is_closing)
+    if (leaf->connect == NULL)
         return;
     st = accept_leaf(leaf); /* see delay_login() */
     if (st != STATUS_OK)
@@ -643,9 +638,7 @@ static bool suspend_if_over_budget(struct leaf *leaf)
         wait_ns = leaf->paused_until_ns - shard->now_ns;
     if (wait_ns == 0 && !delivery_is_over_budget(shard->delivery))
         return false;
-    if (timers_set(&shard->timers, &leaf->resume.timer, shard->now_ns + wait_ns))
-        peer_suspend(&leaf->peer);
-    return leaf->peer.is_suspended;
+    return peer_suspend_until(&leaf->peer, shard->now_ns + wait_ns);
 }
 
 static size_t refuse_plaintext(struct leaf *leaf, size_t len)
@@ -662,7 +655,7 @@ static size_t leaf_session_input(struct peer *p, struct bytes in, struct block *
     bool traces = trace_is_on();
     enum status st;
 
-    if (suspend_if_over_budget(leaf))
+    if (p->is_suspended || suspend_if_over_budget(leaf))
         return 0;
     while (!p->is_closing && (st = leaf_parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
         if (st == STATUS_OK && traces)
@@ -785,7 +778,6 @@ static void leaf_session_free(struct peer *p)
 
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
     leaf_events_end(leaf);
-    timers_cancel(&p->shard->timers, &leaf->resume.timer);
     LIST_REMOVE(leaf);
     leaf_login_end(leaf);
     leaf_permissions_fini(&leaf->accepts);
@@ -807,6 +799,7 @@ static const struct peer_kind leaf_kind = {
     .pending_max = leaf_session_pending_max,
     .has_interest = leaf_session_has_interest,
     .regroup = leaf_session_regroup,
+    .resumed = leaf_session_resumed,
     .closed = leaf_session_closed,
     .free = leaf_session_free,
     .check = leaf_check,
@@ -852,7 +845,6 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
     leafnodes->home->now_ns = setup->now_ns;
     limit_unauthenticated(leafnodes);
     leaf->leafnodes = leafnodes;
-    leaf->resume.act = resume_leaf;
     if (dialled != NULL) {
         leaf->remote = dialled->remote;
         leaf->url = dialled->url;

@@ -346,23 +346,6 @@ static bool is_http_answer(const struct route *route, struct bytes in)
            memcmp(in.data, "HTTP/", 5) == 0;
 }
 
-static void resume_route(struct deadline *deadline, uint64_t now_ns)
-{
-    struct route *route = (struct route *)((char *)deadline - offsetof(struct route, resume));
-
-    (void)now_ns;
-    peer_resume(&route->peer);
-}
-
-/* The rest of the input waits until the other connections have had their turn: see work_budget.h. */
-static void suspend_until_next_turn(struct route *route)
-{
-    struct shard *shard = route->peer.shard;
-
-    if (timers_set(&shard->timers, &route->resume.timer, shard->now_ns))
-        peer_suspend(&route->peer);
-}
-
 /* Ignores a message or a line of interest that exceeds the limits: it must not cost other accounts the route. */
 static enum status ignore_oversized(struct route *route, enum status why, struct bytes *in)
 {
@@ -411,7 +394,7 @@ static size_t route_session_input(struct peer *p, struct bytes in, struct block 
             delivery_flush(p->shard);
             peer_refuse(p, st);
         } else if (event.kind != ROUTE_MESSAGE && delivery_is_over_budget(p->shard->delivery)) {
-            suspend_until_next_turn(route);
+            peer_suspend_until(p, p->shard->now_ns); /* others have their turn: see work_budget.h */
             break;
         }
     }
@@ -492,7 +475,6 @@ static void route_session_free(struct peer *p)
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
     traffic = peer_traffic(p);
     usage_sum(&route->cluster->past, &traffic);
-    timers_cancel(&p->shard->timers, &route->resume.timer);
     LIST_REMOVE(route);
     route->cluster->route_count--;
     last_value_sync_route_fini(route);
@@ -580,7 +562,6 @@ struct route *route_session_open(struct cluster *cluster, const struct peer_setu
     }
     cluster->home->now_ns = setup->now_ns;
     route->cluster = cluster;
-    route->resume.act = resume_route;
     route->dial_target = dial_target;
     route->is_dialled = dial_target != NULL;
     route_session_options_changed(&route->peer);

@@ -27,8 +27,7 @@ static uint64_t next_socket_check_ns(const struct peer *p)
     return p->blocked_ns + (p->write_checked_ns < p->blocked_ns ? deadline_ns / 2 : deadline_ns);
 }
 
-/* Sets the timer to the earliest deadline. If memory runs out, the connection goes on without. */
-static void set_timer(struct peer *p)
+void keepalive_set_timer(struct peer *p)
 {
     uint64_t due = p->ping_due_ns;
 
@@ -38,7 +37,10 @@ static void set_timer(struct peer *p)
         due = p->admit_due_ns;
     if (p->probed_ns != 0 && p->probed_ns + PROBE_NS < due)
         due = p->probed_ns + PROBE_NS;
-    timers_set(&p->shard->timers, &p->deadline.timer, due);
+    if (p->resume_due_ns != 0 && p->resume_due_ns < due)
+        due = p->resume_due_ns;
+    if (!timers_set(&p->shard->timers, &p->deadline.timer, due) && p->resume_due_ns != 0)
+        peer_resume(p);
 }
 
 /* Notes whether the peer has accepted data since the last call. */
@@ -67,7 +69,8 @@ static bool needs_confirmation(const struct peer *p)
 static bool needs_ping(const struct peer *p, uint64_t now_ns)
 {
     return now_ns >= p->ping_due_ns &&
-           (now_ns - p->heard_ns >= ping_interval_ns(p) || now_ns >= p->rtt_due_ns) &&
+           (now_ns - p->heard_ns >= ping_interval_ns(p) || p->needs_rtt ||
+            now_ns - p->ping_sent_ns >= RTT_REFRESH_NS) &&
            p->admit_due_ns == 0 && !p->is_suspended && !p->is_in_handshake;
 }
 
@@ -90,7 +93,8 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
         return;
     }
     p->ping_due_ns = now_ns + ping_interval_ns(p);
-    p->rtt_due_ns = now_ns + RTT_REFRESH_NS;
+    p->needs_rtt = false;
+    p->is_timing_rtt = true;
     p->ping_sent_ns = now_ns;
     p->pings_out++;
     check_socket_progress(p);
@@ -144,7 +148,7 @@ static void restart_deadlines(struct peer *p, uint64_t now_ns)
         p->admit_due_ns = now_ns + AUTH_TIMEOUT_AFTER_STOP_NS;
     if (p->probed_ns != 0)
         p->probed_ns = now_ns;
-    set_timer(p);
+    keepalive_set_timer(p);
 }
 
 /* How often to look again before the peer is closed. On a busy node, its CONNECT may still be unread. */
@@ -155,7 +159,16 @@ static unsigned final_reads_max(const struct peer *p, enum status why)
     return why == STATUS_AUTH_TIMEOUT && is_unread ? TURN_LOOKS_MAX : 0;
 }
 
-/* Runs when the peer's timer fires: sends PINGs, and closes stale and blocked connections. */
+static void end_wait(struct peer *p, uint64_t now_ns)
+{
+    p->heard_ns = now_ns; /* its socket was not read */
+    peer_resume(p);
+    keepalive_set_timer(p);
+    if (p->kind->resumed != NULL)
+        p->kind->resumed(p);
+}
+
+/* Runs when the peer's timer fires: resumes it, sends PINGs, and closes stale and blocked connections. */
 static void on_timer(struct deadline *deadline, uint64_t now_ns)
 {
     struct peer *p = (struct peer *)((char *)deadline - offsetof(struct peer, deadline));
@@ -163,6 +176,10 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
 
     if (p->is_closing)
         return;
+    if (p->resume_due_ns != 0 && now_ns >= p->resume_due_ns) {
+        end_wait(p, now_ns);
+        return;
+    }
     if (keepalive_was_stopped(p->shard, p->deadline.timer.due_ns, now_ns)) {
         restart_deadlines(p, now_ns);
         return;
@@ -181,7 +198,7 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
     }
     if (now_ns >= p->ping_due_ns)
         send_ping_if_needed(p, now_ns);
-    set_timer(p);
+    keepalive_set_timer(p);
 }
 
 /* Spreads the PINGs of clients that have connected at the same time. */
@@ -192,8 +209,8 @@ static void set_first_ping(struct peer *p, uint64_t now_ns, uint64_t delay_ns)
     p->ping_due_ns = now_ns + delay_ns;
     if (spread_ns > 0)
         p->ping_due_ns += random_next(&p->shard->random) % spread_ns;
-    p->rtt_due_ns = p->ping_due_ns;
-    set_timer(p);
+    p->needs_rtt = true;
+    keepalive_set_timer(p);
 }
 
 void keepalive_start(struct peer *p, uint64_t now_ns)
@@ -222,7 +239,7 @@ void keepalive_expect(struct peer *p, uint64_t due_ns)
 
     p->admit_due_ns = due_ns;
     if (is_other)
-        set_timer(p);
+        keepalive_set_timer(p);
 }
 
 static void begin_probe(struct peer *p)
@@ -230,7 +247,7 @@ static void begin_probe(struct peer *p)
     check_socket_progress(p); /* progress counts from now on */
     p->probed_ns = p->shard->now_ns;
     keepalive_ping(p);
-    set_timer(p);
+    keepalive_set_timer(p);
 }
 
 void keepalive_probe(struct peer *p)
@@ -256,9 +273,9 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
     p->confirmed_msgs = p->pinged_msgs;
     p->pongs_due -= p->pongs_due > 0;
     p->flushed_in -= p->flushed_in > 0;
-    if (p->ping_sent_ns != 0)
+    if (p->is_timing_rtt)
         p->rtt_ns = now_ns - p->ping_sent_ns;
-    p->ping_sent_ns = 0;
+    p->is_timing_rtt = false;
     p->pings_out = 0;
 }
 
@@ -282,5 +299,5 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
         p->write_progress_ns = now_ns;
     }
     if (!was_blocked)
-        set_timer(p);
+        keepalive_set_timer(p);
 }

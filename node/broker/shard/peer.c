@@ -3,6 +3,7 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
@@ -52,13 +53,23 @@ void peer_mark_unwritten(struct peer *p)
 void peer_suspend(struct peer *p)
 {
     p->is_suspended = true;
+    p->resume_due_ns = 0;
     peer_mark_dirty(p); /* so that the runtime stops reading from its socket */
 }
 
 void peer_resume(struct peer *p)
 {
     p->is_suspended = false;
+    p->resume_due_ns = 0;
     peer_mark_dirty(p);
+}
+
+bool peer_suspend_until(struct peer *p, uint64_t due_ns)
+{
+    peer_suspend(p);
+    p->resume_due_ns = due_ns == 0 ? 1 : due_ns;
+    keepalive_set_timer(p);
+    return p->is_suspended;
 }
 
 void peer_pause(struct peer *p)

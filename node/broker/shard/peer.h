@@ -85,6 +85,8 @@ struct peer_kind {
     void (*refill)(struct peer *p, enum refill how);
     /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */
     bool (*has_waiting)(const struct peer *p);
+    /* Called when the time of peer_suspend_until() has come, after peer_resume(). May be NULL. */
+    void (*resumed)(struct peer *p);
     /* Called when it begins to close. May be NULL. */
     void (*closed)(struct peer *p);
     /* For peer_shed(). NULL: free() removes them all. */
@@ -134,6 +136,8 @@ struct peer {
     bool is_in_handshake : 1; /* TLS or WebSocket: no NATS operations yet */
     bool has_ponged : 1;      /* was sent its first PONG */
     bool has_slow_rule : 1;   /* may be slow, by a rule: see waiting.h */
+    bool needs_rtt : 1;       /* the next PING is sent even if there is traffic */
+    bool is_timing_rtt : 1;   /* the PING of <ping_sent_ns> is unanswered */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;
@@ -159,13 +163,13 @@ struct peer {
     uint64_t started_ns;        /* when it connected */
     uint64_t heard_ns;          /* when it last sent anything, also PONG */
     uint64_t ping_due_ns;       /* when to check whether a PING is needed */
-    uint64_t rtt_due_ns;        /* when to send a PING even if there is traffic */
-    uint64_t ping_sent_ns;      /* when the unanswered PING was sent; 0: none */
+    uint64_t ping_sent_ns;      /* when the last regular PING was sent */
     uint64_t rtt_ns;            /* round trip time; 0: not measured yet */
     uint64_t admit_due_ns;      /* deadline for authentication; 0: none, or done */
     uint64_t blocked_ns;        /* since when its socket accepts nothing; 0: it does */
     uint64_t write_checked_ns;  /* when it was last checked whether its socket accepts data */
     uint64_t write_progress_ns; /* when that was last the case */
+    uint64_t resume_due_ns;     /* see peer_suspend_until(); 0: it does not wait for a time */
     uint64_t probed_ns;         /* when keepalive_probe() was called; 0: it is not running */
     uint32_t pongs_due;         /* all PINGs that are still unanswered */
     uint32_t flushed_in;        /* PONGs until keepalive_is_flushed() */
@@ -301,6 +305,10 @@ void peer_unmark(struct peer *p);
  * them afterwards. */
 void peer_suspend(struct peer *p);
 void peer_resume(struct peer *p);
+
+/* Suspends the peer, and resumes it at <due_ns>. If that is now, it goes on in the next turn. The latest of these three
+ * calls counts. Returns false, and the peer is not suspended, if memory runs out. */
+bool peer_suspend_until(struct peer *p, uint64_t due_ns);
 
 /* Asks the runtime not to read from the peer for some milliseconds, or until its consumers have caught up. */
 void peer_pause(struct peer *p);
