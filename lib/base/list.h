@@ -1,14 +1,14 @@
-/* list: doubly linked lists whose items contain their own links.
+/* list: doubly linked lists whose items contain their own pointers.
  *
  *     struct peer {
  *         struct peer *next;
- *         struct peer **link; // the pointer to this peer: the list's head, or <next> of another
+ *         struct peer **back; // the pointer to this peer: the list's head, or <next> of another
  *     };
  *
  *     LIST_ADD(&shard->peers, peer);
  *     for (struct peer *p = shard->peers; p != NULL; p = p->next)
  *
- * The head is a plain pointer, NULL for an empty list. These are macros because the links have the
+ * The head is a plain pointer, NULL for an empty list. These are macros because the pointers have the
  * item's type. They evaluate their arguments several times.
  *
  * Threads    One at a time for each list. */
@@ -21,18 +21,18 @@
 #define LIST_ADD(head, item)                                                                       \
     do {                                                                                           \
         (item)->next = *(head);                                                                    \
-        (item)->link = (head);                                                                     \
+        (item)->back = (head);                                                                     \
         if ((item)->next != NULL)                                                                  \
-            (item)->next->link = &(item)->next;                                                    \
+            (item)->next->back = &(item)->next;                                                    \
         *(head) = (item);                                                                          \
     } while (0)
 
-/* Takes <item> out of its list. Its own links remain as they were. */
+/* Takes <item> out of its list. Its own pointers remain as they were. */
 #define LIST_REMOVE(item)                                                                          \
     do {                                                                                           \
-        *(item)->link = (item)->next;                                                              \
+        *(item)->back = (item)->next;                                                              \
         if ((item)->next != NULL)                                                                  \
-            (item)->next->link = (item)->link;                                                     \
+            (item)->next->back = (item)->back;                                                     \
     } while (0)
 
 /* The same for items in the order of their age, to find the oldest at once: <queue> has <oldest> and <newest>, and

@@ -1,4 +1,4 @@
-/* tree: keeps items in order. Items contain their own links, and the caller supplies the comparison.
+/* tree: keeps items in order. Items contain their own pointers, and the caller supplies the comparison.
  *
  * A treap: a binary search tree that stays balanced because each node has a random priority, and none has a higher one
  * than its parent. The priority is a hash of the node's address, so it takes no memory. The root is a plain pointer,

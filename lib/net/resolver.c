@@ -80,15 +80,15 @@ static struct resolver_request *queue_take(struct queue *queue)
 
 static void queue_remove(struct queue *queue, struct resolver_request *request)
 {
-    struct resolver_request **link = &queue->first;
+    struct resolver_request **at = &queue->first;
     struct resolver_request *before = NULL;
 
-    while (*link != request) {
-        assert(*link != NULL);
-        before = *link;
-        link = &before->next;
+    while (*at != request) {
+        assert(*at != NULL);
+        before = *at;
+        at = &before->next;
     }
-    *link = request->next;
+    *at = request->next;
     if (queue->last == request)
         queue->last = before;
     queue->count--;

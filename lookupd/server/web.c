@@ -18,7 +18,7 @@
 /* A client that reads /events. */
 struct reader {
     struct reader *next;
-    struct reader **link; /* see list.h */
+    struct reader **back; /* see list.h */
     struct web *web;
     struct http_stream *stream;
     uint64_t next_event; /* the next stored event to send, while it is behind */
@@ -29,7 +29,7 @@ struct reader {
 /* A request whose answer needs those of nodes or micro-services. */
 struct waiting {
     struct waiting *next;
-    struct waiting **link; /* see list.h */
+    struct waiting **back; /* see list.h */
     struct web *web;
     struct http_wait *wait;
     struct api_later *later;

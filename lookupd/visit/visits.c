@@ -19,7 +19,7 @@
 /* One request. It ends when neither the HTTP client nor the connection to the node is left. */
 struct visitor {
     struct visitor *next;
-    struct visitor **link; /* see list.h */
+    struct visitor **back; /* see list.h */
     struct visits *visits;
     struct visit visit;
     char node[MEMBER_CLUSTER_MAX + 1]; /* its name */

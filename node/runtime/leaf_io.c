@@ -30,7 +30,7 @@
 struct leaf_dial {
     struct leaf_io *leaf_io;
     struct leaf_dial *next;
-    struct leaf_dial **link;          /* see list.h */
+    struct leaf_dial **back;          /* see list.h */
     const struct leaf_remote *remote; /* in the current options */
     struct seed_url url;              /* of the current attempt or connection */
     size_t url_index;                 /* the same: first those of <remote>, then <learned> */
@@ -455,7 +455,7 @@ void leaf_io_reload(struct leaf_io *leaf_io)
         return;
     leaf_io->dials = NULL;
     if (before != NULL)
-        before->link = &before;
+        before->back = &before;
     for (size_t i = 0; i < options->leaf_remote_count; i++) {
         const struct leaf_remote *remote = &options->leaf_remotes[i];
         struct leaf_dial *dial = take_dial(before, remote);

@@ -14,7 +14,7 @@
 struct sim_dial {
     struct deadline deadline; /* first */
     struct sim_dial *next;
-    struct sim_dial **link; /* see list.h */
+    struct sim_dial **back; /* see list.h */
     struct sim_node *node;  /* the node that asked */
     uint32_t incarnation;
     struct seed *seed;               /* set for a name lookup */
@@ -145,15 +145,15 @@ void sim_dial(void *arg, struct dial_target *dial_target)
     sim_set(sim, &dial->deadline, dial->target == NULL ? TIMEOUT_NS : rtt_ns);
 }
 
-static void accept_link(struct sim_link *link)
+static void accept_wire(struct sim_wire *wire)
 {
-    struct sim *sim = link->sim;
+    struct sim *sim = wire->sim;
     unsigned first = sim_below(sim, 2);
 
-    sim_log(&sim->trace, "%s is connected to %s", link->ends[0].host->name,
-            link->ends[1].host->name);
+    sim_log(&sim->trace, "%s is connected to %s", wire->ends[0].host->name,
+            wire->ends[1].host->name);
     for (unsigned i = 0; i < 2; i++) {
-        struct sim_end *end = &link->ends[(first + i) % 2];
+        struct sim_end *end = &wire->ends[(first + i) % 2];
 
         if (end->host->state == HOST_UP)
             end->host->program->connected(end);
@@ -162,18 +162,18 @@ static void accept_link(struct sim_link *link)
 
 void sim_connect(struct sim_host *from, struct sim_host *to, struct dial_target *dial_target)
 {
-    struct sim_link *link = sim_link_new(from, to);
+    struct sim_wire *wire = sim_wire_new(from, to);
 
-    link->ends[0].dial_target = dial_target;
-    accept_link(link);
+    wire->ends[0].dial_target = dial_target;
+    accept_wire(wire);
 }
 
 void sim_connect_leaf(struct sim_host *leaf, struct sim_host *hub)
 {
-    struct sim_link *link = sim_link_new(leaf, hub);
+    struct sim_wire *wire = sim_wire_new(leaf, hub);
 
-    link->is_leaf = true;
-    accept_link(link);
+    wire->is_leaf = true;
+    accept_wire(wire);
 }
 
 static void answer_dial(struct sim_dial *dial)

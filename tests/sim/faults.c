@@ -11,7 +11,7 @@ static sim_hosts random_hosts(struct sim *sim)
     return some == 0 || some == all ? sim_bit(sim_below(sim, sim->host_count)) : some;
 }
 
-static void cut_random_links(struct sim *sim)
+static void cut_random_wires(struct sim *sim)
 {
     sim_hosts some = random_hosts(sim);
     unsigned a = sim_below(sim, sim->host_count);
@@ -172,7 +172,7 @@ void faults_begin_one(struct sim *sim)
     switch (sim_below(sim, 12)) {
     case 0:
     case 1:
-        cut_random_links(sim);
+        cut_random_wires(sim);
         break;
     case 2:
     case 3:

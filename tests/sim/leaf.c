@@ -97,7 +97,7 @@ struct peer *sim_leaf_open(struct sim_leaf *leaf, struct sim_end *end,
 {
     static const struct seed_url url;
     static const struct user_key key;
-    bool is_dialler = end == &end->link->ends[0];
+    bool is_dialler = end == &end->wire->ends[0];
     size_t at = is_dialler && &leaf->hubs[0].node->host != sim_end_other(end)->host;
     struct leaf_dialled dialled = {
         .remote = &leaf->remotes[at], .url = &url, .key = &key, .dial = &leaf->hubs[at]};

@@ -35,12 +35,12 @@ void sim_network_init(struct sim_network *network)
     network->default_bytes_a_second = DEFAULT_BYTES_A_SECOND;
 }
 
-static struct sim_link **pair_of(struct sim_network *network, unsigned a, unsigned b)
+static struct sim_wire **pair_of(struct sim_network *network, unsigned a, unsigned b)
 {
     return a < b ? &network->pairs[a][b] : &network->pairs[b][a];
 }
 
-struct sim_link *sim_network_between(const struct sim *sim, unsigned a, unsigned b)
+struct sim_wire *sim_network_between(const struct sim *sim, unsigned a, unsigned b)
 {
     return a < b ? sim->network.pairs[a][b] : sim->network.pairs[b][a];
 }
@@ -52,7 +52,7 @@ static unsigned index_of(const struct sim_end *end)
 
 static bool is_cut_towards(struct sim_end *end)
 {
-    return end->link->sim->network.is_cut[index_of(sim_end_other(end))][index_of(end)];
+    return end->wire->sim->network.is_cut[index_of(sim_end_other(end))][index_of(end)];
 }
 
 /* The host still has the address that <end> was connected to. */
@@ -76,7 +76,7 @@ static void drop_segments(struct sim_end *to)
 
 static void schedule_arrival(struct sim_end *to, uint64_t not_before_ns)
 {
-    struct sim *sim = to->link->sim;
+    struct sim *sim = to->wire->sim;
     uint64_t due;
 
     if (to->first == NULL)
@@ -87,7 +87,7 @@ static void schedule_arrival(struct sim_end *to, uint64_t not_before_ns)
 
 static uint64_t bandwidth(struct sim_end *to)
 {
-    struct sim_network *network = &to->link->sim->network;
+    struct sim_network *network = &to->wire->sim->network;
     uint64_t own = network->bytes_a_second[index_of(sim_end_other(to))][index_of(to)];
 
     return own != 0 ? own : network->default_bytes_a_second;
@@ -95,10 +95,10 @@ static uint64_t bandwidth(struct sim_end *to)
 
 static void send_segment(struct sim_end *to, enum segment_kind kind, struct bytes text)
 {
-    struct sim *sim = to->link->sim;
+    struct sim *sim = to->wire->sim;
     struct sim_segment *segment = malloc(sizeof *segment + text.len);
     uint64_t begin = sim->now_ns > to->busy_until_ns ? sim->now_ns : to->busy_until_ns;
-    uint64_t latency = to->link->latency_ns + sim_between(sim, 0, to->link->latency_ns / 4);
+    uint64_t latency = to->wire->latency_ns + sim_between(sim, 0, to->wire->latency_ns / 4);
 
     assert(segment != NULL);
     to->busy_until_ns = begin + text.len * SIM_SECOND_NS / bandwidth(to);
@@ -122,7 +122,7 @@ static void send_segment(struct sim_end *to, enum segment_kind kind, struct byte
 size_t sim_end_room(struct sim_end *end)
 {
     struct sim_end *to = sim_end_other(end);
-    size_t window = to->link->sim->network.window;
+    size_t window = to->wire->sim->network.window;
 
     return to->in_flight < window ? window - to->in_flight : 0;
 }
@@ -161,7 +161,7 @@ static void send_bytes(struct sim_end *to, struct bytes text)
 void sim_end_send(struct sim_end *end, struct bytes text)
 {
     struct sim_end *to = sim_end_other(end);
-    struct sim *sim = to->link->sim;
+    struct sim *sim = to->wire->sim;
 
     sim_log(&sim->trace, "%s > %s  %zu: %.*s", end->host->name, to->host->name, text.len,
             (int)(text.len < 90 ? text.len : 90), text.data);
@@ -172,13 +172,13 @@ void sim_end_send(struct sim_end *end, struct bytes text)
 
 static void leave_open(struct sim_end *end, enum sim_end_state state)
 {
-    struct sim_network *network = &end->link->sim->network;
+    struct sim_network *network = &end->wire->sim->network;
 
     end->state = state;
     if (sim_end_other(end)->state == END_OPEN)
         return;
-    end->link->next_closed = network->closed_links;
-    network->closed_links = end->link;
+    end->wire->next_closed = network->closed_wires;
+    network->closed_wires = end->wire;
 }
 
 void sim_end_close(struct sim_end *end)
@@ -189,7 +189,7 @@ void sim_end_close(struct sim_end *end)
         return;
     leave_open(end, END_CLOSED);
     end->dial_target = NULL;
-    sim_log(&end->link->sim->trace, "%s closes its connection with %s", end->host->name,
+    sim_log(&end->wire->sim->trace, "%s closes its connection with %s", end->host->name,
             other->host->name);
     if (!end->is_hung_up)
         send_segment(other, SEGMENT_FIN, bytes_of("", 0));
@@ -291,76 +291,76 @@ void sim_end_resume(struct sim_end *end)
     schedule_arrival(end, 0);
 }
 
-/* --- links ------------------------------------------------------------------------------------ */
+/* --- wires ------------------------------------------------------------------------------------ */
 
-static void init_end(struct sim_link *link, unsigned side, struct sim_host *host)
+static void init_end(struct sim_wire *wire, unsigned side, struct sim_host *host)
 {
-    struct sim_end *end = &link->ends[side];
+    struct sim_end *end = &wire->ends[side];
 
-    end->link = link;
+    end->wire = wire;
     end->host = host;
     memcpy(end->ip, host->ip, sizeof end->ip);
     end->last = &end->first;
     end->arrival.act = on_arrival;
 }
 
-struct sim_link *sim_link_new(struct sim_host *dialler, struct sim_host *acceptor)
+struct sim_wire *sim_wire_new(struct sim_host *dialler, struct sim_host *acceptor)
 {
     struct sim *sim = dialler->sim;
-    struct sim_link *link = calloc(1, sizeof *link);
+    struct sim_wire *wire = calloc(1, sizeof *wire);
     struct sim_network *network = &sim->network;
-    struct sim_link **pair = pair_of(network, dialler->index, acceptor->index);
+    struct sim_wire **pair = pair_of(network, dialler->index, acceptor->index);
 
-    assert(link != NULL);
-    link->sim = sim;
-    link->latency_ns = sim_between(sim, network->latency_ns / 2, network->latency_ns * 2);
-    init_end(link, 0, dialler);
-    init_end(link, 1, acceptor);
-    LIST_ADD(&network->links, link);
-    link->next_of_pair = *pair;
-    *pair = link;
-    return link;
+    assert(wire != NULL);
+    wire->sim = sim;
+    wire->latency_ns = sim_between(sim, network->latency_ns / 2, network->latency_ns * 2);
+    init_end(wire, 0, dialler);
+    init_end(wire, 1, acceptor);
+    LIST_ADD(&network->wires, wire);
+    wire->next_of_pair = *pair;
+    *pair = wire;
+    return wire;
 }
 
-static void free_link(struct sim_link *link)
+static void free_wire(struct sim_wire *wire)
 {
-    struct sim_link **at =
-        pair_of(&link->sim->network, index_of(&link->ends[0]), index_of(&link->ends[1]));
+    struct sim_wire **at =
+        pair_of(&wire->sim->network, index_of(&wire->ends[0]), index_of(&wire->ends[1]));
 
-    while (*at != link)
+    while (*at != wire)
         at = &(*at)->next_of_pair;
-    *at = link->next_of_pair;
+    *at = wire->next_of_pair;
     for (int side = 0; side < 2; side++) {
-        assert(link->ends[side].owner == NULL);
-        drop_segments(&link->ends[side]);
-        sim_unset(link->sim, &link->ends[side].arrival);
+        assert(wire->ends[side].owner == NULL);
+        drop_segments(&wire->ends[side]);
+        sim_unset(wire->sim, &wire->ends[side].arrival);
     }
-    LIST_REMOVE(link);
-    free(link);
+    LIST_REMOVE(wire);
+    free(wire);
 }
 
 void sim_network_sweep(struct sim *sim)
 {
-    struct sim_link *link;
+    struct sim_wire *wire;
 
-    while ((link = sim->network.closed_links) != NULL) {
-        sim->network.closed_links = link->next_closed;
-        free_link(link);
+    while ((wire = sim->network.closed_wires) != NULL) {
+        sim->network.closed_wires = wire->next_closed;
+        free_wire(wire);
     }
 }
 
 void sim_network_fini(struct sim *sim)
 {
-    while (sim->network.links != NULL)
-        free_link(sim->network.links);
+    while (sim->network.wires != NULL)
+        free_wire(sim->network.wires);
 }
 
 void sim_network_for_each(struct sim_host *host, void (*act)(struct sim_end *end))
 {
-    for (struct sim_link *link = host->sim->network.links; link != NULL; link = link->next) {
+    for (struct sim_wire *wire = host->sim->network.wires; wire != NULL; wire = wire->next) {
         for (int side = 0; side < 2; side++) {
-            if (link->ends[side].host == host && link->ends[side].state == END_OPEN)
-                act(&link->ends[side]);
+            if (wire->ends[side].host == host && wire->ends[side].state == END_OPEN)
+                act(&wire->ends[side]);
         }
     }
 }
@@ -381,9 +381,9 @@ unsigned sim_network_count(const struct sim *sim, unsigned a, unsigned b)
 {
     unsigned count = 0;
 
-    for (struct sim_link *link = sim_network_between(sim, a, b); link != NULL;
-         link = link->next_of_pair)
-        count += link->ends[0].state == END_OPEN && link->ends[1].state == END_OPEN;
+    for (struct sim_wire *wire = sim_network_between(sim, a, b); wire != NULL;
+         wire = wire->next_of_pair)
+        count += wire->ends[0].state == END_OPEN && wire->ends[1].state == END_OPEN;
     return count;
 }
 
@@ -400,10 +400,10 @@ void sim_network_heal(struct sim *sim, unsigned from, unsigned to)
     if (!sim->network.is_cut[from][to])
         return;
     sim->network.is_cut[from][to] = false;
-    for (struct sim_link *link = sim_network_between(sim, from, to); link != NULL;
-         link = link->next_of_pair) {
+    for (struct sim_wire *wire = sim_network_between(sim, from, to); wire != NULL;
+         wire = wire->next_of_pair) {
         for (int side = 0; side < 2; side++) {
-            struct sim_end *end = &link->ends[side];
+            struct sim_end *end = &wire->ends[side];
 
             if (index_of(end) == to && index_of(sim_end_other(end)) == from)
                 schedule_arrival(end, sim->now_ns + sim_between(sim, 0, RETRANSMIT_NS_MAX));
@@ -415,9 +415,9 @@ void sim_network_heal(struct sim *sim, unsigned from, unsigned to)
 
 void sim_network_reboot(struct sim_host *host)
 {
-    for (struct sim_link *link = host->sim->network.links; link != NULL; link = link->next) {
+    for (struct sim_wire *wire = host->sim->network.wires; wire != NULL; wire = wire->next) {
         for (int side = 0; side < 2; side++) {
-            struct sim_end *end = &link->ends[side];
+            struct sim_end *end = &wire->ends[side];
             struct sim_end *other = sim_end_other(end);
 
             if (end->host == host && end->state == END_LOST && host_answers(end) &&

@@ -1,6 +1,6 @@
 /* network: TCP connections between simulated hosts, and network faults.
  *
- * A link behaves as TCP does: bytes arrive in order, later, in pieces of any size. When the window is full, the sender
+ * A wire behaves as TCP does: bytes arrive in order, later, in pieces of any size. When the window is full, the sender
  * is blocked. A cut stops one direction between two hosts. Bytes in flight wait, as if they were retransmitted, and
  * arrive after the cut is healed. A crashed host is silent. A host whose program ended closes its connections and
  * answers later bytes with a reset.
@@ -9,7 +9,7 @@
  *        ^                                            |
  *        +------- room again, once acknowledged ------+      (not while that direction is cut)
  *
- * Ownership  The network owns links and bytes in flight.
+ * Ownership  The network owns wires and bytes in flight.
  * Threads    One. */
 #ifndef NATTER_TESTS_SIM_NETWORK_H
 #define NATTER_TESTS_SIM_NETWORK_H
@@ -29,15 +29,15 @@ enum sim_end_state {
     END_LOST    /* its host has crashed */
 };
 
-/* One side of a link. */
+/* One side of a wire. */
 struct sim_end {
     struct sim_host *host; /* this side's host */
-    struct sim_link *link;
+    struct sim_wire *wire;
     enum sim_end_state state;
     void *owner;                     /* the program's state; NULL: not accepted yet, or closed */
     bool is_hung_up;                 /* the other side is gone: writes are impossible */
     bool lingers;                    /* closed in order: discard later bytes without a reset */
-    char ip[SIM_IP_MAX];             /* its host's address when the link was made */
+    char ip[SIM_IP_MAX];             /* its host's address when the wire was made */
     struct dial_target *dial_target; /* what the node dialled, until open_route() */
 
     /* segments on their way to this end */
@@ -51,23 +51,23 @@ struct sim_end {
     struct deadline arrival;
 };
 
-struct sim_link {
+struct sim_wire {
     struct sim *sim;
-    struct sim_link *next;
-    struct sim_link **link;        /* see list.h */
-    struct sim_link *next_of_pair; /* an older one between the same hosts */
-    struct sim_link *next_closed;
+    struct sim_wire *next;
+    struct sim_wire **back;        /* see list.h */
+    struct sim_wire *next_of_pair; /* an older one between the same hosts */
+    struct sim_wire *next_closed;
     uint64_t latency_ns;
     bool is_leaf;           /* between a leaf node and its hub: see leaf.h */
     struct sim_end ends[2]; /* the dialling side, the accepting side */
 };
 
 struct sim_network {
-    struct sim_link *links;
-    struct sim_link *closed_links;                        /* by both sides */
-    struct sim_link *pairs[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* see sim_network_between() */
+    struct sim_wire *wires;
+    struct sim_wire *closed_wires;                        /* by both sides */
+    struct sim_wire *pairs[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* see sim_network_between() */
     size_t window;                                        /* bytes in flight in one direction */
-    uint64_t latency_ns;                                  /* of new links, on average */
+    uint64_t latency_ns;                                  /* of new wires, on average */
     uint64_t default_bytes_a_second;
     uint64_t bytes_a_second[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* 0: the default */
     bool is_cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX];             /* from, to */
@@ -82,11 +82,11 @@ void sim_network_cut(struct sim *sim, unsigned from, unsigned to);
 void sim_network_heal(struct sim *sim, unsigned from, unsigned to);
 
 /* Connects two hosts. Their programs have not accepted the connection yet. */
-struct sim_link *sim_link_new(struct sim_host *dialler, struct sim_host *acceptor);
+struct sim_wire *sim_wire_new(struct sim_host *dialler, struct sim_host *acceptor);
 
 static inline struct sim_end *sim_end_other(struct sim_end *end)
 {
-    return &end->link->ends[end == &end->link->ends[0] ? 1 : 0];
+    return &end->wire->ends[end == &end->wire->ends[0] ? 1 : 0];
 }
 
 /* The number of bytes that can be sent now. sim_end_send() must not exceed it. */
@@ -116,11 +116,11 @@ void sim_network_abandon(struct sim_host *host);
 /* The host has started again at the same address. It answers bytes for its old connections with a reset. */
 void sim_network_reboot(struct sim_host *host);
 
-/* Frees links that both sides have closed. */
+/* Frees wires that both sides have closed. */
 void sim_network_sweep(struct sim *sim);
 
-/* The newest link between two hosts, whichever has dialled, or NULL. */
-struct sim_link *sim_network_between(const struct sim *sim, unsigned a, unsigned b);
+/* The newest wire between two hosts, whichever has dialled, or NULL. */
+struct sim_wire *sim_network_between(const struct sim *sim, unsigned a, unsigned b);
 
 /* The number of open connections between two hosts. */
 unsigned sim_network_count(const struct sim *sim, unsigned a, unsigned b);

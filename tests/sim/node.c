@@ -266,7 +266,7 @@ static void open_route(struct sim_end *end)
     end->owner = socket;
     sim_node_begin(node);
     setup.cid = atomic_fetch_add(&node->broker.last_cid, 1) + 1;
-    peer = end->link->is_leaf ? sim_leaf_open(&node->leaf, end, &setup)
+    peer = end->wire->is_leaf ? sim_leaf_open(&node->leaf, end, &setup)
                               : &route_session_open(&node->cluster, &setup, end->dial_target)->peer;
     end->dial_target = NULL;
     assert(peer != NULL);
@@ -383,9 +383,9 @@ void sim_node_leave(struct sim_node *node)
 
 static bool is_all_written(const struct sim_node *node)
 {
-    for (struct sim_link *link = node->host.sim->network.links; link != NULL; link = link->next) {
+    for (struct sim_wire *wire = node->host.sim->network.wires; wire != NULL; wire = wire->next) {
         for (int side = 0; side < 2; side++) {
-            const struct sim_end *end = &link->ends[side];
+            const struct sim_end *end = &wire->ends[side];
 
             if (end->host == &node->host && end->owner != NULL && socket_of(end)->peer == NULL)
                 return false;

@@ -74,11 +74,11 @@ double sim_run_until(struct sim *sim, bool (*is_true)(struct sim *sim), double s
 /* Among hundreds of nodes, some PING is always in flight, and some report to a lookup daemon. */
 static bool is_under_way(const struct sim_end *end)
 {
-    const struct sim_link *link = end->link;
-    unsigned nodes = link->sim->node_count;
+    const struct sim_wire *wire = end->wire;
+    unsigned nodes = wire->sim->node_count;
 
     if (nodes > SIM_SMALL_MAX &&
-        (link->ends[0].host->index >= nodes || link->ends[1].host->index >= nodes))
+        (wire->ends[0].host->index >= nodes || wire->ends[1].host->index >= nodes))
         return false;
     return (nodes > SIM_SMALL_MAX ? sim_end_awaits_data(end) : end->first != NULL) ||
            (end->owner != NULL && end->host->program->has_output(end));
@@ -86,8 +86,8 @@ static bool is_under_way(const struct sim_end *end)
 
 bool sim_is_quiet(struct sim *sim)
 {
-    for (struct sim_link *link = sim->network.links; link != NULL; link = link->next) {
-        if (is_under_way(&link->ends[0]) || is_under_way(&link->ends[1]))
+    for (struct sim_wire *wire = sim->network.wires; wire != NULL; wire = wire->next) {
+        if (is_under_way(&wire->ends[0]) || is_under_way(&wire->ends[1]))
             return false;
     }
     for (unsigned i = 0; i < sim->node_count; i++) {

@@ -72,7 +72,7 @@ struct sim_options {
     unsigned zones;        /* number of zones, assigned in turn; 0: none */
     enum queue_affinity queue_affinity;
     uint64_t latency_ns; /* one way; 0: 200 us */
-    size_t window;       /* bytes in flight on a link; 0: 256 KiB */
+    size_t window;       /* bytes in flight on a wire; 0: 256 KiB */
     bool is_down;        /* start nothing: the caller changes options first */
     bool is_unchecked;   /* check structures only now and then: for large clusters */
     bool is_live;        /* print trace lines as they are added */

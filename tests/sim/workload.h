@@ -6,7 +6,7 @@
  *     exact   Every message must arrive; sometimes once more without any lookup daemon.
  *     leave   Members join and leave queue groups while messages are in flight. No message is lost.
  *     slow    Sometimes the subscriptions on one node change while its lines are slow and full.
- *     faults  Hosts crash, stop, move and pause; links are cut or slow; clients come, go and stop reading. No message
+ *     faults  Hosts crash, stop, move and pause; wires are cut or slow; clients come, go and stop reading. No message
  *             may arrive twice, out of order or without a subscription.
  *     heal    Within a bounded time all nodes and daemons know everything again, and nothing else.
  *     exact   As above.

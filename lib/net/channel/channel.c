@@ -27,7 +27,7 @@ enum phase {
 struct channel {
     struct channels *group;
     struct channel *next;
-    struct channel **link; /* see list.h */
+    struct channel **back; /* see list.h */
     struct channel *next_dirty;
     struct stream stream;
     struct address_ip peer;

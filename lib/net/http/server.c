@@ -41,7 +41,7 @@ struct http_wait {
 struct http_connection {
     struct http_server *server;
     struct http_connection *next;
-    struct http_connection **link; /* see list.h */
+    struct http_connection **back; /* see list.h */
     struct http_connection *next_waiting;
     bool is_waiting; /* in the queue for the next turn */
     struct channel *channel;

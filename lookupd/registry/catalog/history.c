@@ -202,7 +202,7 @@ void history_check(const struct history *history)
 
     table_check(&history->by_id);
     for (const struct history_node *node = history->nodes; node != NULL; node = node->next) {
-        assert(*node->link == node && history_find(history, node->id) == node);
+        assert(*node->back == node && history_find(history, node->id) == node);
         count++;
     }
     assert(count == table_count(&history->by_id) && count <= HISTORY_NODES_MAX);

@@ -49,7 +49,7 @@ struct history_report {
 
 struct history_node {
     struct history_node *next;
-    struct history_node **link; /* see list.h */
+    struct history_node **back; /* see list.h */
     char *id;
     char *name;
     struct history_report last;

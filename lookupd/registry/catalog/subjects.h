@@ -70,7 +70,7 @@ struct subjects_account {
 /* An account in one cluster. Its subjects share these names. */
 struct subjects_place {
     struct subjects_place *next;  /* of the same account */
-    struct subjects_place **link; /* see list.h */
+    struct subjects_place **back; /* see list.h */
     struct subjects_account *account;
     uint32_t subject_count; /* including removed ones that have not been freed */
     uint32_t cluster_len;

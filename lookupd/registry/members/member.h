@@ -33,7 +33,7 @@ struct balance_trial {
 
 struct member {
     struct member *next;  /* in the registry's list */
-    struct member **link; /* see list.h */
+    struct member **back; /* see list.h */
     struct server_session *session;
     struct server_info info; /* the latest */
     /* The daemon's own cluster, if it serves only one; otherwise from INFO. */

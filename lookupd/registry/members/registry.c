@@ -232,7 +232,7 @@ bool registry_join(struct registry *registry, struct member *member)
         return false;
     if (!has_history(registry))
         history_start(&registry->history, registry->now_ns);
-    member->link = registry->members_end;
+    member->back = registry->members_end;
     *registry->members_end = member;
     registry->members_end = &member->next;
     registry->member_count++;
@@ -259,7 +259,7 @@ static void unlink_member(struct registry *registry, struct member *member)
 
     table_remove(&registry->by_id, bytes_hash(id), member);
     if (member->next == NULL)
-        registry->members_end = member->link;
+        registry->members_end = member->back;
     LIST_REMOVE(member);
     registry->member_count--;
     member->session->member = NULL;
@@ -391,7 +391,7 @@ static void check_member(const struct registry *registry, const struct member *m
 {
     const struct holding *holding;
 
-    assert(*member->link == member && member->session->member == member);
+    assert(*member->back == member && member->session->member == member);
     assert(registry_find_id(registry, bytes_of_str(member->info.server_id)) == member);
     table_check(&member->interest);
     for (uint32_t at = 0; (holding = table_next(&member->interest, &at)) != NULL;) {
@@ -403,7 +403,7 @@ static void check_member(const struct registry *registry, const struct member *m
 static void check_sessions(const struct registry *registry)
 {
     for (const struct server_session *s = registry->sessions; s != NULL; s = s->next) {
-        assert(*s->link == s && s->registry == registry && !s->is_in_input);
+        assert(*s->back == s && s->registry == registry && !s->is_in_input);
         assert(s->is_closing != timer_is_set(&s->timer));
         assert(s->member == NULL || s->has_connected);
         buffer_check(&s->out);

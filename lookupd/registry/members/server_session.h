@@ -37,7 +37,7 @@
 
 struct server_session {
     struct server_session *next;  /* in the registry's list */
-    struct server_session **link; /* see list.h */
+    struct server_session **back; /* see list.h */
     struct registry *registry;
     struct member *member; /* NULL until it is registered */
     char ip[64];

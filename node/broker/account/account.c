@@ -84,58 +84,57 @@ static void list_if_changed(struct account *account)
 /* Of this node's clients. */
 static const struct interest_source own_client = {.members = 1};
 
-bool account_link_learns(const struct account_link *link, const struct interest_source *source,
-                         struct bytes pattern)
+bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
+                      struct bytes pattern)
 {
-    if (source->origin != 0 && link->origin == source->origin)
+    if (source->origin != 0 && view->origin == source->origin)
         return false;
     /* Between hubs in one direction only, so that only the newer connection is closed. */
     if (interest_is_for_rings(pattern))
-        return link->is_natter && !(link->is_hub && link->cid < source->hub_cid);
-    return !(link->is_hub && (source->is_hub || source->is_node));
+        return view->is_natter && !(view->is_hub && view->cid < source->hub_cid);
+    return !(view->is_hub && (source->is_hub || source->is_node));
 }
 
-void account_link_tell(struct account_link *link, const struct interest_change *what, bool is_added)
+void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, bool is_added)
 {
-    if (link->has_failed)
+    if (view->has_failed)
         return;
     if (!is_added) {
-        local_interest_remove(&link->interest, what);
-    } else if (!local_interest_add(&link->interest, what)) {
-        link->has_failed = true;
-        atomic_store(&link->interest.has_changed, true);
+        local_interest_remove(&view->interest, what);
+    } else if (!local_interest_add(&view->interest, what)) {
+        view->has_failed = true;
+        atomic_store(&view->interest.has_changed, true);
     }
-    atomic_store_explicit(link->has_changes, true, memory_order_release);
+    atomic_store_explicit(view->has_changes, true, memory_order_release);
 }
 
-void account_link_tell_configured(struct account_link *link, const struct account *account,
-                                  bool is_added)
+void leaf_view_tell_configured(struct leaf_view *view, const struct account *account, bool is_added)
 {
     const struct mappings *mappings = atomic_load(&account->mappings);
     const struct imports *imports = atomic_load(&account->imports);
     struct interest_change what = {.weight = 1};
 
     for (uint32_t at = 0; mappings != NULL && mappings_next_source(mappings, &at, &what.pattern);)
-        account_link_tell(link, &what, is_added);
+        leaf_view_tell(view, &what, is_added);
     for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_SERVICE].count; i++) {
         const struct import *import = &imports->of[IMPORT_SERVICE].items[i];
 
         what.pattern = subject_transform_source(import->outward);
         if (!import->is_from_system)
-            account_link_tell(link, &what, is_added);
+            leaf_view_tell(view, &what, is_added);
     }
 }
 
-void account_tell_links(struct account *account, const struct subscription *sub,
+void account_tell_leafs(struct account *account, const struct subscription *sub,
                         const struct interest_source *source, bool is_added)
 {
     struct interest_change what = {.pattern = subscription_pattern(sub),
                                    .queue = subscription_queue(sub),
                                    .weight = source->members};
 
-    for (struct account_link *link = account->links; link != NULL; link = link->next) {
-        if (account_link_learns(link, source, what.pattern))
-            account_link_tell(link, &what, is_added);
+    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next) {
+        if (leaf_view_learns(view, source, what.pattern))
+            leaf_view_tell(view, &what, is_added);
     }
 }
 
@@ -161,7 +160,7 @@ static void remove_interest(struct account *account, struct subscription *sub,
     struct interest_change what = announcement_of(sub, source);
 
     interest_remove(&account->interest, &sub->entry);
-    account_tell_links(account, sub, source, false);
+    account_tell_leafs(account, sub, source, false);
     if (is_for_nodes(account, source))
         local_interest_remove(&account->local_interest, &what);
 }
@@ -178,7 +177,7 @@ enum status account_add_from(struct account *account, struct subscription *sub,
         interest_remove(&account->interest, &sub->entry);
         return STATUS_OUT_OF_MEMORY;
     }
-    account_tell_links(account, sub, source, true);
+    account_tell_leafs(account, sub, source, true);
     list_if_changed(account);
     return STATUS_OK;
 }

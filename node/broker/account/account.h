@@ -6,7 +6,7 @@
  *
  * Threads    The shards share the interest table. With one shard there is no lock. With more, a shard takes
  *            the lock to change the table or to build a plan, but not to deliver by a plan. Any thread may use
- *            limits, mappings and counters. accounts.h manages the links to other accounts. */
+ *            limits, mappings and counters. accounts.h manages the pointers to other accounts. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_ACCOUNT_H
 #define NATTER_NODE_BROKER_ACCOUNT_ACCOUNT_H
 
@@ -73,8 +73,8 @@ static inline uint64_t interest_origin(struct bytes cluster)
 
 /* A connection to a leaf node or to a hub, as its account sees it: leafnode/leaf.h. It learns of the account's
  * interest, except what came from itself. */
-struct account_link {
-    struct account_link *next;
+struct leaf_view {
+    struct leaf_view *next;
     uint64_t origin; /* identifies the other side's cluster */
     uint64_t cid;
     bool is_hub;
@@ -90,9 +90,9 @@ struct account {
     uint32_t index;           /* accounts are numbered in the order of creation */
     struct interest interest; /* subscriptions of this node's clients and of other nodes */
     struct local_interest local_interest; /* what other nodes are told */
-    bool has_cluster;           /* the node may have routes, so maintain <local_interest> */
-    struct account_link *links; /* changed by the home shard, with the lock for writing */
-    struct account_lock *lock;  /* shared by all accounts; NULL with one shard */
+    bool has_cluster;             /* the node may have routes, so maintain <local_interest> */
+    struct leaf_view *leaf_views; /* changed by the home shard, with the lock for writing */
+    struct account_lock *lock;    /* shared by all accounts; NULL with one shard */
 
     struct work_budget work_budget;
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
@@ -207,24 +207,23 @@ enum status account_add_from(struct account *account, struct subscription *sub,
 void account_remove_from(struct account *account, struct subscription *sub,
                          const struct interest_source *source);
 
-/* Tells the account's links that there is interest, or that there is none any more. The caller holds the lock for
+/* Tells the account's leaf connections that there is interest, or none any more. The caller holds the lock for
  * writing. Does not add the subscription itself: use it for those of other nodes. */
-void account_tell_links(struct account *account, const struct subscription *sub,
+void account_tell_leafs(struct account *account, const struct subscription *sub,
                         const struct interest_source *source, bool is_added);
 
-/* Whether a link learns of interest in <pattern> from this source. */
-bool account_link_learns(const struct account_link *link, const struct interest_source *source,
-                         struct bytes pattern);
+/* Whether a leaf connection learns of interest in <pattern> from this source. */
+bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
+                      struct bytes pattern);
 
-/* Counts interest for one link. If memory runs out, sets <has_failed>. */
-void account_link_tell(struct account_link *link, const struct interest_change *what,
-                       bool is_added);
+/* Counts interest for one leaf connection. If memory runs out, sets <has_failed>. */
+void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, bool is_added);
 
-/* Tells a link which subjects the configuration gives a meaning: the sources of mappings, and services of other
+/* Tells a leaf connection which subjects the configuration gives a meaning: sources of mappings, and services of other
  * accounts. Those for streams are left out: leaf nodes and hubs may have streams themselves. The caller holds the lock
  * for writing. */
-void account_link_tell_configured(struct account_link *link, const struct account *account,
-                                  bool is_added);
+void leaf_view_tell_configured(struct leaf_view *view, const struct account *account,
+                               bool is_added);
 
 /* The same, for callers that hold the lock for writing. */
 enum status account_add(struct account *account, struct subscription *sub);

@@ -138,12 +138,12 @@ static bool apply_configuration(struct account *account, const struct auth_accou
                                                 .max_payload = configured->max_payload,
                                                 .max_leafnodes = configured->max_leafnodes});
     account_write(account);
-    for (struct account_link *link = account->links; link != NULL; link = link->next)
-        account_link_tell_configured(link, account, false);
+    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next)
+        leaf_view_tell_configured(view, account, false);
     atomic_store(&account->mappings, configured->mappings);
     atomic_store(&account->imports, configured->imports);
-    for (struct account_link *link = account->links; link != NULL; link = link->next)
-        account_link_tell_configured(link, account, true);
+    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next)
+        leaf_view_tell_configured(view, account, true);
     account_write_end(account);
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);

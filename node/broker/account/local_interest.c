@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 struct local_interest_entry {
-    /* links the ring of changed entries; NULL: not changed */
+    /* in the ring of changed entries; NULL: not changed */
     struct local_interest_entry *next_changed;
     uint32_t count;      /* subscriptions with this origin */
     uint32_t announced;  /* the weight that other nodes were told last */

@@ -22,7 +22,7 @@ static bool is_import_of(const void *item, const void *key)
 /* --- adding ---------------------------------------------------------------------------------- */
 
 /* A subscription as it appears in one account of the import chain. */
-struct link {
+struct step {
     struct client *c;
     struct subscription *original;
     const struct account *account;
@@ -36,41 +36,41 @@ static int64_t memory_bytes(const struct stream_import *imported)
 }
 
 /* Adds the subscription <pattern> in the exporting account. Returns NULL if memory runs out. */
-static struct stream_import *add_imported(const struct link *link, struct account *account,
+static struct stream_import *add_imported(const struct step *step, struct account *account,
                                           const struct import *import, struct bytes pattern)
 {
     struct subscription_request request = {.pattern = pattern,
-                                           .queue = subscription_queue(link->original)};
+                                           .queue = subscription_queue(step->original)};
     struct stream_import *imported = malloc(sizeof *imported);
-    struct subscription *sub = subscription_new(&link->c->peer, &request);
+    struct subscription *sub = subscription_new(&step->c->peer, &request);
 
     if (imported == NULL || sub == NULL)
         goto failed;
-    *imported = (struct stream_import){.original = link->original,
+    *imported = (struct stream_import){.original = step->original,
                                        .sub = sub,
                                        .account = account,
                                        .import = import,
-                                       .via = link->via};
+                                       .via = step->via};
     sub->stream_import = imported;
-    if (!table_add(&link->c->stream_imports, hash_of(link->original), imported))
+    if (!table_add(&step->c->stream_imports, hash_of(step->original), imported))
         goto failed;
     if (account_add(account, sub) == STATUS_OK) {
-        client_count_subscription_bytes(link->c, memory_bytes(imported));
+        client_count_subscription_bytes(step->c, memory_bytes(imported));
         return imported;
     }
-    table_remove(&link->c->stream_imports, hash_of(link->original), imported);
+    table_remove(&step->c->stream_imports, hash_of(step->original), imported);
 failed:
     subscription_free(sub);
     free(imported);
     return NULL;
 }
 
-/* Adds imported subscriptions in all accounts that <link> imports from, and so on. imports_read()
+/* Adds imported subscriptions in all accounts that <step> imports from, and so on. imports_read()
  * limits the depth to IMPORT_HOPS_MAX. */
-static enum status add_imports_of(const struct link *link)
+static enum status add_imports_of(const struct step *step)
 {
-    const struct accounts *accounts = &link->c->peer.shard->broker->accounts;
-    const struct imports *imports = atomic_load(&link->account->imports);
+    const struct accounts *accounts = &step->c->peer.shard->broker->accounts;
+    const struct imports *imports = atomic_load(&step->account->imports);
     const struct import_list *streams = imports == NULL ? NULL : &imports->of[IMPORT_STREAM];
     enum status st = STATUS_OK;
 
@@ -78,20 +78,20 @@ static enum status add_imports_of(const struct link *link)
         const struct import *import = &streams->items[i];
         struct account *account = accounts_find(accounts, bytes_of_str(import->account));
         char text[TRANSFORM_RESULT_MAX];
-        struct link exporter_link = *link;
+        struct step exporter_step = *step;
 
-        if (account == NULL || !import_reaches(import, link->pattern, text, &exporter_link.pattern))
+        if (account == NULL || !import_reaches(import, step->pattern, text, &exporter_step.pattern))
             continue;
-        exporter_link.account = account;
-        exporter_link.via = add_imported(link, account, import, exporter_link.pattern);
-        st = exporter_link.via == NULL ? STATUS_OUT_OF_MEMORY : add_imports_of(&exporter_link);
+        exporter_step.account = account;
+        exporter_step.via = add_imported(step, account, import, exporter_step.pattern);
+        st = exporter_step.via == NULL ? STATUS_OUT_OF_MEMORY : add_imports_of(&exporter_step);
     }
     return st;
 }
 
 static enum status add_imports_of_original(struct client *c, struct subscription *original)
 {
-    return add_imports_of(&(struct link){.c = c,
+    return add_imports_of(&(struct step){.c = c,
                                          .original = original,
                                          .account = c->account,
                                          .pattern = subscription_pattern(original)});

@@ -42,7 +42,7 @@ struct waiting_queue {
         deadline; /* first; set while there are delayed entries, or no write will refill */
     struct sub_state *state;
     struct waiting_queue *next; /* of the same subscription */
-    struct waiting_queue **link;
+    struct waiting_queue **back;
     struct waiting_queue *older; /* in struct waiting, if <has_turn> */
     struct waiting_queue *newer;
     bool has_turn;

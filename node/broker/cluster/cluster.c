@@ -89,7 +89,7 @@ void cluster_check(const struct cluster *cluster)
     uint32_t lookupd_count = 0;
 
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
-        assert(*r->link == r && r->cluster == cluster);
+        assert(*r->back == r && r->cluster == cluster);
         assert(!r->is_registered || (r->info.server_id != NULL && !r->peer.is_closing));
         assert(!r->is_registered || r->dial_target == NULL);
         assert(!r->is_registered || cluster_find(cluster, r->info.server_id) != NULL);

@@ -173,13 +173,13 @@ struct dial_target *dial_targets_next_to(const struct dial_targets *targets, con
     return target;
 }
 
-static void free_target(struct dial_targets *targets, struct dial_target **link)
+static void free_target(struct dial_targets *targets, struct dial_target **at)
 {
-    struct dial_target *target = *link;
+    struct dial_target *target = *at;
 
     assert(target->seed == NULL);
     set_server_id(targets, target, "");
-    *link = target->next;
+    *at = target->next;
     targets->count--;
     table_remove(&targets->by_address, address_hash(address_of(target)), target);
     free(target);
@@ -291,11 +291,11 @@ static void empty_seed(struct dial_targets *targets, struct seed *seed)
 
 static void remove_seed(struct dial_targets *targets, struct seed *seed)
 {
-    struct seed **link = &targets->seeds;
+    struct seed **at = &targets->seeds;
 
-    while (*link != seed)
-        link = &(*link)->next;
-    *link = seed->next;
+    while (*at != seed)
+        at = &(*at)->next;
+    *at = seed->next;
     free(seed->named);
     free(seed);
 }
@@ -417,7 +417,7 @@ static void start_dialling(struct dial_targets *targets, struct dial_target *tar
 
 void dial_targets_tick(struct dial_targets *targets, uint64_t now_ns)
 {
-    struct dial_target **link = &targets->first;
+    struct dial_target **at = &targets->first;
     uint64_t kept_since = kept_since_ns(targets);
     uint32_t free = count_free_dials(targets);
     uint32_t due = count_limited_due(targets, now_ns);
@@ -426,8 +426,8 @@ void dial_targets_tick(struct dial_targets *targets, uint64_t now_ns)
         if (resolve_due_ns(seed) <= now_ns)
             start_resolving(targets, seed);
     }
-    while (*link != NULL) {
-        struct dial_target *target = *link;
+    while (*at != NULL) {
+        struct dial_target *target = *at;
         bool is_due = dial_due_ns(target) <= now_ns;
         bool must_wait = false;
 
@@ -436,12 +436,12 @@ void dial_targets_tick(struct dial_targets *targets, uint64_t now_ns)
             free -= !must_wait;
         }
         if (forget_due_ns(targets, target, kept_since) <= now_ns) {
-            free_target(targets, link);
+            free_target(targets, at);
             continue;
         }
         if (is_due && !must_wait)
             start_dialling(targets, target, now_ns);
-        link = &target->next;
+        at = &target->next;
     }
 }
 

@@ -45,7 +45,7 @@ enum round_stage { STAGE_WANTED = 1, STAGE_PINGED = 2, STAGE_DUE = 4 };
 
 struct synced_account {
     struct account *account;
-    struct value_link *links;
+    struct exchange *exchanges;
     uint64_t option;      /* last_values_option_digest() */
     uint64_t reloaded_ns; /* when a reload last changed it, or the permissions */
     bool is_caught_up;    /* it has the values that entered this node before it had the option */
@@ -53,14 +53,14 @@ struct synced_account {
     uint32_t rounds;      /* that changed values have caused */
     uint64_t taken;       /* values that have changed since no request was open */
     /* of the last value that arrived; NULL: there is no route to it */
-    struct value_link *origin_link;
+    struct exchange *origin_exchange;
     uint64_t origin;
 };
 
 /* One account on one route. */
-struct value_link {
-    struct value_link *next;
-    struct value_link **link;
+struct exchange {
+    struct exchange *next;
+    struct exchange **back;
     struct synced_account *synced;
     struct route *route;
 
@@ -86,9 +86,9 @@ struct value_link {
     uint64_t lost;        /* the same for the account, on all routes */
 };
 
-static uint64_t now_of(const struct value_link *link)
+static uint64_t now_of(const struct exchange *exchange)
 {
-    return link->route->peer.shard->now_ns;
+    return exchange->route->peer.shard->now_ns;
 }
 
 /* Whether the other side knows LVSYNC. */
@@ -108,67 +108,69 @@ static struct synced_account *find_synced(const struct cluster *cluster,
     return table_find(&cluster->last_value_sync.accounts, account->index, is_synced, account);
 }
 
-static bool is_link_of(const void *item, const void *account)
+static bool is_exchange_of(const void *item, const void *account)
 {
-    return ((const struct value_link *)item)->synced->account == account;
+    return ((const struct exchange *)item)->synced->account == account;
 }
 
-static struct value_link *find_link(const struct route *route, const struct account *account)
+static struct exchange *find_exchange(const struct route *route, const struct account *account)
 {
     return account == NULL
                ? NULL
-               : table_find(&route->last_values.links, account->index, is_link_of, account);
+               : table_find(&route->last_values.exchanges, account->index, is_exchange_of, account);
 }
 
-/* Returns the link to the server that is this origin, or NULL. Of two routes to it, the older one counts. */
-static struct value_link *link_to_origin(struct synced_account *synced, uint64_t origin)
+/* Returns the exchange to the server that is this origin, or NULL. Of two routes to it, the older one counts. */
+static struct exchange *exchange_with_origin(struct synced_account *synced, uint64_t origin)
 {
     if (synced->origin == origin)
-        return synced->origin_link;
+        return synced->origin_exchange;
     synced->origin = origin;
-    synced->origin_link = NULL;
-    for (struct value_link *link = synced->links; link != NULL; link = link->next) {
-        if (link->route->last_values.origin == origin)
-            synced->origin_link = link;
+    synced->origin_exchange = NULL;
+    for (struct exchange *exchange = synced->exchanges; exchange != NULL;
+         exchange = exchange->next) {
+        if (exchange->route->last_values.origin == origin)
+            synced->origin_exchange = exchange;
     }
-    return synced->origin_link;
+    return synced->origin_exchange;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-static void send_time(struct value_link *link)
+static void send_time(struct exchange *exchange)
 {
     char text[8 + BYTES_U64_MAX];
 
-    link->state = REQUEST_AWAITS_TIME;
-    link->time_ns = now_of(link);
-    link->time_tries++;
-    snprintf(text, sizeof text, "TIME %llu", (unsigned long long)link->synced->option);
-    last_value_send_line(link->route, account_name(link->synced->account), text);
+    exchange->state = REQUEST_AWAITS_TIME;
+    exchange->time_ns = now_of(exchange);
+    exchange->time_tries++;
+    snprintf(text, sizeof text, "TIME %llu", (unsigned long long)exchange->synced->option);
+    last_value_send_line(exchange->route, account_name(exchange->synced->account), text);
 }
 
-/* The route may close here, and with it the link leaves its list. */
-static void begin_request(struct value_link *link, enum request_kind kind)
+/* The route may close here, and with it the exchange leaves its list. */
+static void begin_request(struct exchange *exchange, enum request_kind kind)
 {
-    link->kind = kind;
-    link->time_tries = 0;
-    link->has_too_young = false;
-    link->synced->requests++;
-    send_time(link);
+    exchange->kind = kind;
+    exchange->time_tries = 0;
+    exchange->has_too_young = false;
+    exchange->synced->requests++;
+    send_time(exchange);
 }
 
 /* Sends all requests for own values. Comparisons wait until no request is open. */
 static void begin_requests(struct synced_account *synced)
 {
-    struct value_link *due = NULL;
+    struct exchange *due = NULL;
 
-    for (struct value_link *link = synced->links; link != NULL; link = link->next) {
-        if (link->wants_own && link->state == REQUEST_NONE) {
-            link->wants_own = false;
-            begin_request(link, REQUEST_OWN);
+    for (struct exchange *exchange = synced->exchanges; exchange != NULL;
+         exchange = exchange->next) {
+        if (exchange->wants_own && exchange->state == REQUEST_NONE) {
+            exchange->wants_own = false;
+            begin_request(exchange, REQUEST_OWN);
         }
-        if ((link->stages & STAGE_DUE) != 0)
-            due = link;
+        if ((exchange->stages & STAGE_DUE) != 0)
+            due = exchange;
     }
     if (due != NULL && synced->requests == 0 && !due->route->peer.is_closing) {
         enum request_kind kind = due->wants_both ? REQUEST_BOTH : REQUEST_ALL;
@@ -179,63 +181,63 @@ static void begin_requests(struct synced_account *synced)
     }
 }
 
-static void write_origin(struct buffer *line, struct value_link *link,
+static void write_origin(struct buffer *line, struct exchange *exchange,
                          const struct last_value_origin *values)
 {
-    const struct value_link *source = link_to_origin(link->synced, values->origin);
-    bool is_complete = values->origin == 0 ? link->synced->is_caught_up
+    const struct exchange *source = exchange_with_origin(exchange->synced, values->origin);
+    bool is_complete = values->origin == 0 ? exchange->synced->is_caught_up
                                            : source != NULL && source->is_caught_up &&
                                                  values->put_ns > source->complete_ns;
 
     buffer_put_str(line, " ");
     buffer_put_u64(line, values->origin != 0 ? values->origin
-                                             : link->route->cluster->last_value_send.origin);
-    if (link->kind != REQUEST_OWN && is_complete && values->put_ns != 0 &&
-        values->put_ns + ORIGIN_BUSY_NS > now_of(link))
+                                             : exchange->route->cluster->last_value_send.origin);
+    if (exchange->kind != REQUEST_OWN && is_complete && values->put_ns != 0 &&
+        values->put_ns + ORIGIN_BUSY_NS > now_of(exchange))
         return;
     buffer_put_str(line, ":");
     buffer_put_u64(line, values->digest);
 }
 
-static void write_request(struct buffer *line, struct value_link *link)
+static void write_request(struct buffer *line, struct exchange *exchange)
 {
     static const char *const words[] = {
         [REQUEST_OWN] = "OWN", [REQUEST_ALL] = "ALL", [REQUEST_BOTH] = "BOTH"};
-    struct account *account = link->synced->account;
+    struct account *account = exchange->synced->account;
     struct last_value_origin origins[LAST_VALUE_LISTED_MAX];
     uint32_t count;
 
-    if (link->kind == REQUEST_OWN)
-        count = last_values_find_origin(account, link->route->last_values.origin, origins);
+    if (exchange->kind == REQUEST_OWN)
+        count = last_values_find_origin(account, exchange->route->last_values.origin, origins);
     else
         count = last_values_list_origins(account, origins, LAST_VALUE_LISTED_MAX);
-    buffer_printf(line, "LVSYNC %s %s", account->name, words[link->kind]);
+    buffer_printf(line, "LVSYNC %s %s", account->name, words[exchange->kind]);
     for (uint32_t i = 0; i < count && i < LAST_VALUE_LISTED_MAX; i++)
-        write_origin(line, link, &origins[i]);
+        write_origin(line, exchange, &origins[i]);
     buffer_put_str(line, "\r\n");
 }
 
 /* The request follows this node's interest. So each message is part of the answer, or arrives live. */
-static enum status send_request(struct value_link *link)
+static enum status send_request(struct exchange *exchange)
 {
-    struct route *route = link->route;
+    struct route *route = exchange->route;
     struct writer *writer = &route->peer.shard->writer;
     struct buffer line;
     char *copy;
     bool is_sent;
 
-    link->state = REQUEST_AWAITS_VALUES;
+    exchange->state = REQUEST_AWAITS_VALUES;
     interest_sync_changes(route->cluster);
     if (route->peer.is_closing || !route_queue_write_interest(&route->queue, &route->peer))
         return STATUS_OUT_OF_MEMORY;
     buffer_init(&line, ROUTE_SENT_LINE_MAX);
-    write_request(&line, link);
+    write_request(&line, exchange);
     copy = line.has_failed ? NULL : writer_reserve(writer, line.len);
     if (copy != NULL)
         memcpy(copy, buffer_bytes(&line).data, line.len);
-    is_sent =
-        copy != NULL && route_queue_add_interest(&route->queue, &route->peer, link->synced->account,
-                                                 bytes_of(copy, line.len));
+    is_sent = copy != NULL &&
+              route_queue_add_interest(&route->queue, &route->peer, exchange->synced->account,
+                                       bytes_of(copy, line.len));
     if (copy != NULL)
         writer_commit(writer, line.len);
     buffer_fini(&line);
@@ -259,19 +261,19 @@ static void plan_round(struct cluster *cluster)
                home->now_ns + ROUND_PAUSE_NS + random_next(&home->random) % (2 * ROUND_PAUSE_NS));
 }
 
-static void want_comparison(struct value_link *link, bool wants_both)
+static void want_comparison(struct exchange *exchange, bool wants_both)
 {
-    if (!can_ask(link->route) || link->synced->option == 0)
+    if (!can_ask(exchange->route) || exchange->synced->option == 0)
         return;
-    link->stages |= STAGE_WANTED;
-    link->wants_both |= wants_both;
-    plan_round(link->route->cluster);
+    exchange->stages |= STAGE_WANTED;
+    exchange->wants_both |= wants_both;
+    plan_round(exchange->route->cluster);
 }
 
 static void compare_with_all(struct synced_account *synced)
 {
-    for (struct value_link *link = synced->links; link != NULL; link = link->next)
-        want_comparison(link, true);
+    for (struct exchange *exchange = synced->exchanges; exchange != NULL; exchange = exchange->next)
+        want_comparison(exchange, true);
 }
 
 /* Moves comparisons to the next stage. False if there are none. */
@@ -279,10 +281,11 @@ static bool advance_stage(struct synced_account *synced, enum round_stage from, 
 {
     bool has_some = false;
 
-    for (struct value_link *link = synced->links; link != NULL; link = link->next) {
-        if ((link->stages & from) == 0)
+    for (struct exchange *exchange = synced->exchanges; exchange != NULL;
+         exchange = exchange->next) {
+        if ((exchange->stages & from) == 0)
             continue;
-        link->stages = (link->stages & ~(unsigned)from) | to;
+        exchange->stages = (exchange->stages & ~(unsigned)from) | to;
         has_some = true;
     }
     return has_some;
@@ -307,12 +310,13 @@ static bool settle(struct route *route, uint64_t time_ns)
 bool last_value_sync_may_answer(struct route *route, const struct account *account,
                                 uint64_t asked_ns)
 {
-    const struct value_link *asker = find_link(route, account);
+    const struct exchange *asker = find_exchange(route, account);
     bool may_answer = asker->state == REQUEST_NONE || asker->kind == REQUEST_OWN ||
                       route->cluster->last_value_send.origin < route->last_values.origin;
 
-    for (struct value_link *link = asker->synced->links; link != NULL; link = link->next)
-        may_answer &= link->has_same_option || settle(link->route, asked_ns);
+    for (struct exchange *exchange = asker->synced->exchanges; exchange != NULL;
+         exchange = exchange->next)
+        may_answer &= exchange->has_same_option || settle(exchange->route, asked_ns);
     return may_answer;
 }
 
@@ -328,9 +332,10 @@ static void continue_round(struct cluster *cluster)
         return;
     sync->awaits_pongs = false;
     for (uint32_t at = 0; (synced = table_next(&sync->accounts, &at)) != NULL;) {
-        for (struct value_link *link = synced->links; link != NULL; link = link->next) {
-            if (link->complete_ns == NOT_COMPLETE && synced->reloaded_ns < sync->pinged_ns)
-                link->complete_ns = now_of(link);
+        for (struct exchange *exchange = synced->exchanges; exchange != NULL;
+             exchange = exchange->next) {
+            if (exchange->complete_ns == NOT_COMPLETE && synced->reloaded_ns < sync->pinged_ns)
+                exchange->complete_ns = now_of(exchange);
         }
         if (advance_stage(synced, STAGE_PINGED, STAGE_DUE))
             begin_requests(synced);
@@ -343,15 +348,16 @@ static void report_losses(struct synced_account *synced)
 {
     uint64_t lost = atomic_load(&synced->account->losses.by_reason[LOSS_ROUTE_FULL]);
 
-    for (struct value_link *link = synced->links; link != NULL; link = link->next) {
-        struct route *route = link->route;
+    for (struct exchange *exchange = synced->exchanges; exchange != NULL;
+         exchange = exchange->next) {
+        struct route *route = exchange->route;
 
         if (route->queue.pending > 0)
             continue;
-        if (link->dropped != route->dropped && link->lost != lost && can_ask(route))
+        if (exchange->dropped != route->dropped && exchange->lost != lost && can_ask(route))
             last_value_send_line(route, account_name(synced->account), "LOST");
-        link->dropped = route->last_values.dropped = route->dropped;
-        link->lost = lost;
+        exchange->dropped = route->last_values.dropped = route->dropped;
+        exchange->lost = lost;
     }
 }
 
@@ -388,7 +394,7 @@ void last_value_sync_pong(struct route *route)
 void last_value_sync_written(struct route *route)
 {
     if (route->last_values.dropped != route->dropped && route->queue.pending == 0 &&
-        table_count(&route->last_values.links) > 0)
+        table_count(&route->last_values.exchanges) > 0)
         plan_round(route->cluster);
     last_value_send_refill(route);
 }
@@ -396,12 +402,14 @@ void last_value_sync_written(struct route *route)
 /* Other nodes may lack the values that this one has taken, or have younger ones. */
 static void note_requests_ended(struct synced_account *synced)
 {
-    bool has_compared = synced->links != NULL;
+    bool has_compared = synced->exchanges != NULL;
 
-    for (struct value_link *link = synced->links; link != NULL; link = link->next) {
-        has_compared &= link->stages == 0;
-        link->is_caught_up |= link->was_offered && !link->was_missed && synced->taken == 0;
-        link->was_offered = link->was_missed = false;
+    for (struct exchange *exchange = synced->exchanges; exchange != NULL;
+         exchange = exchange->next) {
+        has_compared &= exchange->stages == 0;
+        exchange->is_caught_up |=
+            exchange->was_offered && !exchange->was_missed && synced->taken == 0;
+        exchange->was_offered = exchange->was_missed = false;
     }
     synced->is_caught_up |= has_compared;
     if (synced->taken == 0)
@@ -413,21 +421,21 @@ static void note_requests_ended(struct synced_account *synced)
         compare_with_all(synced);
 }
 
-static void end_request(struct value_link *link)
+static void end_request(struct exchange *exchange)
 {
-    struct synced_account *synced = link->synced;
+    struct synced_account *synced = exchange->synced;
 
-    link->state = REQUEST_NONE;
-    link->route->cluster->has_changed |= !link->route->cluster->admission.is_ready;
+    exchange->state = REQUEST_NONE;
+    exchange->route->cluster->has_changed |= !exchange->route->cluster->admission.is_ready;
     if (--synced->requests == 0)
         note_requests_ended(synced);
-    last_value_send_continue(link->route->cluster);
+    last_value_send_continue(exchange->route->cluster);
     begin_requests(synced);
 }
 
 /* --- lines of other nodes --------------------------------------------------------------------- */
 
-static enum status on_time(struct route *route, struct bytes account, struct value_link *link,
+static enum status on_time(struct route *route, struct bytes account, struct exchange *exchange,
                            struct bytes args)
 {
     char text[8 + 2 * BYTES_U64_MAX];
@@ -435,12 +443,12 @@ static enum status on_time(struct route *route, struct bytes account, struct val
 
     if (!bytes_to_u64(args, UINT64_MAX, &option))
         return STATUS_BAD_ARGUMENTS;
-    if (link != NULL) {
-        link->has_same_option = option != 0 && option == link->synced->option;
-        link->told_now_ns = now_of(link);
+    if (exchange != NULL) {
+        exchange->has_same_option = option != 0 && option == exchange->synced->option;
+        exchange->told_now_ns = now_of(exchange);
     }
     snprintf(text, sizeof text, "NOW %llu %llu",
-             (unsigned long long)(link == NULL ? 0 : link->synced->option),
+             (unsigned long long)(exchange == NULL ? 0 : exchange->synced->option),
              (unsigned long long)route->peer.shard->now_ns);
     last_value_send_line(route, account, text);
     return STATUS_OK;
@@ -448,90 +456,92 @@ static enum status on_time(struct route *route, struct bytes account, struct val
 
 /* Returns the latest time here at which the other node can have sent a NOW that has just arrived. This one may have
  * waited behind much data, so an earlier one can tell more. */
-static uint64_t time_of_now(struct value_link *link, uint64_t clock_ns)
+static uint64_t time_of_now(struct exchange *exchange, uint64_t clock_ns)
 {
-    struct route_last_values *best = &link->route->last_values;
+    struct route_last_values *best = &exchange->route->last_values;
     uint64_t passed_ns = clock_ns - best->clock_ns;
     uint64_t time_ns = best->clock_arrived_ns + passed_ns + passed_ns / CLOCK_DRIFT_PARTS;
 
     /* It is before TIME if the other node's clock has stopped meanwhile. */
-    if (best->clock_arrived_ns != 0 && time_ns >= link->time_ns && time_ns < now_of(link))
+    if (best->clock_arrived_ns != 0 && time_ns >= exchange->time_ns && time_ns < now_of(exchange))
         return time_ns;
     best->clock_ns = clock_ns;
-    best->clock_arrived_ns = now_of(link);
-    return now_of(link);
+    best->clock_arrived_ns = now_of(exchange);
+    return now_of(exchange);
 }
 
-static enum status on_now(struct value_link *link, struct bytes args)
+static enum status on_now(struct exchange *exchange, struct bytes args)
 {
-    uint64_t asked_ns = link->time_ns;
+    uint64_t asked_ns = exchange->time_ns;
     uint64_t option;
     uint64_t clock_ns;
 
     if (!bytes_to_u64(bytes_take_until(&args, ' '), UINT64_MAX, &option) ||
         !bytes_to_u64(args, UINT64_MAX, &clock_ns))
         return STATUS_BAD_ARGUMENTS;
-    link->time_ns = time_of_now(link, clock_ns);
-    link->has_same_option = option != 0 && option == link->synced->option;
-    if (link->kind == REQUEST_OWN && !link->has_same_option)
-        compare_with_all(link->synced); /* others may have values that it has not kept */
-    if (option == 0 || link->synced->option == 0)
-        end_request(link);
-    else if (link->time_ns - asked_ns > TIME_SLOW_NS && link->time_tries < TIME_TRIES_MAX)
-        send_time(link);
+    exchange->time_ns = time_of_now(exchange, clock_ns);
+    exchange->has_same_option = option != 0 && option == exchange->synced->option;
+    if (exchange->kind == REQUEST_OWN && !exchange->has_same_option)
+        compare_with_all(exchange->synced); /* others may have values that it has not kept */
+    if (option == 0 || exchange->synced->option == 0)
+        end_request(exchange);
+    else if (exchange->time_ns - asked_ns > TIME_SLOW_NS && exchange->time_tries < TIME_TRIES_MAX)
+        send_time(exchange);
     else
-        return send_request(link);
+        return send_request(exchange);
     return STATUS_OK;
 }
 
 /* A node that is still taking values sends only its own. It asks the other one to compare again when it has all. */
-static enum status on_request(struct value_link *link, enum request_kind kind, struct bytes digests)
+static enum status on_request(struct exchange *exchange, enum request_kind kind,
+                              struct bytes digests)
 {
-    struct value_request request = {.account = link->synced->account,
-                                    .is_own_only = kind == REQUEST_OWN || link->synced->taken > 0,
+    struct value_request request = {.account = exchange->synced->account,
+                                    .is_own_only =
+                                        kind == REQUEST_OWN || exchange->synced->taken > 0,
                                     .digests = digests,
-                                    .base_ns = link->told_now_ns};
+                                    .base_ns = exchange->told_now_ns};
 
     if (kind == REQUEST_BOTH)
-        want_comparison(link, false);
-    return last_value_send_begin(link->route, &request);
+        want_comparison(exchange, false);
+    return last_value_send_begin(exchange->route, &request);
 }
 
-static void want_own_values(struct value_link *link)
+static void want_own_values(struct exchange *exchange)
 {
-    link->wants_own = can_ask(link->route) && link->synced->option != 0;
-    link->is_caught_up = false;
-    link->synced->rounds = 0;
+    exchange->wants_own = can_ask(exchange->route) && exchange->synced->option != 0;
+    exchange->is_caught_up = false;
+    exchange->synced->rounds = 0;
 }
 
 enum status last_value_sync_line(struct route *route, const struct route_event *e)
 {
-    struct value_link *link = find_link(route, route_account(route, e->account));
+    struct exchange *exchange = find_exchange(route, route_account(route, e->account));
     struct bytes args = e->message.args;
     struct bytes word = bytes_take_until(&args, ' ');
 
     if (!can_ask(route) || route->is_lookupd)
         return STATUS_OK;
     if (bytes_equal_str(word, "TIME"))
-        return on_time(route, e->account, link, args);
-    if (link == NULL)
+        return on_time(route, e->account, exchange, args);
+    if (exchange == NULL)
         return STATUS_OK; /* this node has answered "NOW 0", and has not asked itself */
-    if (bytes_equal_str(word, "NOW") && link->state == REQUEST_AWAITS_TIME)
-        return on_now(link, args);
+    if (bytes_equal_str(word, "NOW") && exchange->state == REQUEST_AWAITS_TIME)
+        return on_now(exchange, args);
     if (bytes_equal_str(word, "OWN"))
-        return on_request(link, REQUEST_OWN, args);
+        return on_request(exchange, REQUEST_OWN, args);
     if (bytes_equal_str(word, "ALL"))
-        return on_request(link, REQUEST_ALL, args);
+        return on_request(exchange, REQUEST_ALL, args);
     if (bytes_equal_str(word, "BOTH"))
-        return on_request(link, REQUEST_BOTH, args);
-    if (bytes_equal_str(word, "END") && link->state == REQUEST_AWAITS_VALUES) {
-        link->is_caught_up |= link->kind == REQUEST_OWN && link->has_same_option;
-        if (link->has_too_young && link->synced->rounds++ < ROUNDS_MAX)
-            want_comparison(link, false);
-        end_request(link);
+        return on_request(exchange, REQUEST_BOTH, args);
+    if (bytes_equal_str(word, "END") && exchange->state == REQUEST_AWAITS_VALUES) {
+        exchange->is_caught_up |= exchange->kind == REQUEST_OWN && exchange->has_same_option;
+        if (exchange->has_too_young && exchange->synced->rounds++ < ROUNDS_MAX)
+            want_comparison(exchange, false);
+        end_request(exchange);
     } else if (bytes_equal_str(word, "LOST")) {
-        want_own_values(link);
-        begin_requests(link->synced);
+        want_own_values(exchange);
+        begin_requests(exchange->synced);
     }
     return STATUS_OK;
 }
@@ -539,12 +549,12 @@ enum status last_value_sync_line(struct route *route, const struct route_event *
 /* --- values of other nodes -------------------------------------------------------------------- */
 
 struct offer {
-    const struct value_link *from;
-    const struct value_link *source; /* to the value's origin; NULL: there is no route */
-    bool is_current;                 /* see last_value_sync_is_current() */
+    const struct exchange *from;
+    const struct exchange *source; /* to the value's origin; NULL: there is no route */
+    bool is_current;               /* see last_value_sync_is_current() */
 };
 
-static bool came_on_route(const struct last_value *value, const struct value_link *source)
+static bool came_on_route(const struct last_value *value, const struct exchange *source)
 {
     return source != NULL && value->is_live && value->time_ns > (int64_t)source->complete_ns;
 }
@@ -552,7 +562,8 @@ static bool came_on_route(const struct last_value *value, const struct value_lin
 bool last_value_sync_is_current(const struct cluster *cluster, const struct account *account,
                                 const struct last_value *value)
 {
-    const struct value_link *source = link_to_origin(find_synced(cluster, account), value->origin);
+    const struct exchange *source =
+        exchange_with_origin(find_synced(cluster, account), value->origin);
 
     return came_on_route(value, source) && !source->has_same_option;
 }
@@ -562,7 +573,7 @@ static bool offer_wins(void *arg, const struct last_value *offered,
                        const struct last_value *present)
 {
     const struct offer *offer = arg;
-    const struct value_link *source = offer->source;
+    const struct exchange *source = offer->source;
     bool is_younger = offered->time_ns >= present->time_ns;
 
     if (offered->origin != present->origin)
@@ -578,10 +589,10 @@ static bool offer_wins(void *arg, const struct last_value *offered,
 }
 
 /* Reads "origin age", where the age may be negative: it counts from NOW. */
-static bool read_origin_and_age(const struct value_link *link, struct bytes args,
+static bool read_origin_and_age(const struct exchange *exchange, struct bytes args,
                                 struct last_value *value)
 {
-    uint64_t passed_ns = now_of(link) - link->time_ns;
+    uint64_t passed_ns = now_of(exchange) - exchange->time_ns;
     bool is_negative;
     uint64_t age_ns;
 
@@ -608,47 +619,49 @@ static bool note_if_current(void *arg, const struct last_value *value)
 
 /* The copy may only look young, and be from before the route. Unless the origin provides the value, a later round has
  * to take it. */
-static void note_too_young(struct value_link *link, struct value_link *source, struct bytes subject)
+static void note_too_young(struct exchange *exchange, struct exchange *source, struct bytes subject)
 {
     struct offer present = {.source = source};
 
     if (source->has_same_option)
         return;
-    last_values_get(link->synced->account, subject, now_of(link), note_if_current, &present);
-    link->has_too_young |= !present.is_current;
+    last_values_get(exchange->synced->account, subject, now_of(exchange), note_if_current,
+                    &present);
+    exchange->has_too_young |= !present.is_current;
     source->was_missed |= !present.is_current;
 }
 
 enum status last_value_sync_value(struct route *route, const struct route_event *e)
 {
     struct account *account = route_account(route, e->account);
-    struct value_link *link = find_link(route, account);
+    struct exchange *exchange = find_exchange(route, account);
     struct last_value value = {.subject = e->message.subject,
                                .payload = e->message.payload,
                                .header_len = e->message.header_len};
     struct bytes args = e->message.args;
-    struct offer offer = {.from = link, .is_current = bytes_skip(&args, "+")};
-    struct value_link *source;
+    struct offer offer = {.from = exchange, .is_current = bytes_skip(&args, "+")};
+    struct exchange *source;
 
-    if (link == NULL || link->state != REQUEST_AWAITS_VALUES)
+    if (exchange == NULL || exchange->state != REQUEST_AWAITS_VALUES)
         return STATUS_OK;
-    if (!read_origin_and_age(link, args, &value))
+    if (!read_origin_and_age(exchange, args, &value))
         return STATUS_BAD_ARGUMENTS;
     if (!subject_is_matchable(value.subject) ||
         !route_permissions_import(route->peer.shard, account, value.subject))
         return STATUS_OK;
-    offer.source = source = link_to_origin(link->synced, value.origin);
+    offer.source = source = exchange_with_origin(exchange->synced, value.origin);
     if (source != NULL)
         source->was_offered |= offer.is_current;
     if (source != NULL && value.origin != route->last_values.origin &&
-        value.age_ns <= now_of(link) - source->route->last_values.settled_ns) {
-        note_too_young(link, source, value.subject);
+        value.age_ns <= now_of(exchange) - source->route->last_values.settled_ns) {
+        note_too_young(exchange, source, value.subject);
         return STATUS_OK; /* the message, or an earlier one, may be on its way from the origin */
     }
     if (value.origin == route->cluster->last_value_send.origin)
         value.origin = 0;
-    if (last_values_merge(account, &value, now_of(link), offer_wins, &offer) == LAST_VALUE_MERGED)
-        link->synced->taken++;
+    if (last_values_merge(account, &value, now_of(exchange), offer_wins, &offer) ==
+        LAST_VALUE_MERGED)
+        exchange->synced->taken++;
     return STATUS_OK;
 }
 
@@ -671,38 +684,38 @@ static struct synced_account *ensure_synced(struct cluster *cluster, struct acco
     return synced;
 }
 
-static bool add_link(struct route *route, struct account *account)
+static bool add_exchange(struct route *route, struct account *account)
 {
     struct synced_account *synced = ensure_synced(route->cluster, account);
-    struct value_link *link = synced == NULL ? NULL : calloc(1, sizeof *link);
+    struct exchange *exchange = synced == NULL ? NULL : calloc(1, sizeof *exchange);
 
-    if (link == NULL || !table_add(&route->last_values.links, account->index, link)) {
-        free(link);
+    if (exchange == NULL || !table_add(&route->last_values.exchanges, account->index, exchange)) {
+        free(exchange);
         return false;
     }
-    link->synced = synced;
-    link->route = route;
-    link->complete_ns = now_of(link);
-    link->dropped = route->last_values.dropped = route->dropped;
-    link->lost = atomic_load(&account->losses.by_reason[LOSS_ROUTE_FULL]);
-    LIST_ADD(&synced->links, link);
+    exchange->synced = synced;
+    exchange->route = route;
+    exchange->complete_ns = now_of(exchange);
+    exchange->dropped = route->last_values.dropped = route->dropped;
+    exchange->lost = atomic_load(&account->losses.by_reason[LOSS_ROUTE_FULL]);
+    LIST_ADD(&synced->exchanges, exchange);
     synced->origin = 0;
-    synced->origin_link = NULL;
-    want_own_values(link);
-    want_comparison(link, true);
+    synced->origin_exchange = NULL;
+    want_own_values(exchange);
+    want_comparison(exchange, true);
     if (!can_ask(route))
         compare_with_all(synced); /* it does not send the values that entered there itself */
     begin_requests(synced);
     return true;
 }
 
-static void add_links(struct route *route)
+static void add_exchanges(struct route *route)
 {
     const struct accounts *accounts = &route->peer.shard->broker->accounts;
 
     for (struct account *a = accounts->first; a != NULL && cluster_has_node(route);
          a = accounts_next(a)) {
-        if (last_values_are_kept(a) && find_link(route, a) == NULL && !add_link(route, a))
+        if (last_values_are_kept(a) && find_exchange(route, a) == NULL && !add_exchange(route, a))
             peer_close(&route->peer, STATUS_OUT_OF_MEMORY);
     }
 }
@@ -714,31 +727,32 @@ void last_value_sync_route_opened(struct route *route)
     route->cluster->last_value_send.origin = bytes_digest(bytes_of_str(own_id), 0);
     route->last_values.origin = bytes_digest(bytes_of_str(route->info.server_id), 0);
     route->last_values.settled_ns = route->registered_ns;
-    add_links(route);
+    add_exchanges(route);
 }
 
-/* The other nodes may have received different messages from that one. The links stay until the route is freed, since a
+/* The other nodes may have received different messages from that one. Exchanges stay until the route is freed, since a
  * loop over them may have closed it. */
 void last_value_sync_route_closed(struct route *route)
 {
     const struct route *duplicate = cluster_find(route->cluster, route->info.server_id);
-    struct value_link *link;
+    struct exchange *exchange;
 
-    for (uint32_t at = 0; (link = table_next(&route->last_values.links, &at)) != NULL;) {
-        struct synced_account *synced = link->synced;
-        struct value_link *other = duplicate == NULL ? NULL : find_link(duplicate, synced->account);
+    for (uint32_t at = 0; (exchange = table_next(&route->last_values.exchanges, &at)) != NULL;) {
+        struct synced_account *synced = exchange->synced;
+        struct exchange *other =
+            duplicate == NULL ? NULL : find_exchange(duplicate, synced->account);
 
         if (other != NULL && other->complete_ns != NOT_COMPLETE)
-            other->complete_ns = now_of(link);
-        LIST_REMOVE(link);
-        link->wants_own = false;
-        link->stages = 0;
+            other->complete_ns = now_of(exchange);
+        LIST_REMOVE(exchange);
+        exchange->wants_own = false;
+        exchange->stages = 0;
         synced->origin = 0;
-        synced->origin_link = NULL;
+        synced->origin_exchange = NULL;
         synced->rounds = 0;
         compare_with_all(synced);
-        if (link->state != REQUEST_NONE)
-            end_request(link);
+        if (exchange->state != REQUEST_NONE)
+            end_request(exchange);
     }
     if (route->last_values.pongs_due > 0) {
         route->last_values.pongs_due = 0;
@@ -749,11 +763,11 @@ void last_value_sync_route_closed(struct route *route)
 
 void last_value_sync_route_fini(struct route *route)
 {
-    struct value_link *link;
+    struct exchange *exchange;
 
-    for (uint32_t at = 0; (link = table_next(&route->last_values.links, &at)) != NULL;)
-        free(link);
-    table_fini(&route->last_values.links);
+    for (uint32_t at = 0; (exchange = table_next(&route->last_values.exchanges, &at)) != NULL;)
+        free(exchange);
+    table_fini(&route->last_values.exchanges);
     last_value_send_route_fini(route);
 }
 
@@ -762,13 +776,14 @@ static void begin_again(struct synced_account *synced, bool has_new_permissions)
 {
     synced->option = last_values_option_digest(synced->account);
     synced->is_caught_up = false;
-    for (struct value_link *link = synced->links; link != NULL; link = link->next) {
-        link->has_same_option = false;
-        link->complete_ns = NOT_COMPLETE;
-        synced->reloaded_ns = now_of(link);
-        want_own_values(link);
-        if (has_new_permissions && can_ask(link->route))
-            last_value_send_line(link->route, account_name(synced->account), "LOST");
+    for (struct exchange *exchange = synced->exchanges; exchange != NULL;
+         exchange = exchange->next) {
+        exchange->has_same_option = false;
+        exchange->complete_ns = NOT_COMPLETE;
+        synced->reloaded_ns = now_of(exchange);
+        want_own_values(exchange);
+        if (has_new_permissions && can_ask(exchange->route))
+            last_value_send_line(exchange->route, account_name(synced->account), "LOST");
     }
     compare_with_all(synced);
     begin_requests(synced);
@@ -783,7 +798,7 @@ void last_value_sync_options_changed(struct cluster *cluster, bool has_new_permi
             begin_again(synced, has_new_permissions);
     }
     for (struct route *r = cluster->routes; r != NULL; r = r->next)
-        add_links(r);
+        add_exchanges(r);
 }
 
 bool last_value_sync_is_busy(const struct cluster *cluster)
@@ -791,8 +806,9 @@ bool last_value_sync_is_busy(const struct cluster *cluster)
     const struct synced_account *synced;
 
     for (uint32_t at = 0; (synced = table_next(&cluster->last_value_sync.accounts, &at)) != NULL;) {
-        for (const struct value_link *link = synced->links; link != NULL; link = link->next) {
-            if (link->state != REQUEST_NONE || link->stages != 0)
+        for (const struct exchange *exchange = synced->exchanges; exchange != NULL;
+             exchange = exchange->next) {
+            if (exchange->state != REQUEST_NONE || exchange->stages != 0)
                 return true;
         }
     }
@@ -818,10 +834,12 @@ void last_value_sync_check(const struct cluster *cluster)
     for (uint32_t at = 0; (synced = table_next(&cluster->last_value_sync.accounts, &at)) != NULL;) {
         uint32_t requests = 0;
 
-        for (const struct value_link *link = synced->links; link != NULL; link = link->next) {
-            assert(*link->link == link && cluster_has_node(link->route));
-            assert(can_ask(link->route) || (link->state == REQUEST_NONE && link->stages == 0));
-            requests += link->state != REQUEST_NONE;
+        for (const struct exchange *exchange = synced->exchanges; exchange != NULL;
+             exchange = exchange->next) {
+            assert(*exchange->back == exchange && cluster_has_node(exchange->route));
+            assert(can_ask(exchange->route) ||
+                   (exchange->state == REQUEST_NONE && exchange->stages == 0));
+            requests += exchange->state != REQUEST_NONE;
         }
         assert(requests == synced->requests);
     }

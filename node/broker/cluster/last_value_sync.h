@@ -15,7 +15,7 @@
  *
  * After a PONG, no older message of that server is on its way here. So copies of them cannot overtake live messages.
  *
- * Owns      a link for each route and each account that has had the option last_value.
+ * Owns      an exchange for each route and each account that has had the option last_value.
  * Threads   the home shard's.
  * Cost      nothing without the option. When out of memory, it closes the route. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_LAST_VALUE_SYNC_H
@@ -42,8 +42,8 @@ struct last_value_sync {
 
 /* Part of struct route. */
 struct route_last_values {
-    struct table links;  /* struct value_link, by the index of the account */
-    uint64_t origin;     /* that of the other node's own values */
+    struct table exchanges; /* struct exchange, by the index of the account */
+    uint64_t origin;        /* that of the other node's own values */
     uint64_t settled_ns; /* no message that was published there before this time can still arrive */
     /* The NOW that was least delayed: its time by the other node's clock, and its arrival; 0: none yet. */
     uint64_t clock_ns;

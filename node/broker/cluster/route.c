@@ -94,12 +94,12 @@ static bool may_add_interest(struct route *route, const struct account *account,
 }
 
 /* Leaf nodes learn of the interest of other nodes. The account is locked for writing. */
-static void tell_links(struct account *account, const struct subscription *sub, bool is_added)
+static void tell_leafs(struct account *account, const struct subscription *sub, bool is_added)
 {
     struct interest_source source = {
         .origin = sub->origin, .is_node = true, .members = subscription_members(sub)};
 
-    account_tell_links(account, sub, &source, is_added);
+    account_tell_leafs(account, sub, &source, is_added);
 }
 
 static bool add_interest(struct route *route, struct account *account,
@@ -124,7 +124,7 @@ static bool add_interest(struct route *route, struct account *account,
     account_write(account);
     st = interest_add(&account->interest, &sub->entry);
     if (st == STATUS_OK)
-        tell_links(account, sub, true);
+        tell_leafs(account, sub, true);
     account_write_end(account);
     if (st == STATUS_OK)
         return true;
@@ -136,9 +136,9 @@ static bool add_interest(struct route *route, struct account *account,
 static void change_weight(struct account *account, struct subscription *sub, uint32_t weight)
 {
     account_write(account);
-    tell_links(account, sub, false);
+    tell_leafs(account, sub, false);
     sub->weight = weight;
-    tell_links(account, sub, true);
+    tell_leafs(account, sub, true);
     interest_touch(&account->interest, &sub->entry);
     account_write_end(account);
 }
@@ -149,7 +149,7 @@ static void remove_interest(struct route *route, struct account *account, struct
                  hash_of(subscription_pattern(sub), subscription_queue(sub), sub->origin), sub);
     account_write(account);
     interest_remove(&account->interest, &sub->entry);
-    tell_links(account, sub, false);
+    tell_leafs(account, sub, false);
     account_write_end(account);
     subscription_free(sub);
 }
@@ -190,7 +190,7 @@ static void remove_all_interest(struct table *wants, struct account *account)
 
     for (uint32_t at = 0; (sub = table_next(wants, &at)) != NULL;) {
         interest_remove(&account->interest, &sub->entry);
-        tell_links(account, sub, false);
+        tell_leafs(account, sub, false);
         subscription_free(sub);
     }
     table_fini(wants);

@@ -79,7 +79,7 @@ struct route {
     struct peer peer; /* first */
     struct cluster *cluster;
     struct route *next;
-    struct route **link; /* see list.h */
+    struct route **back; /* see list.h */
     struct route *next_by[ROUTE_KEYS];
     uint32_t buckets[ROUTE_KEYS];
     /* the address that was dialled; NULL: accepted, or the result was reported */

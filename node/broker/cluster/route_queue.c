@@ -12,7 +12,7 @@ struct account_queue {
     struct account_queue *older;
     struct account_queue *newer;
     struct account_queue *next; /* of similar length */
-    struct account_queue **link;
+    struct account_queue **back;
     const struct account *account;
     struct pending_interest interest; /* sent before the messages */
     struct outbox messages;
@@ -366,7 +366,7 @@ void route_queue_check(const struct route_queue *queue)
     for (const struct account_queue *w = queue->oldest; w != NULL; w = w->newer) {
         outbox_check(&w->messages);
         pending_interest_check(&w->interest);
-        assert(*w->link == w && w->length == length_of(w->messages.pending));
+        assert(*w->back == w && w->length == length_of(w->messages.pending));
         assert(w->before_pong <= w->messages.pending);
         pending += w->messages.pending;
         lines_pending += w->interest.lines.pending;

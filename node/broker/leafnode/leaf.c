@@ -136,13 +136,13 @@ static void tell_ring_subjects(struct leaf *leaf)
     struct interest_change what = {.pattern = bytes_of(loop, sizeof loop), .weight = 1};
 
     write_loop_subject(shard->broker, leaf->account, loop);
-    account_link_tell(&leaf->told, &what, true);
+    leaf_view_tell(&leaf->told, &what, true);
     if (!leaf->is_natter || (!leaf->account->has_cluster && shard->options->leaf_remote_count < 2))
         return;
     snprintf(ring, sizeof ring, INTEREST_RING_PREFIX "%016llx",
              (unsigned long long)ring_number(shard->broker->server_id, leaf->account));
     what.pattern = bytes_of_str(ring);
-    account_link_tell(&leaf->told, &what, true);
+    leaf_view_tell(&leaf->told, &what, true);
 }
 
 static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
@@ -199,16 +199,16 @@ static struct interest_source source_of_subscription(const struct subscription *
 
 static bool tell_existing(struct interest_entry *entry, void *arg)
 {
-    struct account_link *link = arg;
+    struct leaf_view *view = arg;
     const struct subscription *sub = subscription_of(entry);
     struct interest_source source = source_of_subscription(sub);
     struct interest_change what = {.pattern = subscription_pattern(sub),
                                    .queue = subscription_queue(sub),
                                    .weight = source.members};
 
-    if (account_link_learns(link, &source, what.pattern))
-        account_link_tell(link, &what, true);
-    return !link->has_failed;
+    if (leaf_view_learns(view, &source, what.pattern))
+        leaf_view_tell(view, &what, true);
+    return !view->has_failed;
 }
 
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster)
@@ -225,10 +225,10 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
     local_interest_init(&leaf->told.interest);
     account_write(account);
     tell_ring_subjects(leaf);
-    account_link_tell_configured(&leaf->told, account, true);
+    leaf_view_tell_configured(&leaf->told, account, true);
     interest_each(&account->interest, tell_existing, &leaf->told);
-    leaf->told.next = account->links;
-    account->links = &leaf->told;
+    leaf->told.next = account->leaf_views;
+    account->leaf_views = &leaf->told;
     account_write_end(account);
     peer_set_flow(&leaf->peer, FLOW_ACCOUNTS + account->index);
     return !leaf->told.has_failed;
@@ -237,7 +237,7 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
 void leaf_unregister(struct leaf *leaf)
 {
     struct account *account = leaf->account;
-    struct account_link **at;
+    struct leaf_view **at;
     struct subscription *sub;
     struct shard_stats traffic;
 
@@ -249,7 +249,7 @@ void leaf_unregister(struct leaf *leaf)
     atomic_fetch_sub(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
     account_write(account);
-    for (at = &account->links; *at != &leaf->told;)
+    for (at = &account->leaf_views; *at != &leaf->told;)
         at = &(*at)->next;
     *at = leaf->told.next;
     for (uint32_t i = 0; (sub = table_next(&leaf->subs, &i)) != NULL;) {

@@ -47,10 +47,10 @@ struct leaf {
     struct peer peer; /* first */
     struct leafnodes *leafnodes;
     struct leaf *next; /* in <leafnodes> */
-    struct leaf **link;
+    struct leaf **back;
     struct account *account;      /* NULL until it is registered, and when it closes */
     struct account *last_account; /* the same, but kept when it closes */
-    struct account_link told;     /* what the other side knows of the account's interest */
+    struct leaf_view told;        /* what the other side knows of the account's interest */
     struct table subs;            /* the other side's interest, by subject and queue group */
     uint64_t subscription_bytes;
     /* Length of the first LS+, which may exceed the limits of the outbox. 0 again once it was empty. */

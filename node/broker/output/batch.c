@@ -6,7 +6,7 @@
 #define PIECES_MAX (2 * BATCH_MAX + 1)
 #define STRETCH_BYTES (BLOCK_BYTES / 2) /* rendered at a time */
 
-static_assert(BATCH_MAX < BATCH_END, "a message's place in its batch fits a chain link");
+static_assert(BATCH_MAX < BATCH_END, "a message's place in its batch fits into a chain");
 
 bool batch_init(struct batch *batch)
 {

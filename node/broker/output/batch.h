@@ -85,7 +85,7 @@ struct form {
 
 /* Some messages of a batch: all of them, or a linked chain. The totals apply to one struct form. */
 struct selection {
-    const uint16_t *next; /* links of the chain; NULL: all messages */
+    const uint16_t *next; /* the successors in the chain; NULL: all messages */
     uint32_t at;          /* first message */
     uint32_t count;
     uint64_t payload_bytes; /* without headers, if the form has none */

@@ -19,7 +19,7 @@
 struct block {
     uint32_t refs;
     uint32_t capacity;
-    struct block *next_free; /* links the pool's spare blocks */
+    struct block *next_free; /* among the pool's spare blocks */
     struct block_pool *pool;
     char data[];
 };

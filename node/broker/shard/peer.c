@@ -423,6 +423,6 @@ bool peer_move(struct peer *p, struct shard *to)
 void peer_check(const struct peer *p)
 {
     outbox_check(&p->outbox);
-    assert(*p->link == p);
+    assert(*p->back == p);
     p->kind->check(p);
 }

@@ -149,7 +149,7 @@ struct peer {
     enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
     uint32_t pings_out; /* PINGs unanswered since it last showed signs of life */
     struct peer *next;
-    struct peer **link; /* see list.h */
+    struct peer **back; /* see list.h */
     uint64_t number;    /* order in the shard's list, where the highest comes first */
     void *owner;        /* the runtime's connection */
     /* receives unwritten data when the peer is freed; NULL: it is lost. See lost.h. */

@@ -39,7 +39,7 @@ struct connection {
     uint64_t paused_until_ns;   /* earliest release, when memory is short */
     struct connection *next_paused;
     struct connection *next;
-    struct connection **link; /* see list.h */
+    struct connection **back; /* see list.h */
     uint64_t work_noted;      /* used by balance.c, like <group> */
     uint64_t group;           /* the lowest cid among those it exchanges messages with */
     uint64_t moved_at_ns;     /* 0: never moved to another worker */

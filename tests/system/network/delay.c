@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 enum {
-    LINKS_MAX = 16,
+    WIRES_MAX = 16,
     CHUNK_BYTES = 256 * 1024,
     TURN_MS = 1,
     IDLE_MS = 20,
@@ -43,7 +43,7 @@ struct flow {
     int64_t next_ms; /* with a rate: time of the next read */
 };
 
-struct link {
+struct wire {
     int fds[2]; /* the incoming connection and the target; flows[i] reads fds[i] */
     struct flow flows[2];
 };
@@ -53,7 +53,7 @@ struct delay {
     pthread_t thread;
     int listener;
     atomic_bool ends;
-    struct link links[LINKS_MAX];
+    struct wire wires[WIRES_MAX];
     size_t count;
     char buffer[CHUNK_BYTES];
 };
@@ -65,21 +65,21 @@ static void set_no_delay(int fd)
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 }
 
-static void close_link(struct delay *delay, size_t at)
+static void close_wire(struct delay *delay, size_t at)
 {
-    struct link *link = &delay->links[at];
+    struct wire *wire = &delay->wires[at];
 
     for (size_t i = 0; i < 2; i++) {
-        close(link->fds[i]);
-        for (struct chunk *chunk = link->flows[i].first, *next; chunk != NULL; chunk = next) {
+        close(wire->fds[i]);
+        for (struct chunk *chunk = wire->flows[i].first, *next; chunk != NULL; chunk = next) {
             next = chunk->next;
             free(chunk);
         }
     }
-    *link = delay->links[--delay->count];
+    *wire = delay->wires[--delay->count];
 }
 
-static void accept_link(struct delay *delay)
+static void accept_wire(struct delay *delay)
 {
     struct sockaddr_in address = {.sin_family = AF_INET,
                                   .sin_port = htons(delay->options.target_port)};
@@ -87,7 +87,7 @@ static void accept_link(struct delay *delay)
     int to = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
     inet_pton(AF_INET, delay->options.target, &address.sin_addr);
-    if (from < 0 || to < 0 || delay->count == LINKS_MAX ||
+    if (from < 0 || to < 0 || delay->count == WIRES_MAX ||
         connect(to, (struct sockaddr *)&address, sizeof address) != 0) {
         close(from);
         close(to);
@@ -95,7 +95,7 @@ static void accept_link(struct delay *delay)
     }
     set_no_delay(from);
     set_no_delay(to);
-    delay->links[delay->count++] = (struct link){.fds = {from, to}};
+    delay->wires[delay->count++] = (struct wire){.fds = {from, to}};
 }
 
 /* False: end of the stream. */
@@ -146,11 +146,11 @@ static bool write_flow(struct flow *flow, int to)
     return true;
 }
 
-static bool serve_link(struct delay *delay, struct link *link)
+static bool serve_wire(struct delay *delay, struct wire *wire)
 {
     for (size_t i = 0; i < 2; i++) {
-        if (!read_flow(delay, &link->flows[i], link->fds[i]) ||
-            !write_flow(&link->flows[i], link->fds[1 - i]))
+        if (!read_flow(delay, &wire->flows[i], wire->fds[i]) ||
+            !write_flow(&wire->flows[i], wire->fds[1 - i]))
             return false;
     }
     return true;
@@ -159,14 +159,14 @@ static bool serve_link(struct delay *delay, struct link *link)
 /* Waits for input; at most a millisecond while bytes are in flight. */
 static void wait_for_something(struct delay *delay)
 {
-    struct pollfd fds[1 + 2 * LINKS_MAX] = {{.fd = delay->listener, .events = POLLIN}};
+    struct pollfd fds[1 + 2 * WIRES_MAX] = {{.fd = delay->listener, .events = POLLIN}};
     nfds_t count = 1;
     bool is_busy = false;
 
     for (size_t i = 0; i < delay->count; i++) {
         for (size_t j = 0; j < 2; j++) {
-            fds[count++] = (struct pollfd){.fd = delay->links[i].fds[j], .events = POLLIN};
-            is_busy = is_busy || delay->links[i].flows[j].first != NULL;
+            fds[count++] = (struct pollfd){.fd = delay->wires[i].fds[j], .events = POLLIN};
+            is_busy = is_busy || delay->wires[i].flows[j].first != NULL;
         }
     }
     if (delay->options.bytes_per_second > 0 && delay->count > 0) {
@@ -175,7 +175,7 @@ static void wait_for_something(struct delay *delay)
     }
     poll(fds, count, is_busy ? TURN_MS : IDLE_MS);
     if ((fds[0].revents & POLLIN) != 0)
-        accept_link(delay);
+        accept_wire(delay);
 }
 
 static void *serve(void *arg)
@@ -185,12 +185,12 @@ static void *serve(void *arg)
     while (!delay->ends) {
         wait_for_something(delay);
         for (size_t i = delay->count; i-- > 0;) {
-            if (!serve_link(delay, &delay->links[i]))
-                close_link(delay, i);
+            if (!serve_wire(delay, &delay->wires[i]))
+                close_wire(delay, i);
         }
     }
     while (delay->count > 0)
-        close_link(delay, 0);
+        close_wire(delay, 0);
     return NULL;
 }
 
@@ -207,7 +207,7 @@ struct delay *delay_start(const struct delay_options *options)
         setsockopt(delay->listener, SOL_SOCKET, SO_RCVBUF, &buffer_bytes, sizeof buffer_bytes);
     int status = bind(delay->listener, (struct sockaddr *)&address, sizeof address);
     assert(status == 0);
-    status = listen(delay->listener, LINKS_MAX);
+    status = listen(delay->listener, WIRES_MAX);
     assert(status == 0);
     status = pthread_create(&delay->thread, NULL, serve, delay);
     assert(status == 0);

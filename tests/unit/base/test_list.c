@@ -4,14 +4,14 @@
 
 struct item {
     struct item *next;
-    struct item **link;
+    struct item **back;
     char name;
 };
 
 static void expect_items(const struct item *first, const char *names)
 {
     for (; first != NULL; first = first->next) {
-        cr_assert_eq(*first->link, first);
+        cr_assert_eq(*first->back, first);
         cr_assert_eq(first->name, *names++);
     }
     cr_expect_eq(*names, '\0');
