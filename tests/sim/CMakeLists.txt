@@ -1,12 +1,14 @@
 # Whole clusters in one process: natter-sim runs random workloads, test_* single situations.
-set(sources client.c dial.c faults.c host.c knowledge.c leaf.c lookupd.c losses.c mesh.c mutation.c network.c
+set(sources client.c dial.c faults.c host.c knowledge.c leaf.c lookupd.c losses.c mesh.c network.c
     node.c oracle.c pick.c sim.c socket.c trace.c users.c value_oracle.c value_workload.c ways.c wishes.c workload.c)
-set(figures figure.c leaf_figure.c lookupd_figure.c)
 
 add_library(natter_sim OBJECT ${sources})
 target_link_libraries(natter_sim PRIVATE natter_broker natter_registry)
-add_executable(natter-sim main.c ${figures})
-target_link_libraries(natter-sim PRIVATE natter_sim natter_broker natter_lookupd_api)
+add_library(natter_sim_main OBJECT main.c figure.c leaf_figure.c lookupd_figure.c)
+target_link_libraries(natter_sim_main PRIVATE natter_broker natter_lookupd_api)
+set(natter_sim_parts natter_sim_main natter_sim natter_broker natter_lookupd_api)
+add_executable(natter-sim mutation.c)
+target_link_libraries(natter-sim PRIVATE ${natter_sim_parts})
 
 # The fixed seeds, in parts that run in parallel. Sanitizers make them about ten times slower, so those builds run
 # only every fourth seed. Without --all, tests/run runs the first part.

@@ -1,7 +1,6 @@
 /* mutation: a deliberate bug in the node or registry, to show that the simulation finds it.
  *
- * Only natter-sim-mutated has them: see node/broker/shard/mutation.h and
- * lookupd/registry/members/mutation.h.
+ * Only natter-sim-mutated has them: see mutations.txt.
  *
  * Threads  One. */
 #ifndef NATTER_TESTS_SIM_MUTATION_H
@@ -14,5 +13,8 @@ bool mutation_choose(const char *name);
 
 /* Its name; NULL: none was chosen. */
 const char *mutation_chosen(void);
+
+/* Whether the bug with this name was chosen. BUG in mutations.txt becomes a call of this function. */
+bool mutation_is_on(const char *name);
 
 #endif
