@@ -1,7 +1,7 @@
 #include "cli/help.h"
 
-#include "cli/connection.h"
-#include "cli/daemon.h"
+#include "cli/client/connection.h"
+#include "cli/query/daemon.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #ifndef NATTER_CLI_HELP_H
 #define NATTER_CLI_HELP_H
 
-#include "cli/command.h"
+#include "cli/base/command.h"
 
 #define HELP_SUMMARY "publish and subscribe on natter or any NATS server, and manage a cluster"
 #define HELP_OPTION_SIZE 512

@@ -1,7 +1,7 @@
 #include "cli/man.h"
 
+#include "cli/base/report.h"
 #include "cli/help.h"
-#include "cli/report.h"
 #include "lib/base/roff.h"
 #include "lib/nats/version.h"
 

@@ -4,7 +4,7 @@
 #ifndef NATTER_CLI_MAN_H
 #define NATTER_CLI_MAN_H
 
-#include "cli/command.h"
+#include "cli/base/command.h"
 
 /* Writes natter.1 and a page for each command, such as natter-server-list.1, to <folder>. Returns
  * false on failure, after reporting the error. */

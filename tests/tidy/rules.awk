@@ -135,7 +135,16 @@ BEGIN {
     layer("deploy/bundle", base)
 
     load = layer("lib/load", base)
-    layer("cli", nats " lib/load lib/login")
+    cli = layer("cli/base", nats)
+    cli = layer("cli/print", cli)
+    cli = layer("cli/client", cli)
+    cli = layer("cli/query", cli)
+    layer("cli/commands/messages", cli)
+    layer("cli/commands/bench", cli " lib/load")
+    layer("cli/commands/cluster", cli)
+    layer("cli/commands/servers", cli)
+    cli = layer("cli/commands/local", cli " lib/login")
+    layer("cli", cli)
 }
 
 # The runtime reads the configuration. The broker may only use the resulting data.

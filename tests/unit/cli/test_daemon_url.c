@@ -1,4 +1,4 @@
-#include "cli/daemon_url.h"
+#include "cli/query/daemon_url.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "cli/sse.h"
+#include "cli/query/sse.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

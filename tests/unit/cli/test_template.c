@@ -1,5 +1,5 @@
-#include "cli/shell_command.h"
-#include "cli/template.h"
+#include "cli/commands/messages/shell_command.h"
+#include "cli/commands/messages/template.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

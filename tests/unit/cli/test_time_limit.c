@@ -1,4 +1,4 @@
-#include "cli/time_limit.h"
+#include "cli/base/time_limit.h"
 
 #include <criterion/criterion.h>
 #include <stdatomic.h>

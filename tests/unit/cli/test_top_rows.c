@@ -1,4 +1,4 @@
-#include "cli/top_rows.h"
+#include "cli/commands/servers/top_rows.h"
 
 #include <criterion/criterion.h>
 

@@ -1,4 +1,4 @@
-#include "cli/wrap.h"
+#include "cli/base/wrap.h"
 
 #include <criterion/criterion.h>
 #include <locale.h>

@@ -1,0 +1,30 @@
+/* report: prints errors and notices on standard error.
+ *
+ * --quiet suppresses notices, such as "listening on orders.>". Each text is one line that begins
+ * with the program's name. On a terminal, errors are red and notices are dim.
+ *
+ * Threads   Any, after report_open(). Each line is written at once. */
+#ifndef NATTER_CLI_BASE_REPORT_H
+#define NATTER_CLI_BASE_REPORT_H
+
+#include <stdbool.h>
+
+#define REPORT_LINE_MAX 1024 /* bytes; longer lines are cut */
+
+/* Call once before reporting anything. */
+void report_open(bool is_quiet);
+
+__attribute__((format(printf, 1, 2))) void report_error(const char *format, ...);
+__attribute__((format(printf, 1, 2))) void report_notice(const char *format, ...);
+
+/* From now on, calls <fn> for an error instead of printing it. */
+void report_errors_to(void (*fn)(const char *text));
+
+/* True if colour may be written to <fd>: it is a terminal that supports colour, and NO_COLOR is
+ * not set. */
+bool report_colour_suits(int fd);
+
+/* "s" unless <count> is 1: "1 message", "2 messages". */
+#define REPORT_PLURAL(count) ((count) == 1 ? "" : "s")
+
+#endif

@@ -1,0 +1,651 @@
+#include "cli/client/connection.h"
+
+#include "cli/base/interrupt.h"
+#include "cli/base/quantity.h"
+#include "cli/base/report.h"
+#include "cli/base/time_limit.h"
+#include "cli/client/credentials.h"
+#include "cli/client/server_url.h"
+#include "lib/base/clock.h"
+#include "lib/base/secret.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <netdb.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#define TLS_SCHEME "tls://"
+#define COMMA_HINT "(a comma in a password is written %2C)"
+#define URL_SIZE 8192 /* with escaped credentials */
+#define HOST_SIZE 256
+#define NAMES_WAIT_MS 500
+
+static const char default_url[] = CONNECTION_DEFAULT_URL;
+
+/* URLs, each allocated separately. */
+struct server_list {
+    char *urls[CONNECTION_SERVERS_MAX];
+    bool are_cut[CONNECTION_SERVERS_MAX]; /* see server_url_is_cut() */
+    int count;
+};
+
+static void free_servers(struct server_list *list)
+{
+    for (int i = 0; i < list->count; i++)
+        secret_free(list->urls[i]);
+}
+
+/* Splits "nats://a:4222, b" at its commas. Returns false if there are no URLs or too many. */
+static bool split_servers(struct server_list *list, const char *text)
+{
+    *list = (struct server_list){0};
+    for (;;) {
+        size_t len;
+
+        text += strspn(text, ", \t");
+        len = strcspn(text, ", \t");
+        if (len == 0)
+            return list->count > 0;
+        if (list->count == CONNECTION_SERVERS_MAX)
+            return false;
+        list->urls[list->count] = bytes_dup(bytes_of(text, len));
+        if (list->urls[list->count] == NULL)
+            return false;
+        text += len;
+        list->are_cut[list->count] = server_url_is_cut(list->urls[list->count], text);
+        list->count++;
+    }
+}
+
+/* Decodes users and passwords for libnats, or removes them if <keeps_users> is false. */
+static bool translate_servers(struct server_list *list, bool keeps_users)
+{
+    for (int i = 0; i < list->count; i++) {
+        char *url = credentials_translate_url(list->urls[i], keeps_users);
+
+        if (url == NULL)
+            return false;
+        secret_free(list->urls[i]);
+        list->urls[i] = url;
+    }
+    return true;
+}
+
+static bool has_scheme(const char *url, const char *scheme)
+{
+    return strncasecmp(url, scheme, strlen(scheme)) == 0;
+}
+
+/* libnats ignores the scheme and would use plain TCP, for example for wss://. */
+static bool check_scheme(const char *url)
+{
+    const char *scheme_end = strstr(url, "://");
+    size_t len = scheme_end != NULL ? (size_t)(scheme_end - url) : 0;
+
+    if (len == 0 || has_scheme(url, TLS_SCHEME) || has_scheme(url, "nats://"))
+        return true;
+    if (strcspn(url, ":@") < len)
+        report_error("cannot read the server's URL: in a password '/' is written %%2F");
+    else
+        report_error("--server supports nats:// and tls:// URLs, not %.*s://", (int)len, url);
+    return false;
+}
+
+static bool check_servers(const struct server_list *list)
+{
+    for (int i = 0; i < list->count; i++) {
+        if (!check_scheme(list->urls[i]))
+            return false;
+        if (!credentials_are_escaped(list->urls[i])) {
+            report_error("cannot read the server's URL: %s", CREDENTIALS_BAD_ESCAPE);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool have_users(const struct server_list *list)
+{
+    for (int i = 0; i < list->count; i++) {
+        if (strchr(list->urls[i], '@') != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* The text for messages to the user. */
+static const char *display_text(const struct server_list *list, int i)
+{
+    return list->are_cut[i] ? COMMA_HINT : server_url_address(list->urls[i]);
+}
+
+/* Returns "host:4222, other:4222" for messages to the user. The caller frees it. */
+static char *describe_servers(const struct server_list *list)
+{
+    size_t size = 1;
+    size_t used = 0;
+    char *text;
+
+    for (int i = 0; i < list->count; i++)
+        size += strlen(display_text(list, i)) + 2;
+    text = calloc(1, size);
+    for (int i = 0; text != NULL && i < list->count; i++)
+        used += (size_t)snprintf(text + used, size - used, "%s%s", i > 0 ? ", " : "",
+                                 display_text(list, i));
+    return text;
+}
+
+static atomic_bool is_lost;
+static atomic_bool has_ended;
+static bool is_left_open;
+
+static void on_disconnected(natsConnection *nats, void *arg)
+{
+    (void)arg;
+    atomic_store(&is_lost, true);
+    if (!natsConnection_IsClosed(nats) && !interrupt_received())
+        report_notice("lost the connection to the server; reconnecting");
+}
+
+static void on_closed(natsConnection *nats, void *arg)
+{
+    (void)nats;
+    (void)arg;
+    atomic_store(&is_lost, false);
+    atomic_store(&has_ended, true);
+}
+
+static void on_reconnected(natsConnection *nats, void *arg)
+{
+    char url[URL_SIZE] = "";
+
+    (void)arg;
+    atomic_store(&is_lost, false);
+    natsConnection_GetConnectedUrl(nats, url, sizeof url);
+    report_notice("reconnected to %s; messages published in the meantime were missed",
+                  server_url_address(url));
+}
+
+/* Without a handler, libnats prints errors itself. Dropped messages are reported here, because
+ * the main thread may be blocked writing to standard output; it reports their number later.
+ * connection_was_denied() reports rejected operations. */
+static void on_error(natsConnection *nats, natsSubscription *sub, natsStatus status, void *arg)
+{
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+
+    (void)nats;
+    (void)sub;
+    (void)arg;
+    if (status == NATS_SLOW_CONSUMER && !atomic_flag_test_and_set(&has_warned))
+        report_error("losing messages: they arrive faster than they can be printed");
+}
+
+static natsStatus set_reconnect(natsOptions *options)
+{
+    natsStatus s = natsOptions_SetMaxReconnect(options, -1);
+
+    if (s == NATS_OK)
+        s = natsOptions_SetReconnectWait(options, CONNECTION_RECONNECT_WAIT_MS);
+    if (s == NATS_OK)
+        s = natsOptions_SetDisconnectedCB(options, on_disconnected, NULL);
+    if (s == NATS_OK)
+        s = natsOptions_SetReconnectedCB(options, on_reconnected, NULL);
+    if (s == NATS_OK)
+        s = natsOptions_SetClosedCB(options, on_closed, NULL);
+    /* One thread handles the messages of all subscriptions, in the order of their arrival. */
+    if (s == NATS_OK)
+        s = natsOptions_UseGlobalMessageDelivery(options, true);
+    return s;
+}
+
+/* True if a TLS option or a tls:// URL requires encryption. */
+static bool wants_tls(const struct server_list *servers, const struct command_common *common)
+{
+    bool wants = common->tls_ca != NULL || common->tls_cert != NULL;
+
+    for (int i = 0; !wants && i < servers->count; i++)
+        wants = has_scheme(servers->urls[i], TLS_SCHEME);
+    return wants;
+}
+
+/* libnats ignores the scheme of URLs. SetSecure covers all servers, including those learned
+ * later: libnats sends nothing to a server without TLS. */
+static natsStatus set_tls(natsOptions *options, const struct server_list *servers,
+                          const struct command_common *common)
+{
+    natsStatus s = NATS_OK;
+
+    if (wants_tls(servers, common))
+        s = natsOptions_SetSecure(options, true);
+    if (s == NATS_OK && common->tls_host != NULL)
+        s = natsOptions_SetExpectedHostname(options, common->tls_host);
+    if (s == NATS_OK && common->tls_ca != NULL)
+        s = natsOptions_LoadCATrustedCertificates(options, common->tls_ca);
+    if (s == NATS_OK && common->tls_cert != NULL)
+        s = natsOptions_LoadCertificatesChain(options, common->tls_cert, common->tls_key);
+    return s;
+}
+
+static int64_t connect_limit_ms(const struct connection_purpose *purpose)
+{
+    bool is_shorter = purpose->open_ms > 0 && purpose->open_ms < CONNECTION_OPEN_MS;
+
+    return is_shorter ? purpose->open_ms : CONNECTION_OPEN_MS;
+}
+
+/* The time limit for each of <count> servers, so that all of them can be tried. */
+static int64_t server_limit_ms(const struct connection_purpose *purpose, int count)
+{
+    int64_t share_ms = connect_limit_ms(purpose) / count;
+
+    if (share_ms > CONNECTION_TIMEOUT_MS)
+        return CONNECTION_TIMEOUT_MS;
+    return share_ms > 0 ? share_ms : 1;
+}
+
+static natsStatus set_name(natsOptions *options, const struct command_common *common,
+                           const struct connection_purpose *purpose)
+{
+    char *name = credentials_escape(common->connection_name != NULL ? common->connection_name
+                                                                    : purpose->name);
+    natsStatus s = name != NULL ? natsOptions_SetName(options, name) : NATS_NO_MEMORY;
+
+    free(name);
+    return s;
+}
+
+static natsStatus make_options(natsOptions **out, const struct server_list *servers,
+                               const struct credentials *credentials,
+                               const struct command_common *common,
+                               const struct connection_purpose *purpose)
+{
+    natsOptions *options = NULL;
+    natsStatus s = natsOptions_Create(&options);
+
+    if (s == NATS_OK)
+        s = natsOptions_SetServers(options, (const char **)servers->urls, servers->count);
+    /* Lookup daemons reject clients, but name a node. libnats would not always try the node if there are several
+     * daemons. */
+    if (s == NATS_OK)
+        s = natsOptions_SetNoRandomize(options, true);
+    if (s == NATS_OK)
+        s = credentials_set(credentials, options);
+    if (s == NATS_OK)
+        s = set_tls(options, servers, common);
+    if (s == NATS_OK)
+        s = set_name(options, common, purpose);
+    if (s == NATS_OK)
+        s = natsOptions_SetTimeout(options, server_limit_ms(purpose, servers->count));
+    if (s == NATS_OK && purpose->write_ms > 0)
+        s = natsOptions_SetWriteDeadline(options, purpose->write_ms);
+    if (s == NATS_OK)
+        s = natsOptions_SetErrorHandler(options, on_error, NULL);
+    /* By default libnats passes small writes to a thread that waits a millisecond for more. */
+    if (s == NATS_OK)
+        s = natsOptions_SetSendAsap(options, purpose->use != CONNECTION_TO_PUBLISH);
+    if (s == NATS_OK)
+        s = purpose->use == CONNECTION_TO_LISTEN ? set_reconnect(options)
+                                                 : natsOptions_SetAllowReconnect(options, false);
+    if (s != NATS_OK) {
+        natsOptions_Destroy(options);
+        return s;
+    }
+    *out = options;
+    return NATS_OK;
+}
+
+/* The last error text of libnats, without the location in its source code. */
+static const char *libnats_error_text(natsStatus status)
+{
+    const char *why = nats_GetLastError(NULL);
+    const char *place_end = why != NULL ? strstr(why, "): ") : NULL;
+
+    if (place_end != NULL && *why == '(')
+        return place_end + 3;
+    return why != NULL && *why != '\0' ? why : natsStatus_GetText(status);
+}
+
+/* Advice to append to the error text <why>. Empty if there is none. */
+static const char *find_advice(const char *why)
+{
+    static const struct {
+        const char *part;
+        const char *advice;
+    } known[] = {
+        {"local issuer certificate", "; --tlsca names a file with CA certificates"},
+        {"self-signed certificate", "; --tlsca names a file with CA certificates"},
+        {"loading trusted certificates", "; --tlsca takes a file of certificates in PEM format"},
+        {"hostname mismatch", "; use a name in --server that the certificate contains"},
+        {"IP address mismatch", "; use a name in --server that the certificate contains"},
+        {"instead of 'INFO'", "; that port is not for clients, who use 4222 by default"},
+        {"handshake error: (null)", "; the server may require --tlscert and --tlskey"},
+    };
+
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+        if (strstr(why, known[i].part) != NULL)
+            return known[i].advice;
+    }
+    return "";
+}
+
+/* --- host names that cannot be resolved ------------------------------------------------------- */
+
+/* The host in <url>. Empty for an IPv6 address. */
+static struct bytes host_of(const char *url)
+{
+    const char *address = server_url_address(url);
+
+    return bytes_of(address, *address == '[' ? 0 : strcspn(address, ":/"));
+}
+
+/* libnats does not report that a name cannot be resolved. So after a failure, resolve the names
+ * again for at most NAMES_WAIT_MS, and write " (cannot resolve NAME: REASON)" or nothing to
+ * <out>. */
+static void explain_names(const struct server_list *servers, char *out, size_t size)
+{
+    /* Static, because the resolver may use them after this function returns. */
+    static char hosts[CONNECTION_SERVERS_MAX][HOST_SIZE];
+    static struct gaicb requests[CONNECTION_SERVERS_MAX];
+    struct gaicb *list[CONNECTION_SERVERS_MAX];
+    uint64_t deadline_ns = clock_now_ns() + NAMES_WAIT_MS * CLOCK_NS_A_MS;
+
+    *out = '\0';
+    for (int i = 0; i < servers->count; i++) {
+        snprintf(hosts[i], HOST_SIZE, "%.*s", BYTES_ARG(host_of(servers->urls[i])));
+        requests[i] = (struct gaicb){.ar_name = hosts[i]};
+        list[i] = *hosts[i] != '\0' && !servers->are_cut[i] ? &requests[i] : NULL;
+    }
+    if (getaddrinfo_a(GAI_NOWAIT, list, servers->count, NULL) != 0)
+        return;
+    for (int i = 0; i < servers->count && *out == '\0'; i++) {
+        int code = list[i] != NULL ? gai_error(list[i]) : 0;
+        uint64_t now_ns = clock_now_ns();
+
+        if (code == EAI_INPROGRESS && now_ns < deadline_ns) {
+            struct timespec left = {.tv_nsec = (long)(deadline_ns - now_ns)};
+
+            gai_suspend((const struct gaicb *const *)&list[i], 1, &left);
+            code = gai_error(list[i]);
+        }
+        if (code != 0)
+            snprintf(out, size, " (cannot resolve %.255s: %s)", hosts[i],
+                     code == EAI_INPROGRESS ? "no answer from DNS" : gai_strerror(code));
+    }
+}
+
+/* --- connecting, and reporting why it failed -------------------------------------------------- */
+
+struct attempt {
+    struct connection *connection;
+    const struct server_list *servers;
+    int64_t limit_ms;
+    const char *login_error; /* the error text if the login is rejected */
+    const char *advice;      /* appended if no server answers; may be "" */
+};
+
+/* <when> is " within 5s", or "". */
+static void report_no_answer(const struct attempt *attempt, const char *when)
+{
+    char names[HOST_SIZE + 64];
+
+    explain_names(attempt->servers, names, sizeof names);
+    report_error("no server answers at %s%s%s%s", attempt->connection->servers, when, names,
+                 attempt->advice);
+}
+
+static void report_timeout(void *arg)
+{
+    const struct attempt *attempt = arg;
+    char limit[QUANTITY_SIZE];
+    char when[QUANTITY_SIZE + 8];
+
+    quantity_write_duration(limit, attempt->limit_ms);
+    snprintf(when, sizeof when, " within %s", limit);
+    report_no_answer(attempt, when);
+}
+
+static enum command_status report_failure(const struct attempt *attempt, natsStatus status)
+{
+    const char *servers = attempt->connection->servers;
+    const char *why;
+
+    switch (status) {
+    case NATS_NO_SERVER:
+    case NATS_TIMEOUT:
+        report_no_answer(attempt, "");
+        return COMMAND_NO_SERVER;
+    case NATS_CONNECTION_AUTH_FAILED:
+        report_error("cannot connect to %s: %s (%s)", servers, attempt->login_error,
+                     libnats_error_text(status));
+        return COMMAND_NO_SERVER;
+    case NATS_SECURE_CONNECTION_WANTED:
+        report_error("cannot connect to %s: the server does not require TLS, but tls://, --tlsca "
+                     "or --tlscert does",
+                     servers);
+        return COMMAND_NO_SERVER;
+    case NATS_ADDRESS_MISSING:
+    case NATS_INVALID_ARG:
+        /* Do not show the address: it may be a user and a password without a host. */
+        report_error("cannot read the server's address; write host, host:port or nats://host:port"
+                     "%s",
+                     strstr(servers, COMMA_HINT) != NULL ? " " COMMA_HINT : "");
+        return COMMAND_USAGE;
+    case NATS_NO_MEMORY:
+        report_error("out of memory");
+        return COMMAND_FAILED;
+    default:
+        why = libnats_error_text(status);
+        report_error("cannot connect to %s: %s%s", servers, why, find_advice(why));
+        return COMMAND_NO_SERVER;
+    }
+}
+
+/* Returns false if <option> names a file that cannot be read, after reporting the error: libnats
+ * does not report the reason. */
+static bool check_file(const char *option, const char *name)
+{
+    if (name == NULL || access(name, R_OK) == 0)
+        return true;
+    report_error("%s: cannot read %s: %s", option, name, strerror(errno));
+    return false;
+}
+
+static bool check_tls_files(const struct command_common *common)
+{
+    return check_file("--tlsca", common->tls_ca) && check_file("--tlscert", common->tls_cert) &&
+           check_file("--tlskey", common->tls_key);
+}
+
+const char *connection_urls(const struct command_common *common)
+{
+    const char *variable = credentials_read_variable("NATS_URL");
+
+    if (common->server != NULL)
+        return common->server;
+    return variable != NULL ? variable : default_url;
+}
+
+/* Fills in missing options from the variables of the `nats` command. Returns false if only one
+ * of NATS_CERT and NATS_KEY is set, after reporting the error. */
+static bool add_variables(struct command_common *common)
+{
+    common->server = connection_urls(common);
+    if (common->tls_ca == NULL)
+        common->tls_ca = credentials_read_variable("NATS_CA");
+    if (common->tls_cert == NULL) {
+        common->tls_cert = credentials_read_variable("NATS_CERT");
+        common->tls_key = credentials_read_variable("NATS_KEY");
+    }
+    if ((common->tls_cert == NULL) == (common->tls_key == NULL))
+        return true;
+    report_error("set both NATS_CERT and NATS_KEY, or neither");
+    return false;
+}
+
+static const char *login_error_text(const struct credentials *c, bool url_has_user)
+{
+    if (c->nkey != NULL || c->creds != NULL)
+        return "the server does not accept this key";
+    if (c->user != NULL || c->token != NULL || url_has_user)
+        return "wrong user or password";
+    return "the server requires a user and password, --nkey or --creds";
+}
+
+static natsStatus connect_in_time(struct attempt *attempt, natsOptions *options)
+{
+    natsStatus s;
+
+    if (!time_limit_set(attempt->limit_ms, COMMAND_NO_SERVER, report_timeout, attempt))
+        return NATS_NO_MEMORY;
+    do
+        s = natsConnection_Connect(&attempt->connection->nats, options);
+    while (s != NATS_OK && credentials_need_retry());
+    time_limit_clear();
+    return s;
+}
+
+static enum command_status connect_to(struct connection *c, struct server_list *servers,
+                                      const struct command_common *common,
+                                      const struct connection_purpose *purpose)
+{
+    struct attempt attempt = {
+        .connection = c, .servers = servers, .limit_ms = connect_limit_ms(purpose)};
+    struct credentials credentials;
+    natsOptions *options = NULL;
+    enum command_status result = COMMAND_DONE;
+    natsStatus s = NATS_NO_MEMORY;
+
+    if (!check_servers(servers) || !credentials_choose(&credentials, common, have_users(servers)))
+        return COMMAND_USAGE;
+    attempt.advice =
+        common->server == default_url ? "; set --server or NATS_URL to its address" : "";
+    attempt.login_error = login_error_text(&credentials, have_users(servers));
+    c->servers = describe_servers(servers);
+    c->credentials = credentials;
+    c->wants_tls = wants_tls(servers, common);
+    c->tls_ca = common->tls_ca;
+    c->tls_cert = common->tls_cert;
+    c->tls_key = common->tls_key;
+    if (c->servers != NULL && translate_servers(servers, !credentials_are_given(common)))
+        s = make_options(&options, servers, &credentials, common, purpose);
+    if (s == NATS_OK)
+        s = connect_in_time(&attempt, options);
+    if (s != NATS_OK) {
+        result = report_failure(&attempt, s);
+        free(c->servers);
+    }
+    natsOptions_Destroy(options);
+    return result;
+}
+
+enum command_status connection_open(struct connection *c, const struct command_common *given,
+                                    const struct connection_purpose *purpose)
+{
+    struct command_common common = *given;
+    struct server_list servers;
+    enum command_status result = COMMAND_USAGE;
+
+    *c = (struct connection){0};
+    if (!add_variables(&common) || !check_tls_files(&common))
+        return result;
+    if (split_servers(&servers, common.server))
+        result = connect_to(c, &servers, &common, purpose);
+    else
+        report_error("--server needs 1 to %d addresses, separated by commas",
+                     CONNECTION_SERVERS_MAX);
+    free_servers(&servers);
+    return result;
+}
+
+bool connection_is_lost(void)
+{
+    return atomic_load(&is_lost);
+}
+
+bool connection_has_ended(void)
+{
+    return atomic_load(&has_ended);
+}
+
+bool connection_is_left_open(void)
+{
+    return is_left_open;
+}
+
+void connection_unsubscribe(struct connection *c, natsSubscription *sub)
+{
+    if (connection_is_lost())
+        return; /* the connection and its subscriptions are left open */
+    natsSubscription_Unsubscribe(sub);
+    natsSubscription_Destroy(c->ended);
+    c->ended = sub;
+}
+
+void connection_keep(struct connection *c, natsSubscription *sub)
+{
+    assert(c->kept_count < CONNECTION_KEPT_MAX);
+    c->kept[c->kept_count++] = sub;
+}
+
+void connection_close(struct connection *c)
+{
+    if (connection_is_lost()) {
+        is_left_open = true;
+        return;
+    }
+    natsConnection_Close(c->nats);
+    natsSubscription_Destroy(c->ended);
+    for (size_t i = 0; i < c->kept_count; i++)
+        natsSubscription_Destroy(c->kept[i]);
+    natsConnection_Destroy(c->nats);
+    free(c->servers);
+}
+
+bool connection_was_denied(struct connection *c)
+{
+    const char *text = NULL;
+
+    if (natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
+        return false;
+    report_error("the server refused: %s", text != NULL ? text : "no permission");
+    return true;
+}
+
+enum command_status connection_failed(struct connection *c, natsStatus status, const char *doing)
+{
+    const char *text = NULL;
+
+    if (status == NATS_TIMEOUT) {
+        report_error("cannot %s: the server at %s did not answer in time", doing, c->servers);
+        return COMMAND_TIMED_OUT;
+    }
+    if (status == NATS_MAX_PAYLOAD) {
+        report_error("cannot %s: the server accepts at most %lld bytes in a message", doing,
+                     (long long)natsConnection_GetMaxPayload(c->nats));
+        return COMMAND_FAILED;
+    }
+    natsConnection_GetLastError(c->nats, &text);
+    if (text == NULL || *text == '\0')
+        text = natsStatus_GetText(status);
+    report_error("cannot %s: %s", doing, text);
+    return COMMAND_FAILED;
+}
+
+enum command_status connection_confirm(struct connection *c, int64_t timeout_ms)
+{
+    natsStatus s;
+
+    if (connection_is_lost()) {
+        report_error("cannot confirm that the server received everything: the connection is lost");
+        return COMMAND_FAILED;
+    }
+    s = natsConnection_FlushTimeout(c->nats, timeout_ms);
+    if (s != NATS_OK)
+        return connection_failed(c, s, "confirm that the server received everything");
+    return connection_was_denied(c) ? COMMAND_FAILED : COMMAND_DONE;
+}

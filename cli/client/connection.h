@@ -1,0 +1,95 @@
+/* connection: connects the commands to a NATS server.
+ *
+ * On failure it reports the reason and the server's address, but never its password.
+ *
+ * Ownership  Owns the natsConnection from connection_open() to connection_close().
+ * Threads    The main thread opens and closes. libnats reads and reconnects in its own threads. */
+#ifndef NATTER_CLI_CLIENT_CONNECTION_H
+#define NATTER_CLI_CLIENT_CONNECTION_H
+
+#include "cli/client/credentials.h"
+
+#include <nats/nats.h>
+
+#define CONNECTION_DEFAULT_URL "nats://127.0.0.1:4222"
+#define CONNECTION_SERVERS_MAX 64
+#define CONNECTION_TIMEOUT_MS 5000       /* for a server's first answer, and for each PING */
+#define CONNECTION_OPEN_MS 30000         /* at most, to connect to any of the servers */
+#define CONNECTION_RECONNECT_WAIT_MS 500 /* between two attempts to reconnect */
+#define CONNECTION_KEPT_MAX 96           /* subscriptions */
+
+/* The purpose of a connection. */
+enum connection_use {
+    CONNECTION_TO_PUBLISH, /* collects messages and sends them in large blocks */
+    CONNECTION_TO_REQUEST, /* sends at once, because the command waits for a reply */
+    CONNECTION_TO_LISTEN   /* sends at once, and reconnects without limit */
+};
+
+struct connection {
+    natsConnection *nats;
+    char *servers; /* as given, but without users and passwords; for messages to the user */
+    natsSubscription *ended;                     /* see connection_unsubscribe() */
+    natsSubscription *kept[CONNECTION_KEPT_MAX]; /* see connection_keep() */
+    size_t kept_count;
+    struct credentials credentials; /* how it has logged in, unless the URL contains that */
+    bool wants_tls;                 /* an option or a URL requires TLS */
+    const char *tls_ca;             /* names of files, from options or variables; NULL: none */
+    const char *tls_cert;
+    const char *tls_key;
+};
+
+/* Parameters of a connection. */
+struct connection_purpose {
+    const char *name; /* shown in the server's list of connections, unless --name gives another */
+    enum connection_use use;
+    /* Limit for connecting, including DNS and TLS; 0: CONNECTION_OPEN_MS, which is also the
+     * maximum. */
+    int64_t open_ms;
+    int64_t write_ms; /* limit for a blocked write; 0: none */
+};
+
+/* The URLs that connection_open() uses, separated by commas: common->server, NATS_URL or the default. */
+const char *connection_urls(const struct command_common *common);
+
+/* Connects to one of connection_urls().
+ * Returns COMMAND_DONE if the connection is open. Otherwise the error has been reported, and
+ * there is nothing to close. Ends the whole program if connecting takes longer than
+ * purpose->open_ms; see time_limit.h. */
+enum command_status connection_open(struct connection *c, const struct command_common *common,
+                                    const struct connection_purpose *purpose);
+
+/* Ends a subscription, which may be NULL. libnats 3.4 can still be adding a message to it on its own thread, so it is
+ * freed later: by the next call, when messages have arrived on a newer subscription, or by connection_close(). Do not
+ * use it afterwards. */
+void connection_unsubscribe(struct connection *c, natsSubscription *sub);
+
+/* Keeps a subscription until connection_close(). At most CONNECTION_KEPT_MAX. */
+void connection_keep(struct connection *c, natsSubscription *sub);
+
+/* Closes the connection. One that is lost stays open, because libnats would block. */
+void connection_close(struct connection *c);
+
+/* True while CONNECTION_TO_LISTEN is reconnecting. libnats then holds the connection's lock
+ * while it resolves names and connects, so most of its functions block for many seconds. */
+bool connection_is_lost(void);
+
+/* True if libnats has given up a connection, for example because the server does not accept its
+ * user any more. */
+bool connection_has_ended(void);
+
+/* True if connection_close() left a lost connection open. Then end the program without waiting
+ * for libnats. */
+bool connection_is_left_open(void);
+
+/* Waits until the server has processed everything that was sent. Fails if it has rejected
+ * something. */
+enum command_status connection_confirm(struct connection *c, int64_t timeout_ms);
+
+/* Reports that <doing> failed because of <status>, as in "cannot publish: ...". Returns the exit
+ * status. */
+enum command_status connection_failed(struct connection *c, natsStatus status, const char *doing);
+
+/* Reports and returns true if the server has rejected a publish or a subscription. */
+bool connection_was_denied(struct connection *c);
+
+#endif

@@ -1,0 +1,454 @@
+#include "cli/client/context.h"
+
+#include "cli/base/report.h"
+#include "cli/client/credentials.h"
+#include "cli/print/rows.h"
+#include "lib/base/buffer.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define SUFFIX ".json"
+#define LINKS_MAX 40 /* in a chain, as in Linux */
+
+/* --- files ------------------------------------------------------------------------------------ */
+
+/* Returns "<config>/nats<rest>". NULL if there is no home folder or memory runs out. */
+static char *path_in_folder(const char *rest)
+{
+    const char *config = credentials_read_variable("XDG_CONFIG_HOME");
+    const char *home = credentials_read_variable("HOME");
+    char *path = NULL;
+
+    if (config != NULL && asprintf(&path, "%s/nats%s", config, rest) >= 0)
+        return path;
+    if (config == NULL && home != NULL && asprintf(&path, "%s/.config/nats%s", home, rest) >= 0)
+        return path;
+    return NULL;
+}
+
+static bool is_name(const char *name)
+{
+    return *name != '\0' && *name != '.' && strlen(name) <= CONTEXT_NAME_MAX &&
+           strchr(name, '/') == NULL && strpbrk(name, "\r\n") == NULL;
+}
+
+static char *find_path(const char *name)
+{
+    char rest[CONTEXT_NAME_MAX + 32];
+
+    snprintf(rest, sizeof rest, "/context/%s" SUFFIX, name);
+    return path_in_folder(rest);
+}
+
+char *context_path(const char *name)
+{
+    char *path;
+
+    if (!is_name(name)) {
+        report_error("'%.60s' cannot be the name of a context", name);
+        return NULL;
+    }
+    path = find_path(name);
+    if (path == NULL)
+        report_error("there is no folder for contexts: set HOME or XDG_CONFIG_HOME");
+    return path;
+}
+
+/* Creates the folders above <path> that are missing, for this user only. */
+static bool make_folders(char *path)
+{
+    for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        bool is_there;
+
+        *slash = '\0';
+        is_there = mkdir(path, 0700) == 0 || errno == EEXIST;
+        if (!is_there)
+            report_error("cannot create %s: %s", path, strerror(errno));
+        *slash = '/';
+        if (!is_there)
+            return false;
+    }
+    return true;
+}
+
+/* Follows symbolic links, also to a file that does not exist yet. Returns false and sets errno if
+ * they do not end, or end at something that must not be replaced, such as /dev/null. */
+static bool find_target(const char *path, char out[PATH_MAX])
+{
+    struct stat status;
+
+    snprintf(out, PATH_MAX, "%s", path);
+    for (int i = 0; i < LINKS_MAX; i++) {
+        char target[PATH_MAX];
+        const char *slash = strrchr(out, '/');
+        size_t kept;
+        ssize_t len;
+
+        if (lstat(out, &status) != 0 || S_ISREG(status.st_mode))
+            return true;
+        len = readlink(out, target, sizeof target); /* EINVAL: neither a file nor a link */
+        if (len <= 0)
+            return false;
+        kept = *target == '/' || slash == NULL ? 0 : (size_t)(slash + 1 - out);
+        if (kept + (size_t)len >= PATH_MAX) {
+            errno = ENAMETOOLONG;
+            return false;
+        }
+        memcpy(out + kept, target, (size_t)len);
+        out[kept + (size_t)len] = '\0';
+    }
+    errno = ELOOP;
+    return false;
+}
+
+static bool is_link(const char *path)
+{
+    struct stat status;
+
+    return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
+}
+
+/* Writes <text> to a new file with mode 600, then renames it. So the old file stays if the disk
+ * is full. If <path> is a link, it stays, and its target is replaced. */
+static bool replace_file(char *path, struct bytes text)
+{
+    char target[PATH_MAX];
+    char *temporary = NULL;
+    bool is_written;
+    int fd;
+
+    if (!make_folders(path))
+        return false;
+    if (!find_target(path, target) || asprintf(&temporary, "%s.XXXXXX", target) < 0) {
+        report_error("cannot write %s: %s", path, strerror(errno));
+        return false;
+    }
+    fd = mkostemp(temporary, O_CLOEXEC); /* with mode 600 */
+    is_written = fd >= 0 && write(fd, text.data, text.len) == (ssize_t)text.len;
+    if (fd >= 0 && close(fd) != 0)
+        is_written = false;
+    is_written = is_written && rename(temporary, target) == 0;
+    if (!is_written) {
+        report_error("cannot write %s: %s", target, strerror(errno));
+        unlink(temporary);
+    }
+    free(temporary);
+    return is_written;
+}
+
+/* --- contexts --------------------------------------------------------------------------------- */
+
+bool context_exists(const char *name)
+{
+    char *path = is_name(name) ? find_path(name) : NULL;
+    struct stat status; /* of the link itself: its target may be missing */
+    bool exists = path != NULL && lstat(path, &status) == 0;
+
+    free(path);
+    return exists;
+}
+
+static void report_unknown(const char *name)
+{
+    struct args_nearest nearest = {0};
+    json_t *names = context_names();
+
+    for (size_t i = 0; i < json_array_size(names); i++)
+        args_compare(&nearest, name, json_string_value(json_array_get(names, i)));
+    if (nearest.known != NULL)
+        report_error("no context is called '%s' (did you mean '%s'?)", name, nearest.known);
+    else
+        report_error("no context is called '%s'; see 'natter context list'", name);
+    json_decref(names);
+}
+
+json_t *context_read(const char *path)
+{
+    json_error_t error;
+    json_t *context = json_load_file(path, 0, &error);
+
+    if (json_is_object(context))
+        return context;
+    /* error.text quotes the file, which may contain a password. */
+    if (context == NULL && error.line > 0)
+        report_error("cannot read %s: line %d is not valid JSON", path, error.line);
+    else
+        report_error("cannot read %s: %s", path,
+                     context == NULL ? strerror(errno) : "it is not a JSON object {...}");
+    json_decref(context);
+    return NULL;
+}
+
+json_t *context_load(const char *name)
+{
+    char *path = context_path(name);
+    json_t *context;
+
+    if (path == NULL)
+        return NULL;
+    if (!context_exists(name)) {
+        report_unknown(name);
+        free(path);
+        return NULL;
+    }
+    context = context_read(path);
+    free(path);
+    return context;
+}
+
+bool context_save(const char *name, const json_t *context)
+{
+    char *path = context_path(name);
+    char *text = path != NULL ? json_dumps(context, JSON_INDENT(2)) : NULL;
+    bool is_saved = text != NULL && replace_file(path, bytes_of_str(text));
+
+    if (text != NULL)
+        explicit_bzero(text, strlen(text));
+    free(text);
+    free(path);
+    return is_saved;
+}
+
+bool context_remove(const char *name)
+{
+    char *path = context_path(name);
+    char *selected = context_selected();
+    bool is_removed = path != NULL && unlink(path) == 0;
+
+    if (path != NULL && !is_removed) {
+        if (errno == ENOENT)
+            report_unknown(name);
+        else
+            report_error("cannot remove %s: %s", path, strerror(errno));
+    }
+    if (is_removed && selected != NULL && strcmp(selected, name) == 0)
+        is_removed = context_select(NULL);
+    free(selected);
+    free(path);
+    return is_removed;
+}
+
+json_t *context_names(void)
+{
+    static const struct rows_key by_name = {"name", ""}; /* the rows are the names */
+    char *path = path_in_folder("/context");
+    DIR *folder = path != NULL ? opendir(path) : NULL;
+    json_t *names = json_array();
+    const struct dirent *entry;
+
+    while (folder != NULL && (entry = readdir(folder)) != NULL) {
+        size_t len = strlen(entry->d_name);
+
+        if (len > strlen(SUFFIX) && *entry->d_name != '.' &&
+            strcmp(entry->d_name + len - strlen(SUFFIX), SUFFIX) == 0)
+            json_array_append_new(names, json_stringn(entry->d_name, len - strlen(SUFFIX)));
+    }
+    if (folder != NULL)
+        closedir(folder);
+    free(path);
+    rows_sort(names, &by_name, false, 0);
+    return names;
+}
+
+char *context_selected(void)
+{
+    char *path = path_in_folder("/context.txt");
+    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+    char name[CONTEXT_NAME_MAX + 2] = "";
+
+    if (file != NULL) {
+        if (fgets(name, sizeof name, file) == NULL)
+            *name = '\0';
+        fclose(file);
+    }
+    free(path);
+    name[strcspn(name, "\r\n")] = '\0';
+    return *name != '\0' ? strdup(name) : NULL;
+}
+
+bool context_select(const char *name)
+{
+    char *path;
+    bool is_selected;
+
+    if (name != NULL && !context_exists(name)) {
+        report_unknown(name);
+        return false;
+    }
+    path = path_in_folder("/context.txt");
+    if (path == NULL)
+        return false;
+    if (name != NULL || is_link(path))
+        is_selected = replace_file(path, bytes_of_str(name != NULL ? name : ""));
+    else
+        is_selected = unlink(path) == 0 || errno == ENOENT;
+    free(path);
+    return is_selected;
+}
+
+/* The value of a member. NULL if it is missing or empty. */
+static const char *text_of(const json_t *context, const char *member)
+{
+    const char *text = json_string_value(json_object_get(context, member));
+
+    return text != NULL && *text != '\0' ? text : NULL;
+}
+
+/* --- printing --------------------------------------------------------------------------------- */
+
+/* Copies URLs without their users. A password may contain commas, so text before an '@' is never
+ * copied, even if it looks like a URL. */
+static void put_without_users(struct buffer *out, const char *urls)
+{
+    while (*urls != '\0') {
+        const char *at = strchr(urls, '@');
+        size_t len;
+
+        urls = at != NULL ? at + 1 : urls;
+        len = strchr(urls, '@') != NULL ? strcspn(urls, ",@") : strlen(urls);
+        if (urls[len] == '@')
+            continue; /* the password contains an '@' */
+        buffer_printf(out, "%s%.*s", out->len > 0 ? ", " : "", (int)len, urls);
+        urls += len + (urls[len] == ',');
+    }
+}
+
+/* Removes a member, and adds its name to <secrets> if it had a value. */
+static void hide(json_t *context, const char *member, json_t *secrets)
+{
+    if (text_of(context, member) != NULL)
+        json_array_append_new(secrets, json_string(member));
+    json_object_del(context, member);
+}
+
+json_t *context_without_secrets(const json_t *context)
+{
+    static const char *const hidden[] = {"password", "token", "user_seed", "user_jwt"};
+    static const char *const urls[] = {"url", "lookupd", "socks_proxy"};
+    json_t *copy = json_copy((json_t *)context);
+    json_t *secrets = json_array();
+
+    if (text_of(copy, "password") == NULL)
+        hide(copy, "user", secrets); /* without a password, it is a token */
+    for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++)
+        hide(copy, hidden[i], secrets);
+    for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
+        const char *url = json_string_value(json_object_get(copy, urls[i]));
+        struct buffer shown;
+
+        if (url == NULL)
+            continue;
+        if (strchr(url, '@') != NULL)
+            json_array_append_new(secrets, json_string(urls[i]));
+        buffer_init(&shown, SIZE_MAX);
+        put_without_users(&shown, url);
+        json_object_set_new(copy, urls[i],
+                            json_stringn(buffer_bytes(&shown).data, buffer_bytes(&shown).len));
+        buffer_fini(&shown);
+    }
+    json_object_set_new(copy, "secrets", secrets);
+    return copy;
+}
+
+/* --- using a context -------------------------------------------------------------------------- */
+
+/* Like text_of(), but replaces "~/" with the home folder. */
+static const char *file_of(json_t *context, const char *member)
+{
+    const char *name = text_of(context, member);
+    const char *home = credentials_read_variable("HOME");
+
+    if (name == NULL || strncmp(name, "~/", 2) != 0 || home == NULL)
+        return name;
+    json_object_set_new(context, member, json_sprintf("%s%s", home, name + 1));
+    return text_of(context, member);
+}
+
+static void fill(const char **field, const char *value)
+{
+    if (*field == NULL)
+        *field = value;
+}
+
+/* The `nats` command uses the first of these that is set. */
+static void apply_credentials(struct command_common *common, json_t *context)
+{
+    if (credentials_are_given(common))
+        return;
+    if ((common->user = text_of(context, "user")) != NULL)
+        common->password = text_of(context, "password");
+    else if ((common->creds = file_of(context, "creds")) == NULL &&
+             (common->nkey = file_of(context, "nkey")) == NULL)
+        common->token = text_of(context, "token");
+}
+
+static void apply_to_server(struct command_common *common, json_t *context)
+{
+    fill(&common->server, text_of(context, "url"));
+    apply_credentials(common, context);
+    fill(&common->tls_ca, file_of(context, "ca"));
+    if (common->tls_cert == NULL) {
+        common->tls_cert = file_of(context, "cert");
+        common->tls_key = file_of(context, "key");
+    }
+}
+
+/* Returns false if <context> needs something that natter does not have. */
+static bool check_members(const char *name, const json_t *context)
+{
+    static const char *const unsupported[] = {"nsc", "socks_proxy", "user_jwt"};
+
+    for (size_t i = 0; i < sizeof unsupported / sizeof unsupported[0]; i++) {
+        if (text_of(context, unsupported[i]) != NULL) {
+            report_error("the context '%s' uses \"%s\", which natter does not support", name,
+                         unsupported[i]);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Whether an option or a variable names the server. */
+static bool is_server_known(const struct command_common *common, enum command_peer peer)
+{
+    if (peer == COMMAND_OF_LOOKUPD)
+        return common->lookupd != NULL || credentials_read_variable("NATTER_LOOKUPD") != NULL;
+    return common->server != NULL || credentials_read_variable("NATS_URL") != NULL;
+}
+
+char *context_choose(const struct command_common *common, enum command_peer peer)
+{
+    const char *variable = credentials_read_variable(CONTEXT_VARIABLE);
+
+    if (common->context != NULL)
+        return strdup(common->context);
+    if (is_server_known(common, peer))
+        return NULL;
+    return variable != NULL ? strdup(variable) : context_selected();
+}
+
+bool context_apply(struct command_common *common, enum command_peer peer)
+{
+    static json_t *context; /* the options point into it */
+    char *name = context_choose(common, peer);
+    bool is_usable;
+
+    if (name == NULL)
+        return true;
+    context = context_load(name);
+    is_usable = context != NULL && check_members(name, context);
+    if (is_usable && peer == COMMAND_OF_LOOKUPD)
+        fill(&common->lookupd, text_of(context, "lookupd"));
+    else if (is_usable)
+        apply_to_server(common, context);
+    free(name);
+    return is_usable;
+}

@@ -1,0 +1,320 @@
+#include "cli/client/credentials.h"
+
+#include "cli/base/report.h"
+#include "lib/base/buffer.h"
+#include "lib/base/secret.h"
+
+#include <errno.h>
+#include <sodium.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* --- choosing credentials --------------------------------------------------------------------- */
+
+bool credentials_check_options(const struct command_common *common, struct args_error *error)
+{
+    int ways = (common->user != NULL || common->password != NULL) + (common->token != NULL) +
+               (common->nkey != NULL) + (common->creds != NULL);
+
+    if (ways <= 1)
+        return true;
+    snprintf(error->text, sizeof error->text,
+             "use only one of --user, --token, --nkey and --creds");
+    return false;
+}
+
+bool credentials_are_given(const struct command_common *common)
+{
+    return common->user != NULL || common->password != NULL || common->token != NULL ||
+           common->nkey != NULL || common->creds != NULL;
+}
+
+const char *credentials_read_variable(const char *name)
+{
+    const char *value = getenv(name);
+
+    return value != NULL && *value != '\0' ? value : NULL;
+}
+
+/* Uses the first variable that is set, in the order of the `nats` command. */
+static void choose_by_variables(struct credentials *c)
+{
+    if ((c->user = credentials_read_variable("NATS_USER")) != NULL)
+        c->password = credentials_read_variable("NATS_PASSWORD");
+    else if ((c->creds = credentials_read_variable("NATS_CREDS")) == NULL &&
+             (c->nkey = credentials_read_variable("NATS_NKEY")) == NULL)
+        c->token = credentials_read_variable("NATS_TOKEN");
+}
+
+static void choose_by_options(struct credentials *c, const struct command_common *common)
+{
+    c->token = common->token;
+    c->nkey = common->nkey;
+    c->creds = common->creds;
+    c->user = common->user;
+    c->password = common->password;
+    if (c->user != NULL && c->password == NULL)
+        c->password = credentials_read_variable("NATS_PASSWORD");
+    if (c->password != NULL && c->user == NULL)
+        c->user = credentials_read_variable("NATS_USER");
+}
+
+/* --- files ------------------------------------------------------------------------------------ */
+
+/* Reads a file into <text>. Returns false on failure, after reporting the error. */
+static bool read_file(const char *option, const char *name, struct buffer *text)
+{
+    FILE *file = fopen(name, "re");
+    char piece[1024];
+    size_t len;
+
+    while (file != NULL && !text->has_failed && (len = fread(piece, 1, sizeof piece, file)) > 0)
+        buffer_put(text, bytes_of(piece, len));
+    explicit_bzero(piece, sizeof piece);
+    if (file == NULL || ferror(file) || text->has_failed) {
+        report_error("%s: cannot read %s: %s", option, name,
+                     text->has_failed ? "the file is too large" : strerror(errno));
+        if (file != NULL)
+            fclose(file);
+        return false;
+    }
+    fclose(file);
+    return true;
+}
+
+/* The keys from --nkey or --creds. libnats uses them each time it connects. */
+static struct {
+    struct user_key key;
+    atomic_bool was_unsendable;
+} identity;
+
+bool credentials_read_key(struct user_key *key, const char *option, const char *name, bool has_jwt)
+{
+    const char *missing = NULL;
+    struct buffer text;
+    bool is_read;
+
+    buffer_init(&text, USER_KEY_FILE_BYTES_MAX);
+    is_read = read_file(option, name, &text);
+    if (is_read)
+        missing = user_key_read(key, buffer_bytes(&text), has_jwt);
+    if (missing != NULL)
+        report_error("%s: %s contains no %s", option, name, missing);
+    if (text.data != NULL)
+        explicit_bzero(text.data, text.cap);
+    buffer_fini(&text);
+    return is_read && missing == NULL;
+}
+
+bool credentials_choose(struct credentials *c, const struct command_common *common,
+                        bool url_has_user)
+{
+    *c = (struct credentials){0};
+    if (credentials_are_given(common))
+        choose_by_options(c, common);
+    else if (!url_has_user)
+        choose_by_variables(c);
+    if (c->password != NULL && c->user == NULL) {
+        report_error("--password needs --user or NATS_USER");
+        return false;
+    }
+    if (c->nkey != NULL)
+        return credentials_read_key(&identity.key, "--nkey", c->nkey, false);
+    return c->creds == NULL || credentials_read_key(&identity.key, "--creds", c->creds, true);
+}
+
+/* --- callbacks and options for libnats -------------------------------------------------------- */
+
+/* Appends <byte>, escaped so that it has no special meaning in JSON or in a URL. */
+static void put_escaped(struct buffer *out, char byte)
+{
+    bool is_plain = (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
+                    (byte >= '0' && byte <= '9') || (unsigned char)byte >= 0x80;
+
+    if (is_plain)
+        buffer_put(out, bytes_of(&byte, 1));
+    else
+        buffer_printf(out, "\\u%04x", (unsigned char)byte);
+}
+
+char *credentials_escape(const char *text)
+{
+    struct buffer out;
+    char *escaped;
+
+    if (text == NULL)
+        return NULL;
+    buffer_init(&out, SIZE_MAX);
+    for (; *text != '\0'; text++)
+        put_escaped(&out, *text);
+    escaped = out.has_failed ? NULL : bytes_dup(buffer_bytes(&out));
+    buffer_fini(&out);
+    return escaped;
+}
+
+static natsStatus set_user(const struct credentials *c, natsOptions *options)
+{
+    const char *token = c->token != NULL ? c->token : c->user;
+    char *name = credentials_escape(c->password != NULL ? c->user : token);
+    char *password = credentials_escape(c->password);
+    natsStatus s = NATS_NO_MEMORY;
+
+    if (name != NULL && c->password == NULL)
+        s = natsOptions_SetToken(options, name);
+    else if (name != NULL && password != NULL)
+        s = natsOptions_SetUserInfo(options, name, password);
+    secret_free(name);
+    secret_free(password);
+    return s;
+}
+
+static natsStatus copy_jwt(char **jwt, char **error, void *arg)
+{
+    (void)error;
+    (void)arg;
+    *jwt = strdup(identity.key.jwt); /* libnats frees it */
+    return *jwt != NULL ? NATS_OK : NATS_NO_MEMORY;
+}
+
+/* libnats 3.4 treats a signature that begins with a NUL as empty and does not send it. One in
+ * 256 signatures does. Fail in that case: the next attempt has another nonce. */
+static natsStatus sign_nonce(char **error, unsigned char **signature, int *signature_len,
+                             const char *nonce, void *arg)
+{
+    unsigned char *made = malloc(crypto_sign_BYTES); /* libnats frees it */
+
+    (void)error;
+    (void)arg;
+    if (made == NULL)
+        return NATS_NO_MEMORY;
+    nonce = nonce != NULL ? nonce : ""; /* the server has no users with keys */
+    crypto_sign_detached(made, NULL, (const unsigned char *)nonce, strlen(nonce),
+                         identity.key.secret_key);
+    if (made[0] == '\0') {
+        atomic_store(&identity.was_unsendable, true);
+        free(made);
+        return NATS_ERR;
+    }
+    *signature = made;
+    *signature_len = crypto_sign_BYTES;
+    return NATS_OK;
+}
+
+bool credentials_need_retry(void)
+{
+    return atomic_exchange(&identity.was_unsendable, false);
+}
+
+natsStatus credentials_set(const struct credentials *c, natsOptions *options)
+{
+    if (c->nkey != NULL)
+        return natsOptions_SetNKey(options, identity.key.public_key, sign_nonce, NULL);
+    if (c->creds != NULL)
+        return natsOptions_SetUserCredentialsCallbacks(options, copy_jwt, NULL, sign_nonce, NULL);
+    return c->user != NULL || c->token != NULL ? set_user(c, options) : NATS_OK;
+}
+
+/* Appends ,"<member>":"<text>". */
+static void put_member(struct buffer *out, const char *member, const char *text)
+{
+    buffer_printf(out, ",\"%s\":\"", member);
+    for (; *text != '\0'; text++)
+        put_escaped(out, *text);
+    buffer_put_str(out, "\"");
+}
+
+void credentials_put_login(struct buffer *connect, const struct credentials *c, const char *nonce)
+{
+    if (c->creds != NULL)
+        put_member(connect, "jwt", identity.key.jwt);
+    if (c->nkey != NULL)
+        put_member(connect, "nkey", identity.key.public_key);
+    if (c->nkey != NULL || c->creds != NULL) {
+        char signature[USER_KEY_SIGNATURE_SIZE];
+
+        user_key_sign(&identity.key, nonce, signature);
+        put_member(connect, "sig", signature);
+    } else if (c->password != NULL) {
+        put_member(connect, "user", c->user);
+        put_member(connect, "pass", c->password);
+    } else if (c->token != NULL || c->user != NULL) {
+        put_member(connect, "auth_token", c->token != NULL ? c->token : c->user);
+    }
+}
+
+/* --- URLs ------------------------------------------------------------------------------------- */
+
+/* The part of <url> between "://" and the last '@', as libnats reads it. Empty if there is no
+ * '@'. */
+static struct bytes user_of(const char *url)
+{
+    const char *scheme_end = strstr(url, "://");
+    const char *at = strrchr(url, '@');
+    const char *begin = scheme_end != NULL && scheme_end < at ? scheme_end + 3 : url;
+
+    return at != NULL ? bytes_of(begin, (size_t)(at - begin)) : bytes_of(url, 0);
+}
+
+/* Decodes an escape such as "%40" at the beginning of <text>. Returns -1 if it is invalid or
+ * stands for a NUL. */
+static int read_escape(struct bytes text)
+{
+    char digits[3] = {0};
+    char *end;
+    long value;
+
+    if (text.len < 3)
+        return -1;
+    memcpy(digits, text.data + 1, 2);
+    value = strtol(digits, &end, 16);
+    return strspn(digits, "0123456789abcdefABCDEF") == 2 && value > 0 ? (int)value : -1;
+}
+
+bool credentials_are_escaped(const char *url)
+{
+    struct bytes user = user_of(url);
+
+    for (size_t i = 0; i < user.len; i++) {
+        if (user.data[i] == '%' && read_escape(bytes_after(user, i)) < 0)
+            return false;
+    }
+    return true;
+}
+
+static void put_decoded(struct buffer *out, struct bytes text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        bool is_escape = text.data[i] == '%';
+
+        put_escaped(out, is_escape ? (char)read_escape(bytes_after(text, i)) : text.data[i]);
+        i += is_escape ? 2 : 0;
+    }
+}
+
+char *credentials_translate_url(const char *url, bool keeps_user)
+{
+    struct bytes password = user_of(url);
+    bool has_password = memchr(password.data, ':', password.len) != NULL;
+    struct bytes user = bytes_take_until(&password, ':');
+    const char *rest = strrchr(url, '@');
+    struct buffer out;
+    char *translated;
+
+    if (rest == NULL)
+        return strdup(url);
+    buffer_init(&out, SIZE_MAX);
+    buffer_put(&out, bytes_of(url, (size_t)(user.data - url)));
+    if (keeps_user) {
+        put_decoded(&out, user);
+        if (has_password)
+            buffer_put_str(&out, ":");
+        put_decoded(&out, password);
+        buffer_put_str(&out, "@");
+    }
+    buffer_put_str(&out, rest + 1);
+    translated = out.has_failed ? NULL : bytes_dup(buffer_bytes(&out));
+    buffer_fini(&out);
+    return translated;
+}

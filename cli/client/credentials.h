@@ -1,0 +1,73 @@
+/* credentials: how a command logs in to a server.
+ *
+ * Options (--user, --password, --token, --nkey, --creds) come first, then the server's URL, then
+ * the variables NATS_USER, NATS_PASSWORD, NATS_TOKEN, NATS_NKEY and NATS_CREDS, as with the
+ * `nats` command.
+ *
+ * libnats 3.4 copies users, passwords and tokens into CONNECT unchanged, and does not decode
+ * URLs. So this module decodes them, and escapes the result for JSON.
+ *
+ * Threads   The main thread. */
+#ifndef NATTER_CLI_CLIENT_CREDENTIALS_H
+#define NATTER_CLI_CLIENT_CREDENTIALS_H
+
+#include "cli/base/command.h"
+#include "lib/base/buffer.h"
+#include "lib/nats/user_key.h"
+
+#include <nats/nats.h>
+
+#define CREDENTIALS_BAD_ESCAPE                                                                     \
+    "in a user or password, two hexadecimal digits follow '%'; a '%' itself is written %25"
+
+/* At most one way to log in. All members are NULL if the URLs contain the credentials, or if
+ * there are none. */
+struct credentials {
+    const char *user;
+    const char *password; /* NULL: <user> is a token */
+    const char *token;
+    const char *nkey; /* names of files */
+    const char *creds;
+};
+
+/* The value of an environment variable. NULL if it is unset or empty. */
+const char *credentials_read_variable(const char *name);
+
+/* Returns false and sets *error if the options contradict each other. */
+bool credentials_check_options(const struct command_common *common, struct args_error *error);
+
+/* True if an option contains credentials. Those in URLs are then ignored. */
+bool credentials_are_given(const struct command_common *common);
+
+/* Chooses the credentials. <url_has_user>: at least one URL contains some. Returns false if a
+ * file cannot be used, after reporting the error. */
+bool credentials_choose(struct credentials *c, const struct command_common *common,
+                        bool url_has_user);
+
+/* Reads the file <name> with a seed, and with a JWT if <has_jwt>. Returns false after reporting the
+ * error, which begins with <option>. */
+bool credentials_read_key(struct user_key *key, const char *option, const char *name, bool has_jwt);
+
+natsStatus credentials_set(const struct credentials *c, natsOptions *options);
+
+/* Appends the members of CONNECT that log in, such as ,"user":"ali","pass":"secret". <nonce> is the
+ * server's, or NULL. Call it after credentials_choose(). */
+void credentials_put_login(struct buffer *connect, const struct credentials *c, const char *nonce);
+
+/* True if the last attempt to connect failed because libnats cannot send the signature. The next
+ * attempt creates another one. */
+bool credentials_need_retry(void);
+
+/* True if two hexadecimal digits follow each '%' in the URL's user and password. */
+bool credentials_are_escaped(const char *url);
+
+/* Returns a copy of <url> for libnats: with its user and password decoded, or without them if
+ * <keeps_user> is false. Free it with secret_free(). NULL if memory runs out. The URL must pass
+ * credentials_are_escaped(). */
+char *credentials_translate_url(const char *url, bool keeps_user);
+
+/* Escapes <text> for a JSON string: libnats copies names and passwords into CONNECT as they are. The caller frees the
+ * result. NULL if <text> is NULL or memory runs out. */
+char *credentials_escape(const char *text);
+
+#endif

@@ -1,0 +1,188 @@
+#include "cli/client/inbox.h"
+
+#include "cli/base/report.h"
+#include "lib/base/clock.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <time.h>
+
+#define MESSAGE_BYTES 256 /* about the size of a message without payload */
+
+struct waiting {
+    struct waiting *next;
+    struct inbox_message message;
+};
+
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t has_arrived;
+    struct waiting *first;
+    struct waiting **last; /* the link for the next message; NULL: the inbox is new */
+    size_t bytes;
+    uint64_t dropped_count;
+    size_t open_count; /* subscriptions that may still receive messages */
+    bool is_closed;
+} inbox = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_arrived = PTHREAD_COND_INITIALIZER};
+
+static size_t size_of(natsMsg *msg)
+{
+    return (size_t)natsMsg_GetDataLength(msg) + MESSAGE_BYTES;
+}
+
+/* Adds <msg> unless there is no room. The caller holds the lock. */
+static bool add(natsMsg *msg, bool is_reply)
+{
+    struct waiting *added;
+
+    if (inbox.is_closed || inbox.bytes + size_of(msg) > INBOX_BYTES_MAX)
+        return false;
+    added = malloc(sizeof *added);
+    if (added == NULL)
+        return false;
+    *added = (struct waiting){
+        .message = {.msg = msg, .arrived_ns = clock_wall_ns(), .is_reply = is_reply}};
+    if (inbox.last == NULL)
+        inbox.last = &inbox.first;
+    *inbox.last = added;
+    inbox.last = &added->next;
+    inbox.bytes += size_of(msg);
+    return true;
+}
+
+/* Runs on the thread of libnats. It reports the loss at once, because the main thread may be
+ * blocked writing to standard output. <arg> is NULL except for replies. */
+static void on_message(natsConnection *nats, natsSubscription *sub, natsMsg *msg, void *arg)
+{
+    bool is_added;
+    bool is_first_loss = false;
+
+    (void)nats;
+    (void)sub;
+    pthread_mutex_lock(&inbox.lock);
+    is_added = add(msg, arg != NULL);
+    if (is_added)
+        pthread_cond_signal(&inbox.has_arrived);
+    else if (!inbox.is_closed)
+        is_first_loss = inbox.dropped_count++ == 0;
+    pthread_mutex_unlock(&inbox.lock);
+    if (is_first_loss)
+        report_error("losing messages: they arrive faster than they can be printed");
+    if (!is_added)
+        natsMsg_Destroy(msg);
+}
+
+/* Called after the last message of a subscription has been added. */
+static void on_complete(void *arg)
+{
+    (void)arg;
+    pthread_mutex_lock(&inbox.lock);
+    inbox.open_count--;
+    pthread_cond_signal(&inbox.has_arrived);
+    pthread_mutex_unlock(&inbox.lock);
+}
+
+static natsStatus subscribe(struct connection *c, const char *subject, const char *queue,
+                            uint32_t count_max, void *arg)
+{
+    natsSubscription *sub = NULL;
+    natsStatus s =
+        queue != NULL
+            ? natsConnection_QueueSubscribe(&sub, c->nats, subject, queue, on_message, arg)
+            : natsConnection_Subscribe(&sub, c->nats, subject, on_message, arg);
+
+    if (s != NATS_OK)
+        return s;
+    connection_keep(c, sub);
+    pthread_mutex_lock(&inbox.lock);
+    inbox.open_count++;
+    pthread_mutex_unlock(&inbox.lock);
+    s = natsSubscription_SetOnCompleteCB(sub, on_complete, NULL);
+    if (s == NATS_OK)
+        s = natsSubscription_SetPendingLimits(sub, -1, -1); /* the inbox has a limit */
+    if (s == NATS_OK && count_max > 0)
+        s = natsSubscription_AutoUnsubscribe(sub, (int)count_max);
+    return s;
+}
+
+natsStatus inbox_subscribe(struct connection *c, const char *subject, const char *queue,
+                           uint32_t count_max)
+{
+    return subscribe(c, subject, queue, count_max, NULL);
+}
+
+natsStatus inbox_subscribe_to_replies(struct connection *c, const char *subject)
+{
+    return subscribe(c, subject, NULL, 0, &inbox);
+}
+
+static struct timespec wall_time_after(int64_t ms)
+{
+    uint64_t ns = clock_wall_ns() + (uint64_t)ms * CLOCK_NS_A_MS;
+
+    return (struct timespec){.tv_sec = (time_t)(ns / CLOCK_NS_A_SECOND),
+                             .tv_nsec = (long)(ns % CLOCK_NS_A_SECOND)};
+}
+
+struct inbox_message inbox_take(int64_t wait_ms)
+{
+    struct timespec until = wait_ms > 0 ? wall_time_after(wait_ms) : (struct timespec){0};
+    struct inbox_message message = {0};
+    struct waiting *taken;
+
+    pthread_mutex_lock(&inbox.lock);
+    if (inbox.first == NULL && wait_ms > 0)
+        (void)pthread_cond_timedwait(&inbox.has_arrived, &inbox.lock, &until);
+    taken = inbox.first;
+    if (taken != NULL) {
+        message = taken->message;
+        inbox.first = taken->next;
+        inbox.bytes -= size_of(message.msg);
+        if (inbox.first == NULL)
+            inbox.last = &inbox.first;
+    }
+    pthread_mutex_unlock(&inbox.lock);
+    free(taken);
+    return message;
+}
+
+uint64_t inbox_dropped_count(void)
+{
+    uint64_t count;
+
+    pthread_mutex_lock(&inbox.lock);
+    count = inbox.dropped_count;
+    pthread_mutex_unlock(&inbox.lock);
+    return count;
+}
+
+bool inbox_drain(struct connection *c)
+{
+    bool is_draining = false;
+
+    /* With a time limit, libnats would discard messages when it expires. */
+    for (size_t i = 0; i < c->kept_count; i++)
+        is_draining |= natsSubscription_DrainTimeout(c->kept[i], 0) == NATS_OK;
+    return is_draining;
+}
+
+bool inbox_is_drained(void)
+{
+    bool is_drained;
+
+    pthread_mutex_lock(&inbox.lock);
+    is_drained = inbox.open_count == 0 && inbox.first == NULL;
+    pthread_mutex_unlock(&inbox.lock);
+    return is_drained;
+}
+
+void inbox_close(void)
+{
+    struct inbox_message message;
+
+    pthread_mutex_lock(&inbox.lock);
+    inbox.is_closed = true;
+    pthread_mutex_unlock(&inbox.lock);
+    while ((message = inbox_take(0)).msg != NULL)
+        natsMsg_Destroy(message.msg);
+}

@@ -1,0 +1,242 @@
+#include "cli/client/listen.h"
+
+#include "cli/base/interrupt.h"
+#include "cli/base/report.h"
+#include "cli/print/output.h"
+#include "lib/base/clock.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define SHOW_MS 1000
+
+/* Why listening ends. After the last two, messages that the server had already sent are still
+ * handled. */
+enum listen_end { NOT_YET, ENOUGH, FAILED, OUT_OF_TIME, INTERRUPTED };
+
+struct listener {
+    struct connection *connection;
+    const struct listen_options *options;
+    uint64_t deadline_ns;      /* 0: none */
+    uint64_t silent_ns;        /* when silence_ms is over; 0: never */
+    uint64_t show_ns;          /* when to call show() again */
+    enum listen_end drain_for; /* NOT_YET: not draining */
+    uint64_t message_count;
+    uint64_t byte_count;
+};
+
+/* If possible, let the server count, too. Otherwise we would take too many messages from a queue
+ * group. */
+static natsStatus subscribe(struct listener *l)
+{
+    const struct listen_options *o = l->options;
+    uint32_t count_max = o->subjects->count == 1 && o->accepts == NULL ? o->count : 0;
+    natsStatus s = NATS_OK;
+
+    for (size_t i = 0; i < o->subjects->count && s == NATS_OK; i++)
+        s = inbox_subscribe(l->connection, o->subjects->items[i], o->queue, count_max);
+    if (s == NATS_OK && o->replies != NULL)
+        s = inbox_subscribe_to_replies(l->connection, o->replies);
+    return s;
+}
+
+/* Subscribes and waits for the server's confirmation. A server that rejects the subscription
+ * sends its error before the PONG. */
+static enum command_status subscribe_and_confirm(struct listener *l)
+{
+    int64_t limit_ms = l->options->timeout_ms;
+    natsStatus s = subscribe(l);
+
+    if (limit_ms == 0 || limit_ms > CONNECTION_TIMEOUT_MS)
+        limit_ms = CONNECTION_TIMEOUT_MS;
+    if (s == NATS_OK)
+        s = natsConnection_FlushTimeout(l->connection->nats, limit_ms);
+    if (s != NATS_OK)
+        return connection_failed(l->connection, s, "subscribe");
+    return connection_was_denied(l->connection) ? COMMAND_FAILED : COMMAND_DONE;
+}
+
+/* Unsubscribes. Without a connection, check_idle() ends the listener once everything has been
+ * handled. */
+static enum listen_end start_draining(struct listener *l, enum listen_end why)
+{
+    l->drain_for = why;
+    l->deadline_ns = clock_now_ns() + LISTEN_DRAIN_MS * CLOCK_NS_A_MS;
+    return connection_is_lost() || inbox_drain(l->connection) ? NOT_YET : why;
+}
+
+static bool is_late(const struct listener *l)
+{
+    return l->deadline_ns != 0 && clock_now_ns() >= l->deadline_ns;
+}
+
+/* The time <ms> from now; 0 if <ms> is 0. */
+static uint64_t time_after(int64_t ms)
+{
+    return ms > 0 ? clock_now_ns() + (uint64_t)ms * CLOCK_NS_A_MS : 0;
+}
+
+/* Checks the time limits and signals. */
+static enum listen_end check_limits(struct listener *l)
+{
+    if (l->drain_for != NOT_YET)
+        return NOT_YET; /* check_idle() ends it */
+    if (interrupt_received())
+        return start_draining(l, INTERRUPTED);
+    if (is_late(l) || (l->silent_ns != 0 && clock_now_ns() >= l->silent_ns))
+        return start_draining(l, OUT_OF_TIME);
+    return NOT_YET;
+}
+
+static bool has_enough(const struct listener *l)
+{
+    return l->options->count > 0 && l->message_count == l->options->count;
+}
+
+static enum listen_end handle_message(struct listener *l, const struct inbox_message *message,
+                                      listen_fn *fn, void *arg)
+{
+    const struct listen_options *o = l->options;
+    bool is_handled = true;
+    bool is_counted = !message->is_reply && !has_enough(l) &&
+                      (o->accepts == NULL || o->accepts(message->msg, arg));
+
+    if (is_counted) {
+        l->message_count++;
+        l->byte_count += (uint64_t)natsMsg_GetDataLength(message->msg);
+        is_handled = fn(message, l->message_count, arg);
+        l->silent_ns = time_after(o->silence_ms);
+    } else if (message->is_reply) {
+        is_handled = fn(message, 0, arg);
+    }
+    natsMsg_Destroy(message->msg);
+    if (!is_handled)
+        return FAILED;
+    if (!has_enough(l))
+        return NOT_YET;
+    if (o->replies == NULL || !o->awaits_replies(arg))
+        return ENOUGH;
+    if (is_counted && o->silence_ms == 0)
+        l->silent_ns = time_after(LISTEN_REPLIES_MS);
+    return NOT_YET;
+}
+
+/* Called when no message is waiting: flushes the output and checks whether to stop. */
+static enum listen_end check_idle(struct listener *l)
+{
+    if (!output_flush() || output_is_closed()) {
+        output_explain_failure();
+        return FAILED;
+    }
+    if (l->drain_for != NOT_YET && (connection_is_lost() || is_late(l) || inbox_is_drained()))
+        return l->drain_for;
+    if (inbox_dropped_count() > 0 && l->options->count > 0)
+        return FAILED; /* the server counted the dropped messages, so the rest can never arrive */
+    if (l->drain_for == NOT_YET && connection_has_ended()) {
+        connection_failed(l->connection, NATS_CONNECTION_CLOSED, "continue listening");
+        return FAILED;
+    }
+    return NOT_YET;
+}
+
+static int64_t next_wait_ms(const struct listener *l)
+{
+    uint64_t now_ns = clock_now_ns();
+    uint64_t left_ms;
+
+    if (l->deadline_ns == 0)
+        return INTERRUPT_POLL_MS;
+    if (now_ns >= l->deadline_ns)
+        return 1;
+    left_ms = (l->deadline_ns - now_ns) / CLOCK_NS_A_MS + 1;
+    return left_ms < INTERRUPT_POLL_MS ? (int64_t)left_ms : INTERRUPT_POLL_MS;
+}
+
+static enum listen_end run_until_end(struct listener *l, listen_fn *fn, void *arg)
+{
+    enum listen_end end = NOT_YET;
+    int64_t wait_ms = 0;
+
+    while (end == NOT_YET) {
+        struct inbox_message message = inbox_take(wait_ms);
+
+        if (message.msg != NULL) {
+            end = handle_message(l, &message, fn, arg);
+            wait_ms = 0;
+        } else {
+            end = check_idle(l);
+            wait_ms = next_wait_ms(l);
+        }
+        if (end == NOT_YET)
+            end = check_limits(l);
+        if (end == NOT_YET && l->options->show != NULL && clock_now_ns() >= l->show_ns) {
+            end = l->options->show(false, arg) ? NOT_YET : FAILED;
+            l->show_ns = time_after(SHOW_MS);
+        }
+    }
+    if (l->options->show != NULL && !l->options->show(true, arg))
+        return FAILED;
+    return end;
+}
+
+enum command_status listen_report_lost(uint64_t count)
+{
+    report_error("%" PRIu64 " message%s lost: they arrived faster than they could be printed",
+                 count, count == 1 ? " was" : "s were");
+    return COMMAND_FAILED;
+}
+
+/* Prints remaining output, reports the result, and returns the exit status. */
+static enum command_status finish(const struct listener *l, enum listen_end end)
+{
+    bool is_short = l->options->count > 0 && l->message_count < l->options->count;
+    uint64_t dropped_count = inbox_dropped_count();
+
+    if (end != FAILED && !output_flush()) {
+        output_explain_failure();
+        end = FAILED;
+    }
+    report_notice("received %" PRIu64 " message%s, %" PRIu64 " byte%s", l->message_count,
+                  REPORT_PLURAL(l->message_count), l->byte_count, REPORT_PLURAL(l->byte_count));
+    if (dropped_count > 0)
+        return listen_report_lost(dropped_count);
+    if (end == OUT_OF_TIME && is_short) {
+        report_error("received only %" PRIu64 " of %" PRIu32 " messages in time", l->message_count,
+                     l->options->count);
+        return COMMAND_TIMED_OUT;
+    }
+    if (end == INTERRUPTED && is_short)
+        return interrupt_status();
+    return end == FAILED ? COMMAND_FAILED : COMMAND_DONE;
+}
+
+static void report_subjects(const struct listen_options *o)
+{
+    char text[REPORT_LINE_MAX];
+    size_t used = 0;
+
+    for (size_t i = 0; i < o->subjects->count && used < sizeof text; i++)
+        used += (size_t)snprintf(text + used, sizeof text - used, "%s%s", i > 0 ? ", " : "",
+                                 o->subjects->items[i]);
+    report_notice("listening on %s%s%s", text, o->queue != NULL ? " in queue group " : "",
+                  o->queue != NULL ? o->queue : "");
+}
+
+enum command_status listen_run(struct connection *c, const struct listen_options *options,
+                               listen_fn *handle_fn, void *arg)
+{
+    struct listener l = {.connection = c, .options = options};
+    enum command_status status;
+
+    status = subscribe_and_confirm(&l);
+    if (status == COMMAND_DONE) {
+        interrupt_catch(); /* until now Ctrl-C ends the program at once */
+        report_subjects(options);
+        l.deadline_ns = time_after(options->timeout_ms);
+        l.silent_ns = time_after(options->silence_ms);
+        l.show_ns = time_after(SHOW_MS);
+        status = finish(&l, run_until_end(&l, handle_fn, arg));
+    }
+    inbox_close();
+    return status;
+}

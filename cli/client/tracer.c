@@ -1,0 +1,265 @@
+#include "cli/client/tracer.h"
+
+#include "cli/base/quantity.h"
+#include "cli/base/report.h"
+#include "lib/base/clock.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#define HEADER_PREFIX "Nats-Trace-"
+#define INBOX_PREFIX "_INBOX"
+#define INBOX_PREFIX_MAX 200
+
+const char *tracer_text(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+
+    return text == NULL ? "" : text;
+}
+
+long long tracer_number(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
+/* nats-server also sets the hop if the other server does not trace, but adds an error. */
+const char *tracer_next_hop(const json_t *entry)
+{
+    const char *hop = tracer_text(entry, "hop");
+
+    return *hop != '\0' && *tracer_text(entry, "error") == '\0' ? hop : NULL;
+}
+
+bool tracer_check_options(const char *inbox_prefix, const struct args_list *headers)
+{
+    for (size_t i = 0; i < headers->count; i++) {
+        if (strncasecmp(headers->items[i], HEADER_PREFIX, strlen(HEADER_PREFIX)) == 0) {
+            report_error("natter sets the headers of the trace itself; remove '%.60s'",
+                         headers->items[i]);
+            return false;
+        }
+    }
+    if (inbox_prefix != NULL && strlen(inbox_prefix) > INBOX_PREFIX_MAX) {
+        report_error("--inbox-prefix is longer than %d bytes", INBOX_PREFIX_MAX);
+        return false;
+    }
+    return inbox_prefix == NULL ||
+           outgoing_check_subject("--inbox-prefix", inbox_prefix, OUTGOING_TO_PUBLISH);
+}
+
+static const char *prefix_of(const struct tracer *t)
+{
+    return t->inbox_prefix != NULL ? t->inbox_prefix : INBOX_PREFIX;
+}
+
+natsStatus tracer_open_inbox(const struct tracer *t, char inbox[TRACER_INBOX_SIZE],
+                             natsSubscription **sub)
+{
+    natsInbox *unique = NULL;
+    natsStatus s = natsInbox_Create(&unique);
+
+    if (s != NATS_OK)
+        return s;
+    snprintf(inbox, TRACER_INBOX_SIZE, "%s%s", prefix_of(t), strrchr(unique, '.'));
+    natsInbox_Destroy(unique);
+    s = natsConnection_SubscribeSync(sub, t->connection->nats, inbox);
+    return s == NATS_OK ? natsSubscription_SetPendingLimits(*sub, -1, TRACER_BYTES_MAX) : s;
+}
+
+static natsStatus publish_traced(const struct tracer *t, const struct outgoing *out,
+                                 const char *inbox, bool is_delivered)
+{
+    natsMsg *headers = NULL;
+    natsStatus s = natsMsg_Create(&headers, inbox, NULL, NULL, 0);
+
+    if (s == NATS_OK)
+        s = natsMsgHeader_Set(headers, HEADER_PREFIX "Dest", inbox);
+    if (s == NATS_OK && !is_delivered)
+        s = natsMsgHeader_Set(headers, HEADER_PREFIX "Only", "true");
+    if (s == NATS_OK)
+        s = outgoing_publish(t->connection->nats, out, headers);
+    natsMsg_Destroy(headers);
+    return s;
+}
+
+/* --- whether the server traces ---------------------------------------------------------------- */
+
+/* Waits until the server has processed everything. NATS_NOT_PERMITTED if it has refused something. */
+static natsStatus confirm(const struct tracer *t)
+{
+    natsStatus s = natsConnection_FlushTimeout(t->connection->nats, t->timeout_ms);
+    const char *text;
+
+    return s == NATS_OK &&
+                   natsConnection_GetLastError(t->connection->nats, &text) == NATS_NOT_PERMITTED
+               ? NATS_NOT_PERMITTED
+               : s;
+}
+
+/* <verb>: what the server was asked last to do with the inbox. */
+static enum command_status report_no_trace(const struct tracer *t, natsStatus s, const char *verb)
+{
+    switch (s) {
+    case NATS_NOT_PERMITTED:
+        report_error("the message was not sent: this user may not %s to its inbox, which a trace "
+                     "needs",
+                     verb);
+        report_error("allow '%s.>' in its %s permissions, or name an allowed subject with "
+                     "--inbox-prefix; 'natter pub' without --confirm needs no inbox, and tells "
+                     "whether the subject is allowed",
+                     prefix_of(t), verb);
+        return COMMAND_FAILED;
+    case NATS_NO_SERVER_SUPPORT:
+        report_error("the message was not sent: the server at %s does not trace messages; that "
+                     "needs natter-node or nats-server 2.11 or newer, with support for headers",
+                     t->connection->servers);
+        return COMMAND_FAILED;
+    case NATS_TIMEOUT:
+        report_error("the message was not sent: the server at %s did not answer a test in time; a "
+                     "rate limit may hold this user back",
+                     t->connection->servers);
+        return COMMAND_TIMED_OUT;
+    default:
+        return connection_failed(t->connection, s, "send the message");
+    }
+}
+
+/* An old server would deliver a message that should only be traced, and libnats does not tell the version. So we first
+ * trace a message to our own inbox: either its event arrives there, or the message itself. */
+static enum command_status check_server(struct tracer *t)
+{
+    char inbox[TRACER_INBOX_SIZE];
+    struct outgoing test = {.subject = inbox, .headers = &(struct args_list){.count = 0}};
+    const char *verb = "subscribe";
+    natsSubscription *sub = NULL;
+    natsMsg *msg = NULL;
+    natsStatus s = tracer_open_inbox(t, inbox, &sub);
+
+    if (s == NATS_OK)
+        s = confirm(t);
+    if (s == NATS_OK) {
+        verb = "publish";
+        s = publish_traced(t, &test, inbox, false);
+    }
+    if (s == NATS_OK)
+        s = confirm(t);
+    if (s == NATS_OK)
+        s = natsSubscription_NextMsg(&msg, sub, t->timeout_ms);
+    if (s == NATS_OK && natsMsg_GetDataLength(msg) == 0)
+        s = NATS_NO_SERVER_SUPPORT;
+    natsMsg_Destroy(msg);
+    connection_unsubscribe(t->connection, sub);
+    t->is_checked = s == NATS_OK;
+    return t->is_checked ? COMMAND_DONE : report_no_trace(t, s, verb);
+}
+
+/* --- collecting events ------------------------------------------------------------------------ */
+
+/* The key of an event in trace->events. NULL if it is no event. */
+static const char *hop_of(const json_t *event)
+{
+    const json_t *in = json_array_get(json_object_get(event, "events"), 0);
+    const json_t *headers = json_object_get(json_object_get(event, "request"), "header");
+    const char *hop =
+        json_string_value(json_array_get(json_object_get(headers, HEADER_PREFIX "Hop"), 0));
+
+    if (strcmp(tracer_text(in, "type"), "in") != 0)
+        return NULL;
+    if (tracer_number(in, "kind") == 0)
+        return "";
+    return hop != NULL && *hop != '\0' ? hop : NULL;
+}
+
+/* Events arrive in any order. The keys of <awaited> are the hops that are still missing. */
+static void add_event(json_t *events, json_t *awaited, json_t *event)
+{
+    const json_t *entries = json_object_get(event, "events");
+    const char *hop = hop_of(event);
+
+    if (hop == NULL || json_object_get(events, hop) != NULL ||
+        json_object_set(events, hop, event) != 0)
+        return;
+    json_object_del(awaited, hop);
+    for (size_t i = 0; i < json_array_size(entries); i++) {
+        const char *next = tracer_next_hop(json_array_get(entries, i));
+
+        if (next != NULL && json_object_get(events, next) == NULL)
+            json_object_set_new(awaited, next, json_true());
+    }
+}
+
+static natsStatus collect(const struct tracer *t, natsSubscription *sub, uint64_t sent_ns,
+                          struct trace *trace)
+{
+    json_t *awaited = json_pack("{s:b}", "", true);
+    natsStatus s = awaited == NULL ? NATS_NO_MEMORY : NATS_OK;
+    size_t bytes = 0;
+
+    while (s == NATS_OK && json_object_size(awaited) > 0 && bytes < TRACER_BYTES_MAX) {
+        int64_t left_ms = t->timeout_ms - (int64_t)((clock_now_ns() - sent_ns) / CLOCK_NS_A_MS);
+        natsMsg *msg = NULL;
+
+        s = left_ms > 0 ? natsSubscription_NextMsg(&msg, sub, left_ms) : NATS_TIMEOUT;
+        if (s == NATS_OK) {
+            size_t len = (size_t)natsMsg_GetDataLength(msg);
+            json_t *event = json_loadb(natsMsg_GetData(msg), len, JSON_ALLOW_NUL, NULL);
+
+            if (json_object_get(trace->events, "") == NULL)
+                trace->waited_ns = clock_now_ns() - sent_ns;
+            add_event(trace->events, awaited, event);
+            json_decref(event);
+            bytes += len;
+        }
+        natsMsg_Destroy(msg);
+    }
+    json_decref(awaited);
+    return s;
+}
+
+static enum command_status report_no_event(const struct tracer *t, natsStatus s)
+{
+    char limit[QUANTITY_SIZE];
+
+    if (s != NATS_OK && s != NATS_TIMEOUT)
+        return connection_failed(t->connection, s,
+                                 "receive the trace of the message that was sent");
+    if (connection_was_denied(t->connection))
+        return COMMAND_FAILED;
+    quantity_write_duration(limit, t->timeout_ms);
+    report_error("the message was sent, but its trace did not arrive within %s; a rate limit may "
+                 "hold this user back",
+                 limit);
+    return COMMAND_TIMED_OUT;
+}
+
+enum command_status tracer_send(struct tracer *t, const struct outgoing *out, bool is_delivered,
+                                struct trace *trace)
+{
+    enum command_status status = t->is_checked ? COMMAND_DONE : check_server(t);
+    char inbox[TRACER_INBOX_SIZE];
+    natsSubscription *sub = NULL;
+    uint64_t sent_ns = clock_now_ns();
+    natsStatus s;
+
+    if (status != COMMAND_DONE)
+        return status;
+    *trace = (struct trace){
+        .subject = out->subject, .is_delivered = is_delivered, .events = json_object()};
+    s = tracer_open_inbox(t, inbox, &sub);
+    if (s == NATS_OK)
+        s = publish_traced(t, out, inbox, is_delivered);
+    if (s != NATS_OK) {
+        status = connection_failed(t->connection, s, "send the message");
+    } else {
+        s = collect(t, sub, sent_ns, trace);
+        trace->took_ns = clock_now_ns() - sent_ns;
+        if (json_object_get(trace->events, "") == NULL)
+            status = report_no_event(t, s);
+    }
+    connection_unsubscribe(t->connection, sub);
+    if (status != COMMAND_DONE)
+        json_decref(trace->events);
+    return status;
+}

@@ -1,0 +1,418 @@
+/* natter bench pub, sub, request: measures how fast a server is. */
+#include "cli/base/interrupt.h"
+#include "cli/base/report.h"
+#include "cli/client/connection.h"
+#include "cli/client/outgoing.h"
+#include "cli/commands/bench/bench_result.h"
+#include "cli/commands/bench/load_target.h"
+#include "cli/commands/bench/progress.h"
+#include "cli/print/output.h"
+#include "lib/base/clock.h"
+#include "lib/load/exchange.h"
+#include "lib/load/flow.h"
+#include "lib/load/frame.h"
+#include "lib/load/receivers.h"
+#include "lib/load/stamp.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#define CLIENTS_MAX 5000
+#define MESSAGES_DEFAULT 100000
+
+struct bench_options {
+    struct command_common common;
+    const char *subject;
+    const char *queue;
+    const char *earlier; /* name of a file */
+    uint32_t clients;
+    uint32_t messages; /* 0: not given */
+    uint32_t payload_bytes;
+    uint32_t rate;
+    uint32_t responders;
+    uint32_t outstanding;
+    int64_t duration_ms;
+    bool has_no_progress;
+};
+static_assert(offsetof(struct bench_options, common) == 0, "common comes first");
+
+struct bench {
+    const struct bench_options *options;
+    struct load_target target;
+    struct progress progress;
+    json_t *earlier;
+};
+
+/* How many messages to wait for; 0: until --duration. */
+static uint64_t messages_of(const struct bench_options *o)
+{
+    return o->messages == 0 && o->duration_ms == 0 ? MESSAGES_DEFAULT : o->messages;
+}
+
+static bool check_options(const struct bench_options *o, enum outgoing_subject_use use)
+{
+    if (!output_open(&o->common) || !outgoing_check_subject("subject", o->subject, use) ||
+        (o->queue != NULL && !outgoing_check_queue(o->queue)))
+        return false;
+    if (strlen(o->subject) >= FRAME_SUBJECT_MAX) {
+        report_error("the subject is longer than %d characters", FRAME_SUBJECT_MAX - 1);
+        return false;
+    }
+    if (o->clients > CLIENTS_MAX || o->responders > CLIENTS_MAX) {
+        report_error("at most %d clients are possible", CLIENTS_MAX);
+        return false;
+    }
+    if (o->messages > 0 && o->duration_ms > 0) {
+        report_error("use either --msgs or --duration, not both");
+        return false;
+    }
+    return true;
+}
+
+static enum command_status open_bench(struct bench *b, const struct bench_options *o,
+                                      enum outgoing_subject_use use)
+{
+    enum command_status status;
+
+    *b = (struct bench){.options = o};
+    if (!check_options(o, use))
+        return COMMAND_USAGE;
+    if (o->earlier != NULL && (b->earlier = bench_result_read(o->earlier)) == NULL)
+        return COMMAND_USAGE;
+    status = load_target_open(&b->target, &o->common, "natter bench");
+    if (status == COMMAND_DONE && o->payload_bytes > b->target.payload_bytes_max) {
+        report_error("the server accepts at most %lld bytes in a message",
+                     (long long)b->target.payload_bytes_max);
+        load_target_close(&b->target);
+        status = COMMAND_FAILED;
+    }
+    if (status != COMMAND_DONE) {
+        json_decref(b->earlier);
+        return status;
+    }
+    interrupt_catch();
+    return status;
+}
+
+/* Draws bars in which each client has its share of the messages. */
+static void start_progress(struct bench *b, uint64_t messages_of_each)
+{
+    const struct bench_options *o = b->options;
+
+    progress_init(&b->progress, o->clients, messages_of_each, o->duration_ms,
+                  o->common.is_quiet || o->has_no_progress);
+}
+
+/* Prints the result and closes everything. <is_short>: messages are missing. */
+static enum command_status finish_bench(struct bench *b, struct bench_result *result, bool is_short)
+{
+    enum command_status status;
+
+    result->subject = b->options->subject;
+    result->clients = b->options->clients;
+    status = bench_result_print(result, &b->target, b->earlier, b->options->common.is_json);
+    if (status == COMMAND_DONE && is_short && interrupt_received())
+        status = interrupt_status();
+    json_decref(b->earlier);
+    load_target_close(&b->target);
+    return status;
+}
+
+/* --- bench pub -------------------------------------------------------------------------------- */
+
+static uint64_t published(const void *arg, unsigned index)
+{
+    return flow_published(arg, index);
+}
+
+static bool show_publishers(const struct flow *flow, void *arg)
+{
+    progress_draw(arg, published, flow);
+    return !interrupt_received();
+}
+
+static enum command_status run_pub(const void *options)
+{
+    const struct bench_options *o = options;
+    uint64_t messages = messages_of(o);
+    struct flow_result result;
+    struct flow *flow;
+    struct bench b;
+    enum command_status status = open_bench(&b, o, OUTGOING_TO_PUBLISH);
+
+    if (status != COMMAND_DONE)
+        return status;
+    flow = flow_open(&(struct flow_options){
+        .broker = b.target.broker,
+        .far = b.target.broker,
+        .publishers = o->clients,
+        .size = o->payload_bytes,
+        .subject = o->subject,
+        .rate = o->rate,
+        .has_stamps = o->payload_bytes >= STAMP_LEN,
+        .on_progress = show_publishers,
+        .progress_arg = &b.progress,
+    });
+    start_progress(&b, messages / o->clients);
+    result = flow_run(flow, (uint64_t)o->duration_ms, messages);
+    progress_finish(&b.progress, published, flow);
+    flow_close(flow);
+    return finish_bench(&b,
+                        &(struct bench_result){
+                            .benchmark = "pub",
+                            .verb = "published",
+                            .noun = "message",
+                            .payload_bytes = o->payload_bytes,
+                            .messages = result.published,
+                            .bytes = result.published * o->payload_bytes,
+                            .ns = result.ns,
+                        },
+                        result.published < messages);
+}
+
+/* --- bench sub -------------------------------------------------------------------------------- */
+
+static uint64_t received(const void *arg, unsigned index)
+{
+    return receivers_received(arg, index);
+}
+
+static void report_ready(void *arg)
+{
+    const struct bench *b = arg;
+
+    report_notice("listening on %s; start 'natter bench pub' now", b->options->subject);
+}
+
+static bool is_over(const struct bench *b)
+{
+    return interrupt_received() || (b->progress.limit_ns > 0 &&
+                                    clock_now_ns() - b->progress.begun_ns >= b->progress.limit_ns);
+}
+
+/* The clock starts with the first message. */
+static bool show_subscribers(const struct receivers *receivers, void *arg)
+{
+    struct bench *b = arg;
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < b->options->clients; i++)
+        sum += receivers_received(receivers, i);
+    if (sum == 0)
+        b->progress.begun_ns = clock_now_ns();
+    else
+        progress_draw(&b->progress, received, receivers);
+    return !is_over(b);
+}
+
+static enum command_status run_sub(const void *options)
+{
+    const struct bench_options *o = options;
+    uint64_t messages = messages_of(o);
+    struct bench_result shown = {.benchmark = "sub", .verb = "received", .noun = "message"};
+    struct receivers_result result;
+    struct receivers *receivers;
+    struct bench b;
+    enum command_status status = open_bench(&b, o, OUTGOING_TO_SUBSCRIBE);
+
+    if (status != COMMAND_DONE)
+        return status;
+    receivers = receivers_open(&(struct receivers_options){
+        .broker = b.target.broker,
+        .count = o->clients,
+        .subject = o->subject,
+        .queue = o->queue,
+        .on_ready = report_ready,
+        .on_progress = show_subscribers,
+        .progress_arg = &b,
+    });
+    start_progress(&b, o->queue != NULL ? messages / o->clients : messages);
+    result = receivers_run(receivers, messages);
+    if (result.messages > 0)
+        progress_finish(&b.progress, received, receivers);
+    shown.messages = result.messages;
+    shown.bytes = result.bytes;
+    shown.ns = result.ns;
+    shown.latency = result.latency;
+    status = finish_bench(&b, &shown,
+                          result.messages < (o->queue != NULL ? messages : messages * o->clients));
+    receivers_close(receivers);
+    return status;
+}
+
+/* --- bench request ---------------------------------------------------------------------------- */
+
+static uint64_t replied(const void *arg, unsigned index)
+{
+    return exchange_replies(arg, index);
+}
+
+static bool show_requesters(const struct exchange *exchange, void *arg)
+{
+    progress_draw(arg, replied, exchange);
+    return !interrupt_received();
+}
+
+static enum command_status run_request(const void *options)
+{
+    const struct bench_options *o = options;
+    uint64_t messages = messages_of(o);
+    struct exchange_result result;
+    struct exchange *exchange;
+    struct bench b;
+    enum command_status status = open_bench(&b, o, OUTGOING_TO_PUBLISH);
+
+    if (status != COMMAND_DONE)
+        return status;
+    exchange = exchange_open(&(struct exchange_options){
+        .broker = b.target.broker,
+        .far = b.target.broker,
+        .requesters = o->clients,
+        .responders = o->responders,
+        .outstanding = o->outstanding,
+        .size = o->payload_bytes,
+        .subject = o->subject,
+        .rate = o->rate,
+        .on_progress = show_requesters,
+        .progress_arg = &b.progress,
+    });
+    start_progress(&b, messages / o->clients);
+    result = exchange_run(exchange, (uint64_t)o->duration_ms, messages);
+    if (result.has_no_responders) {
+        report_error("no subscribers for '%s'; --responders 1 starts one", o->subject);
+        exchange_close(exchange);
+        json_decref(b.earlier);
+        load_target_close(&b.target);
+        return COMMAND_NO_RESPONDERS;
+    }
+    progress_finish(&b.progress, replied, exchange);
+    status = finish_bench(&b,
+                          &(struct bench_result){
+                              .benchmark = "request",
+                              .verb = "answered",
+                              .noun = "request",
+                              .payload_bytes = o->payload_bytes,
+                              .messages = result.replies,
+                              .bytes = result.replies * o->payload_bytes,
+                              .ns = result.ns,
+                              .latency = result.latency,
+                          },
+                          result.replies < messages);
+    exchange_close(exchange);
+    return status;
+}
+
+/* --- the commands ----------------------------------------------------------------------------- */
+
+#define FIELD(name) offsetof(struct bench_options, name)
+
+#define CLIENTS_ROW {'c', "clients", "N", ARGS_NUMBER, 1, FIELD(clients), "number of connections"}
+#define DURATION_ROW                                                                               \
+    {'d', "duration", "DURATION", ARGS_DURATION, 0, FIELD(duration_ms), "measure for this time"}
+#define SIZE_ROW                                                                                   \
+    {0, "size", "BYTES", ARGS_SIZE, 0, FIELD(payload_bytes), "size of each payload, such as 64kb"}
+
+static const struct args_option pub_rows[] = {
+    CLIENTS_ROW,
+    {'n', "msgs", "N", ARGS_NUMBER, 1, FIELD(messages),
+     "messages of all clients together; by default 100,000"},
+    DURATION_ROW,
+    SIZE_ROW,
+    {'r', "rate", "N", ARGS_NUMBER, 1, FIELD(rate),
+     "messages a second of all clients together; by\ndefault as many as possible"},
+};
+static const struct args_group pub_group = ARGS_GROUP("Load", pub_rows);
+
+static const struct args_option sub_rows[] = {
+    CLIENTS_ROW,
+    {'n', "msgs", "N", ARGS_NUMBER, 1, FIELD(messages),
+     "messages for each client, with --queue for all\ntogether; by default 100,000"},
+    {'d', "duration", "DURATION", ARGS_DURATION, 0, FIELD(duration_ms),
+     "measure for this time after the first message"},
+    {'q', "queue", "NAME", ARGS_TEXT, 0, FIELD(queue), "all clients join this queue group"},
+};
+static const struct args_group sub_group = ARGS_GROUP("Load", sub_rows);
+
+static const struct args_option request_rows[] = {
+    CLIENTS_ROW,
+    {'n', "msgs", "N", ARGS_NUMBER, 1, FIELD(messages),
+     "requests of all clients together; by default 100,000"},
+    DURATION_ROW,
+    SIZE_ROW,
+    {'r', "rate", "N", ARGS_NUMBER, 1, FIELD(rate),
+     "requests a second of all clients together; by\ndefault as many as possible"},
+    {0, "outstanding", "N", ARGS_NUMBER, 1, FIELD(outstanding), "open requests of each client"},
+    {0, "responders", "N", ARGS_NUMBER, 1, FIELD(responders),
+     "also start clients that answer; by default, other\nprograms must do that"},
+};
+static const struct args_group request_group = ARGS_GROUP("Load", request_rows);
+
+static const struct args_option result_rows[] = {
+    {'j', "json", NULL, ARGS_FLAG, 0, offsetof(struct command_common, is_json),
+     "print the result as one line of JSON"},
+    {0, "compare", "FILE", ARGS_TEXT, 0, FIELD(earlier),
+     "show the change since an earlier result; FILE is the\noutput of --json"},
+    {0, "no-progress", NULL, ARGS_FLAG, 0, FIELD(has_no_progress), "do not draw bars"},
+};
+static const struct args_group result_group = ARGS_GROUP("Result", result_rows);
+
+static const struct bench_options defaults = {.clients = 1, .payload_bytes = 128, .outstanding = 1};
+static const struct bench_options sub_defaults = {.clients = 1};
+
+const struct command command_bench_pub = {
+    .name = "bench pub",
+    .peer = COMMAND_OF_SERVER,
+    .summary = "publish as fast as the server reads",
+    .details = "The time ends when the server has read everything. Without subscribers it only\n"
+               "reads: start 'natter bench sub SUBJECT' first to measure delivery and latency.\n",
+    .examples = "  natter bench pub orders --clients 4 --size 1kb\n"
+                "  natter bench pub orders --duration 10s --rate 50000\n"
+                "  natter bench pub orders --json >before.json\n"
+                "  natter bench pub orders --compare before.json\n",
+    .groups =
+        (const struct args_group *const[]){&pub_group, &result_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){
+            {"SUBJECT", true, FIELD(subject), "the subject to publish to"}, {.name = NULL}},
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct bench_options),
+    .run = run_pub,
+};
+
+const struct command command_bench_sub = {
+    .name = "bench sub",
+    .peer = COMMAND_OF_SERVER,
+    .summary = "receive as fast as the server delivers",
+    .details = "The time begins with the first message and ends with the last one. Latencies are\n"
+               "those of messages from 'natter bench pub' on the same machine. At full speed,\n"
+               "messages wait in queues; use its option --rate to see how fast they can be.\n",
+    .examples = "  natter bench sub orders --clients 10\n"
+                "  natter bench sub 'orders.>' --clients 4 --queue workers --duration 10s\n",
+    .groups =
+        (const struct args_group *const[]){&sub_group, &result_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){
+            {"SUBJECT", true, FIELD(subject), "for example orders, or 'orders.>'"}, {.name = NULL}},
+    .defaults = &sub_defaults,
+    .options_bytes = sizeof(struct bench_options),
+    .run = run_sub,
+};
+
+const struct command command_bench_request = {
+    .name = "bench request",
+    .alias = "req",
+    .peer = COMMAND_OF_SERVER,
+    .summary = "send requests and measure the time to each reply",
+    .details = "Measures a service that answers SUBJECT or, with --responders, the server alone.\n",
+    .examples = "  natter bench request orders.total --clients 10\n"
+                "  natter bench request test --responders 2 --rate 1000 --duration 10s\n",
+    .groups = (const struct args_group *const[]){&request_group, &result_group,
+                                                 &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){{"SUBJECT", true, FIELD(subject), "the subject to send to"},
+                                      {.name = NULL}},
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct bench_options),
+    .run = run_request,
+};

@@ -1,0 +1,135 @@
+/* natter lookup: finds the subscribers of a subject. */
+#include "cli/base/report.h"
+#include "cli/client/outgoing.h"
+#include "cli/print/output.h"
+#include "cli/query/listing.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+struct lookup_options {
+    struct daemon_list_options list;
+    const char *subject;
+};
+static_assert(offsetof(struct lookup_options, list.daemon.common) == 0, "common comes first");
+
+static const struct table_column columns[] = {
+    {"SUBJECT", "subject", TABLE_TEXT, 0},         {"QUEUE", "queue.name", TABLE_TEXT, 0},
+    {"MEMBERS", "queue.members", TABLE_NUMBER, 0}, {"NODE", "node.name", TABLE_ID, 0},
+    {"CLUSTER", "node.cluster", TABLE_TEXT, 2},    {"ZONE", "node.zone", TABLE_TEXT, 3},
+    {"STATE", "node.state", TABLE_TEXT, 1},        {"ADDRESS", "node.client_urls", TABLE_FIRST, 0},
+};
+
+/* Creates a row {"subject","queue","node"}. <queue> is NULL for subscribers without a queue
+ * group. NULL if memory runs out. */
+static json_t *new_row(json_t *node, json_t *interest, json_t *queue)
+{
+    return json_pack("{sO?sO?sO}", "subject", json_object_get(interest, "subject"), "queue", queue,
+                     "node", node);
+}
+
+/* Adds a row for subscribers without a queue group, and one for each queue group. */
+static bool add_interest(json_t *rows, json_t *node, json_t *interest)
+{
+    const json_t *plain = json_object_get(interest, "plain");
+    const json_t *queues = json_object_get(interest, "queues");
+    bool is_added = true;
+
+    if (json_is_true(plain) || json_integer_value(plain) > 0)
+        is_added = json_array_append_new(rows, new_row(node, interest, NULL)) == 0;
+    for (size_t i = 0; is_added && i < json_array_size(queues); i++)
+        is_added =
+            json_array_append_new(rows, new_row(node, interest, json_array_get(queues, i))) == 0;
+    return is_added;
+}
+
+static json_t *make_rows(const json_t *document)
+{
+    const json_t *nodes = json_object_get(document, "nodes");
+    json_t *rows = json_array();
+    bool is_complete = rows != NULL;
+
+    for (size_t i = 0; is_complete && i < json_array_size(nodes); i++) {
+        json_t *node = json_array_get(nodes, i);
+        const json_t *interest = json_object_get(node, "interest");
+
+        for (size_t j = 0; is_complete && j < json_array_size(interest); j++)
+            is_complete = add_interest(rows, node, json_array_get(interest, j));
+    }
+    if (is_complete)
+        return rows;
+    json_decref(rows);
+    return NULL;
+}
+
+/* The daemon returns a limited number of subjects for each node, and their total number. */
+static bool note_hidden_subjects(const json_t *document)
+{
+    const json_t *nodes = json_object_get(document, "nodes");
+    uint64_t hidden = 0;
+
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+        json_int_t total = json_integer_value(json_object_get(node, "interest_total"));
+        size_t shown = json_array_size(json_object_get(node, "interest"));
+
+        if (total > (json_int_t)shown)
+            hidden += (uint64_t)total - shown;
+    }
+    if (hidden > 0) {
+        report_notice("%" PRIu64 " more subject%s of these nodes %s not shown; 'natter subjects' "
+                      "lists all",
+                      hidden, REPORT_PLURAL(hidden), hidden == 1 ? "is" : "are");
+    }
+    return true;
+}
+
+static enum command_status run_lookup(const void *options)
+{
+    const struct lookup_options *o = options;
+    char what[160];
+    char unknown[LISTING_NONE_MAX];
+    struct listing listing = {
+        .list = "nodes",
+        .unknown = unknown,
+        .none = unknown,
+        .is_of_account = true,
+        .columns = columns,
+        .column_count = sizeof columns / sizeof columns[0],
+        .make_rows = make_rows,
+        .print_more = note_hidden_subjects,
+    };
+
+    if (!output_open(&o->list.daemon.common) ||
+        !outgoing_check_subject("subject", o->subject, OUTGOING_TO_SUBSCRIBE))
+        return COMMAND_USAGE;
+    snprintf(what, sizeof what, "no subscribers for '%.120s'", o->subject);
+    listing_write_none(unknown, what, &o->list);
+    listing.path = listing_path("/lookup?");
+    daemon_url_put_argument(&listing.path, "subject", o->subject);
+    return listing_run(&listing, &o->list);
+}
+
+#define FIELD(name) offsetof(struct lookup_options, name)
+
+const struct command command_lookup = {
+    .name = "lookup",
+    .peer = COMMAND_OF_LOOKUPD,
+    .summary = "find the subscribers of a subject",
+    .details = "Prints one line for each subscribed subject, queue group and node. A SUBJECT\n"
+               "with wildcards finds every subscription that overlaps it. Exits with status 6 if\n"
+               "there are no subscribers.\n"
+               "\n"
+               "--limit and --offset count nodes. For each node at most 100 subjects are shown.\n",
+    .examples = "  natter lookup orders.paid\n"
+                "  natter lookup 'orders.>' --account SHOP\n"
+                "  natter lookup orders.paid --json | jq -r '.nodes[].name'\n",
+    .groups = (const struct args_group *const[]){&daemon_subjects_group, &daemon_group, NULL},
+    .operands = (const struct args_operand[]){{"SUBJECT", true, FIELD(subject),
+                                               "for example orders.paid, or 'orders.>'"},
+                                              {.name = NULL}},
+    .defaults = &(const struct lookup_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
+    .options_bytes = sizeof(struct lookup_options),
+    .run = run_lookup,
+};

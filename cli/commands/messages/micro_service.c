@@ -1,0 +1,194 @@
+#include "cli/commands/messages/micro_service.h"
+
+#include "cli/base/report.h"
+#include "lib/base/clock.h"
+#include "lib/nats/version.h"
+
+#include <ctype.h>
+#include <jansson.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define TYPE "io.nats.micro.v1."
+#define NAME_SIZE 64
+#define ID_SIZE 32
+#define SUBJECT_SIZE 160
+
+static struct {
+    pthread_mutex_t lock;
+    struct micro_service_options options;
+    char name[NAME_SIZE];
+    char id[ID_SIZE];
+    char started[CLOCK_TEXT_SIZE];
+    uint64_t request_count;
+    uint64_t error_count;
+    uint64_t busy_ns;
+    char last_error[128];
+} service = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+static bool is_name_character(char c)
+{
+    return isalnum((unsigned char)c) || c == '-' || c == '_';
+}
+
+bool micro_service_check_name(const char *name)
+{
+    size_t len = 0;
+
+    while (is_name_character(name[len]))
+        len++;
+    if (len > 0 && len < NAME_SIZE && name[len] == '\0')
+        return true;
+    report_error("--service takes letters, digits, '-' and '_', not '%.60s'", name);
+    return false;
+}
+
+/* "weather.*.now" becomes "weather-now". */
+static void make_name(const char *subject, char out[NAME_SIZE])
+{
+    size_t len = 0;
+
+    for (; *subject != '\0' && len < NAME_SIZE - 1; subject++) {
+        if (is_name_character(*subject))
+            out[len++] = *subject;
+        else if (len > 0 && out[len - 1] != '-')
+            out[len++] = '-';
+    }
+    while (len > 0 && out[len - 1] == '-')
+        len--;
+    out[len] = '\0';
+    if (len == 0)
+        snprintf(out, NAME_SIZE, "natter-reply");
+}
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+static json_t *make_endpoint(void)
+{
+    const struct micro_service_options *o = &service.options;
+
+    return json_pack("{s:s, s:s, s:s}", "name", service.name, "subject", o->subject, "queue_group",
+                     o->queue);
+}
+
+static json_t *make_common(const char *type)
+{
+    return json_pack("{s:s, s:s, s:s, s:s, s:{}}", "type", type, "name", service.name, "id",
+                     service.id, "version", NATTER_RELEASE, "metadata");
+}
+
+static json_t *make_ping(void)
+{
+    return make_common(TYPE "ping_response");
+}
+
+static json_t *make_info(void)
+{
+    json_t *info = make_common(TYPE "info_response");
+    json_t *endpoint = make_endpoint();
+
+    json_object_set_new(endpoint, "metadata", json_object());
+    json_object_set_new(info, "description", json_string(service.options.description));
+    json_object_set_new(info, "endpoints", json_pack("[o]", endpoint));
+    return info;
+}
+
+static json_t *make_stats(void)
+{
+    json_t *stats = make_common(TYPE "stats_response");
+    json_t *endpoint = make_endpoint();
+    uint64_t requests = service.request_count;
+
+    json_object_set_new(endpoint, "num_requests", json_integer((json_int_t)requests));
+    json_object_set_new(endpoint, "num_errors", json_integer((json_int_t)service.error_count));
+    json_object_set_new(endpoint, "last_error", json_string(service.last_error));
+    json_object_set_new(endpoint, "processing_time", json_integer((json_int_t)service.busy_ns));
+    json_object_set_new(endpoint, "average_processing_time",
+                        json_integer((json_int_t)(requests > 0 ? service.busy_ns / requests : 0)));
+    json_object_set_new(stats, "started", json_string(service.started));
+    json_object_set_new(stats, "endpoints", json_pack("[o]", endpoint));
+    return stats;
+}
+
+static const struct verb {
+    const char *name;
+    json_t *(*make)(void);
+} verbs[] = {{"PING", make_ping}, {"INFO", make_info}, {"STATS", make_stats}};
+
+/* <arg> is the verb. Runs on a thread of libnats. */
+static void answer(natsConnection *nats, natsSubscription *sub, natsMsg *msg, void *arg)
+{
+    const struct verb *verb = arg;
+    const char *reply = natsMsg_GetReply(msg);
+    json_t *document;
+    char *text;
+
+    (void)sub;
+    pthread_mutex_lock(&service.lock);
+    document = verb->make();
+    pthread_mutex_unlock(&service.lock);
+    text = json_dumps(document, JSON_COMPACT);
+    if (reply != NULL && *reply != '\0' && text != NULL)
+        natsConnection_PublishString(nats, reply, text);
+    free(text);
+    json_decref(document);
+    natsMsg_Destroy(msg);
+}
+
+/* --- starting --------------------------------------------------------------------------------- */
+
+static natsStatus subscribe(struct connection *c, const struct verb *verb, const char *rest)
+{
+    char subject[SUBJECT_SIZE];
+    natsSubscription *sub = NULL;
+    natsStatus s;
+
+    snprintf(subject, sizeof subject, "$SRV.%s%s", verb->name, rest);
+    s = natsConnection_Subscribe(&sub, c->nats, subject, answer, (void *)verb);
+    if (s == NATS_OK)
+        connection_keep(c, sub);
+    return s;
+}
+
+natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options)
+{
+    char by_name[NAME_SIZE + 1];
+    char by_id[NAME_SIZE + ID_SIZE + 2];
+    natsInbox *inbox = NULL;
+    natsStatus s = natsInbox_Create(&inbox); /* "_INBOX." and 22 random characters */
+
+    if (s != NATS_OK)
+        return s;
+    service.options = *options;
+    snprintf(service.id, sizeof service.id, "%.22s", inbox + strlen("_INBOX."));
+    natsInbox_Destroy(inbox);
+    if (options->name != NULL)
+        snprintf(service.name, sizeof service.name, "%s", options->name);
+    else
+        make_name(options->subject, service.name);
+    clock_write(clock_wall_ns(), service.started);
+    snprintf(by_name, sizeof by_name, ".%s", service.name);
+    snprintf(by_id, sizeof by_id, ".%s.%s", service.name, service.id);
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0] && s == NATS_OK; i++) {
+        s = subscribe(c, &verbs[i], "");
+        if (s == NATS_OK)
+            s = subscribe(c, &verbs[i], by_name);
+        if (s == NATS_OK)
+            s = subscribe(c, &verbs[i], by_id);
+    }
+    return s;
+}
+
+void micro_service_count(uint64_t ns, const char *error)
+{
+    pthread_mutex_lock(&service.lock);
+    service.request_count++;
+    service.busy_ns += ns;
+    if (error != NULL) {
+        service.error_count++;
+        snprintf(service.last_error, sizeof service.last_error, "%s", error);
+    }
+    pthread_mutex_unlock(&service.lock);
+}

@@ -1,0 +1,356 @@
+/* natter reply: answers requests, with a fixed payload or with the output of a program. */
+#include "cli/base/interrupt.h"
+#include "cli/base/report.h"
+#include "cli/client/connection.h"
+#include "cli/client/listen.h"
+#include "cli/client/outgoing.h"
+#include "cli/commands/messages/micro_service.h"
+#include "cli/commands/messages/payload.h"
+#include "cli/commands/messages/shell_command.h"
+#include "cli/commands/messages/template.h"
+#include "cli/print/output.h"
+#include "lib/base/clock.h"
+#include "lib/base/random.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+struct reply_options {
+    struct command_common common;
+    const char *subject;
+    const char *payload;
+    const char *queue;
+    const char *command;
+    const char *service;     /* NULL: --command makes a name */
+    const char *description; /* of the service */
+    struct args_list headers;
+    struct template_options templates;
+    uint32_t count;
+    int64_t sleep_ms; /* the longest random delay of a reply */
+    int64_t timeout_ms;
+    int64_t command_timeout_ms;
+    bool is_echo;
+};
+static_assert(offsetof(struct reply_options, common) == 0, "common comes first");
+
+/* Receives and answers requests on the same connection. A server with allow_responses permits
+ * answers only there. */
+struct responder {
+    const struct reply_options *options;
+    struct connection connection;
+    struct payload payload;
+    struct template_message message; /* the next reply */
+    struct buffer command;           /* the next command, with a NUL */
+    struct random random;
+    uint64_t answered_count;
+    uint64_t unanswerable_count; /* messages that were not requests */
+    uint64_t failed_count;       /* requests whose reply could not be sent */
+    uint64_t deadline_ns;        /* 0: none */
+};
+
+/* Waits until the connection is restored, because publishing would block. Returns false after a
+ * signal or --timeout. */
+static bool wait_for_server(const struct responder *r)
+{
+    while (connection_is_lost()) {
+        if (interrupt_received() || (r->deadline_ns != 0 && clock_now_ns() >= r->deadline_ns))
+            return false;
+        nats_Sleep(INTERRUPT_POLL_MS);
+    }
+    return true;
+}
+
+/* Waits for a random time up to --sleep, or until a signal. */
+static void delay_reply(struct responder *r)
+{
+    int64_t left_ms = (int64_t)(random_next(&r->random) % ((uint64_t)r->options->sleep_ms + 1));
+
+    for (; left_ms > 0 && !interrupt_received(); left_ms -= INTERRUPT_POLL_MS)
+        nats_Sleep(left_ms < INTERRUPT_POLL_MS ? left_ms : INTERRUPT_POLL_MS);
+}
+
+/* Expands the templates for the reply to <request>. Returns false after reporting the error. */
+static bool fill_reply(struct responder *r, struct bytes request)
+{
+    const struct reply_options *o = r->options;
+    const struct outgoing given = {.headers = &o->headers, .payload = payload_bytes(&r->payload)};
+    const struct template_values values = {
+        .count = r->answered_count + 1, .wall_ns = clock_wall_ns(), .is_command = true};
+    struct args_error error;
+
+    if (!template_fill(&r->message, &given, values.count, &request))
+        return false;
+    if (o->command == NULL || o->templates.are_off)
+        return true;
+    buffer_fini(&r->command);
+    if (template_expand(&r->command, bytes_of(o->command, strlen(o->command) + 1), &values, &error))
+        return true;
+    report_error("--command: %s", error.text);
+    return false;
+}
+
+/* Publishes the output of the command or, if it fails, the reason in the headers that micro-services
+ * use. */
+static natsStatus answer_with_command(const struct responder *r, natsMsg *request,
+                                      struct outgoing reply)
+{
+    struct args_list headers = *reply.headers;
+    const struct shell_command command = {
+        .command = r->command.len > 0 ? buffer_bytes(&r->command).data : r->options->command,
+        .subject = natsMsg_GetSubject(request),
+        .payload = bytes_of(natsMsg_GetData(request), (size_t)natsMsg_GetDataLength(request)),
+        .timeout_ms = r->options->command_timeout_ms,
+    };
+    char error[SHELL_COMMAND_ERROR_SIZE] = "";
+    char header[SHELL_COMMAND_ERROR_SIZE + 32];
+    uint64_t begun_ns = clock_now_ns();
+    struct buffer output;
+    natsStatus s;
+
+    buffer_init(&output, (size_t)natsConnection_GetMaxPayload(r->connection.nats));
+    if (!shell_command_run(&command, &output, error)) {
+        report_error("%s", error);
+        snprintf(header, sizeof header, "Nats-Service-Error: %s", error);
+        if (headers.count > ARGS_LIST_MAX - 2)
+            headers.count = ARGS_LIST_MAX - 2;
+        headers.items[headers.count++] = header;
+        headers.items[headers.count++] = "Nats-Service-Error-Code: 500";
+    }
+    micro_service_count(clock_now_ns() - begun_ns, *error != '\0' ? error : NULL);
+    reply.headers = &headers;
+    reply.payload = buffer_bytes(&output);
+    s = outgoing_publish(r->connection.nats, &reply, NULL);
+    buffer_fini(&output);
+    return s;
+}
+
+static natsStatus answer(const struct responder *r, natsMsg *request)
+{
+    struct outgoing reply = r->message.out;
+    uint64_t begun_ns = clock_now_ns();
+    natsStatus s;
+
+    reply.subject = natsMsg_GetReply(request);
+    if (r->options->command != NULL)
+        return answer_with_command(r, request, reply);
+    if (r->options->is_echo)
+        reply.payload = bytes_of(natsMsg_GetData(request), (size_t)natsMsg_GetDataLength(request));
+    s = outgoing_publish(r->connection.nats, &reply, r->options->is_echo ? request : NULL);
+    micro_service_count(clock_now_ns() - begun_ns, s != NATS_OK ? natsStatus_GetText(s) : NULL);
+    return s;
+}
+
+static bool answer_request(const struct inbox_message *message, uint64_t number, void *arg)
+{
+    natsMsg *request = message->msg;
+    struct responder *r = arg;
+    const char *reply_to = natsMsg_GetReply(request);
+    natsStatus s;
+
+    if (!output_message(&(struct output_message){.msg = request, .number = number, .rtt_ms = -1})) {
+        output_explain_failure();
+        return false;
+    }
+    if (reply_to == NULL || *reply_to == '\0') {
+        r->unanswerable_count++;
+        return true;
+    }
+    delay_reply(r);
+    if (!wait_for_server(r) || !fill_reply(r, bytes_of(natsMsg_GetData(request),
+                                                       (size_t)natsMsg_GetDataLength(request)))) {
+        r->failed_count++;
+        return true;
+    }
+    s = answer(r, request);
+    if (s != NATS_OK) {
+        connection_failed(&r->connection, s, "reply");
+        r->failed_count++;
+        /* other requests may still be answered */
+        return !natsConnection_IsClosed(r->connection.nats);
+    }
+    r->answered_count++;
+    return true;
+}
+
+static bool is_service(const struct reply_options *o)
+{
+    return o->service != NULL || o->command != NULL;
+}
+
+/* Instances of a service share the requests. */
+static const char *choose_queue(const struct reply_options *o)
+{
+    return o->queue == NULL && is_service(o) ? MICRO_SERVICE_QUEUE : o->queue;
+}
+
+static enum command_status start_service(struct responder *r)
+{
+    const struct reply_options *o = r->options;
+    const struct micro_service_options options = {
+        .name = o->service,
+        .description = o->description != NULL ? o->description : "",
+        .subject = o->subject,
+        .queue = choose_queue(o),
+    };
+    natsStatus s = is_service(o) ? micro_service_start(&r->connection, &options) : NATS_OK;
+
+    return s == NATS_OK ? COMMAND_DONE : connection_failed(&r->connection, s, "start the service");
+}
+
+/* Waits until the server has received all replies. After a signal the server may be gone, as after "kill $(jobs -p)":
+ * then nobody waits for them. */
+static enum command_status confirm_replies(struct responder *r)
+{
+    if (!interrupt_received())
+        return connection_confirm(&r->connection, CONNECTION_TIMEOUT_MS);
+    if (connection_is_lost())
+        return COMMAND_DONE;
+    natsConnection_FlushTimeout(r->connection.nats, CONNECTION_TIMEOUT_MS);
+    return connection_was_denied(&r->connection) ? COMMAND_FAILED : COMMAND_DONE;
+}
+
+static enum command_status answer_requests(struct responder *r)
+{
+    const struct reply_options *o = r->options;
+    const struct args_list subjects = {.items = {o->subject}, .count = 1};
+    enum command_status status = connection_open(
+        &r->connection, &o->common,
+        &(struct connection_purpose){"natter reply", CONNECTION_TO_LISTEN, o->timeout_ms, 0});
+
+    if (status != COMMAND_DONE)
+        return status;
+    if (o->timeout_ms > 0)
+        r->deadline_ns = clock_now_ns() + (uint64_t)o->timeout_ms * CLOCK_NS_A_MS;
+    status = start_service(r);
+    if (status == COMMAND_DONE) {
+        status = listen_run(&r->connection,
+                            &(struct listen_options){.subjects = &subjects,
+                                                     .queue = choose_queue(o),
+                                                     .count = o->count,
+                                                     .timeout_ms = o->timeout_ms},
+                            answer_request, r);
+    }
+    if (status == COMMAND_DONE && r->answered_count > 0)
+        status = confirm_replies(r);
+    if (r->unanswerable_count > 0) {
+        report_error("%" PRIu64 " message%s did not ask for a reply", r->unanswerable_count,
+                     REPORT_PLURAL(r->unanswerable_count));
+        if (o->count > 0)
+            status = COMMAND_FAILED;
+    }
+    if (r->failed_count > 0) {
+        report_error("%" PRIu64 " request%s not answered", r->failed_count,
+                     r->failed_count == 1 ? " was" : "s were");
+        if (status == COMMAND_DONE)
+            status = COMMAND_FAILED;
+    }
+    connection_close(&r->connection);
+    return status;
+}
+
+/* There is only one source of replies. */
+static bool check_payload(const struct reply_options *o)
+{
+    if (o->is_echo && o->command != NULL)
+        report_error("use either --echo or --command, not both");
+    else if (o->is_echo && o->payload != NULL)
+        report_error("--echo replies with the request's payload; remove '%.60s'", o->payload);
+    else if (o->command != NULL && o->payload != NULL)
+        report_error("--command replies with its output; remove '%.60s'", o->payload);
+    else
+        return true;
+    return false;
+}
+
+static enum command_status run_reply(const void *options)
+{
+    const struct reply_options *o = options;
+    struct responder r = {.options = o,
+                          .message = {.options = o->templates, .is_input = o->payload == NULL}};
+    enum command_status status;
+
+    if (!output_open(&o->common) ||
+        !outgoing_check_subject("subject", o->subject, OUTGOING_TO_SUBSCRIBE) ||
+        (o->queue != NULL && !outgoing_check_queue(o->queue)) ||
+        !outgoing_check_headers(&o->headers) ||
+        (o->service != NULL && !micro_service_check_name(o->service)) || !check_payload(o))
+        return COMMAND_USAGE;
+    if (!o->is_echo && o->command == NULL && !payload_read(&r.payload, o->payload))
+        return COMMAND_FAILED;
+    buffer_init(&r.command, PAYLOAD_BYTES_MAX);
+    random_init(&r.random, clock_wall_ns());
+    status = fill_reply(&r, bytes_of_str("")) ? answer_requests(&r) : COMMAND_USAGE;
+    buffer_fini(&r.command);
+    template_fini(&r.message);
+    payload_free(&r.payload);
+    return status;
+}
+
+static const struct reply_options defaults = {.command_timeout_ms = 30000};
+
+#define FIELD(name) offsetof(struct reply_options, name)
+
+static const struct args_option own_options[] = {
+    {'e', "echo", NULL, ARGS_FLAG, 0, FIELD(is_echo),
+     "send the request's payload and headers back"},
+    {0, "command", "COMMAND", ARGS_TEXT, 0, FIELD(command),
+     "run this for each request, and reply with its output"},
+    {0, "command-timeout", "DURATION", ARGS_DURATION, 0, FIELD(command_timeout_ms),
+     "kill the command after this time"},
+    {0, "service", "NAME", ARGS_TEXT, 0, FIELD(service),
+     "be a micro-service with this name; --command makes\none from SUBJECT"},
+    {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "description of the service"},
+    {'H', "header", "KEY:VALUE", ARGS_LIST, 0, FIELD(headers),
+     "add a header to each reply; may be repeated"},
+    {'q', "queue", "NAME", ARGS_TEXT, 0, FIELD(queue),
+     "join a queue group; each request goes to one member"},
+    {0, "sleep", "DURATION", ARGS_DURATION, 0, FIELD(sleep_ms),
+     "delay each reply by a random time up to this"},
+    TEMPLATE_ROWS(FIELD(templates)),
+    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "exit after N requests"},
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms), "exit after this time"},
+};
+
+static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+
+const struct command command_reply = {
+    .name = "reply",
+    .summary = "answer requests",
+    .details =
+        "Prints and answers requests until Ctrl-C, --count or --timeout. It misses no\n"
+        "request after it has printed \"listening on SUBJECT\" on standard error. If the\n"
+        "connection is lost, it reconnects.\n"
+        "\n"
+        "--command runs a shell command, one request after another. It gets the payload\n"
+        "on standard input and in NATS_REQUEST_BODY, the subject in NATS_REQUEST_SUBJECT,\n"
+        "and the subject's tokens as $1, $2 and so on. It is a NATS micro-service, which\n"
+        "'natter services' and 'nats micro' list. Start several to share the requests.\n"
+        "\n"
+        "Messages that do not ask for a reply are printed and counted, and make --count\n"
+        "exit with status 1.\n"
+        "\n"
+        "Headers, PAYLOAD and --command may contain templates. Standard input is sent as\n"
+        "it is, unless you add --templates.\n"
+        "\n" TEMPLATE_HELP "  {{Request}}         the payload of the request; not in headers\n"
+        "  {{0}}, {{1}} ...    in --command: the subject's tokens, like $1, $2 ...\n"
+        "\n"
+        "In --command, each of the last two is one word. The sender chooses it, so do not\n"
+        "put it into text that is run as code, as by eval, sh -c, ssh or $(( )).\n",
+    .examples = "  natter reply help.me 'coming'\n"
+                "  natter reply 'echo.>' --echo --queue echoes\n"
+                "  natter reply 'disk.*' --command 'df -h \"/$2\"'\n"
+                "  natter reply upper --command 'tr a-z A-Z' --service shout\n"
+                "  natter reply config.get --count 1 < config.json\n",
+    .groups =
+        (const struct args_group *const[]){&own_group, &command_output_group,
+                                           &command_connection_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){
+            {"SUBJECT", true, FIELD(subject), "for example time.now, or 'echo.>'"},
+            {"PAYLOAD", false, FIELD(payload), "the reply; without it, standard input"},
+            {.name = NULL}},
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct reply_options),
+    .run = run_reply,
+};

@@ -1,0 +1,285 @@
+/* natter req: sends requests and prints the replies. */
+#include "cli/commands/messages/req.h"
+
+#include "cli/base/report.h"
+#include "cli/client/connection.h"
+#include "cli/client/inbox.h"
+#include "cli/client/listen.h"
+#include "cli/client/outgoing.h"
+#include "cli/commands/messages/payload.h"
+#include "cli/print/output.h"
+#include "lib/base/clock.h"
+#include "lib/nats/subject.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+static_assert(offsetof(struct req_options, common) == 0, "common comes first");
+
+/* Longest wait for a reply before checking the connection. */
+#define REQ_POLL_MS 100
+
+/* A node answers with the stored messages that match the payload: see docs/reference/protocol.md. */
+#define LAST_VALUE_SUBJECT "$SYS.REQ.LAST_VALUE"
+
+/* One request with an inbox of its own, so that late replies to earlier requests are not
+ * mistaken for its replies. */
+struct request {
+    const struct req_options *options;
+    struct connection *connection;
+    struct outgoing out;
+    natsInbox *inbox;
+    natsSubscription *sub;
+    uint64_t sent_ns;
+    uint32_t reply_count;
+    bool wants_all_values;  /* it asks for the last values of a pattern, which end with a status */
+    bool is_late;           /* the time limit has passed */
+    uint32_t in_time_count; /* replies received before that */
+};
+
+static natsStatus send_request(struct request *r)
+{
+    natsConnection *nats = r->connection->nats;
+    natsStatus s = natsInbox_Create(&r->inbox);
+
+    if (s == NATS_OK)
+        s = natsConnection_SubscribeSync(&r->sub, nats, r->inbox);
+    if (s == NATS_OK)
+        s = natsSubscription_SetPendingLimits(r->sub, -1, INBOX_BYTES_MAX);
+    if (s != NATS_OK)
+        return s;
+    r->out.reply = r->inbox;
+    r->sent_ns = clock_now_ns();
+    return outgoing_publish(nats, &r->out, NULL);
+}
+
+static bool print_reply(struct request *r, natsMsg *msg, uint64_t *printed)
+{
+    double rtt_ms = (double)(clock_now_ns() - r->sent_ns) / (double)CLOCK_NS_A_MS;
+    int waiting_count = 0;
+    char origin[64];
+
+    natsSubscription_GetPending(r->sub, &waiting_count, NULL);
+    snprintf(origin, sizeof origin, "reply in %.2f ms", rtt_ms);
+    return output_message(&(struct output_message){
+               .msg = msg, .number = ++*printed, .origin = origin, .rtt_ms = rtt_ms}) &&
+           (waiting_count > 0 || output_flush());
+}
+
+/* Reports the result after the time limit has passed. */
+static enum command_status finish_after_timeout(const struct request *r)
+{
+    const struct req_options *o = r->options;
+
+    if (r->reply_count > 0 && o->replies == 0 && !r->wants_all_values)
+        return COMMAND_DONE;
+    if (r->reply_count == 0)
+        report_error("no reply from %s within %" PRId64 " ms", r->out.subject, o->timeout_ms);
+    else if (r->wants_all_values)
+        report_error("not all values arrived within %" PRId64 " ms", o->timeout_ms);
+    else {
+        report_error("received only %" PRIu32 " of %" PRIu32 " replies from %s within %" PRId64
+                     " ms",
+                     r->reply_count, o->replies, r->out.subject, o->timeout_ms);
+    }
+    return COMMAND_TIMED_OUT;
+}
+
+static enum command_status report_no_reply(struct request *r, natsStatus status)
+{
+    if (status != NATS_NO_RESPONDERS)
+        return connection_failed(r->connection, status, "wait for the reply");
+    report_error("no subscribers for '%s'", r->out.subject);
+    return COMMAND_NO_RESPONDERS;
+}
+
+/* Whether all replies that arrived in time have been printed. Later ones may keep arriving. */
+static bool is_finished(struct request *r, uint64_t left_ms)
+{
+    int waiting_count = 0;
+
+    if (left_ms > 0)
+        return false;
+    if (!r->is_late) {
+        natsSubscription_GetPending(r->sub, &waiting_count, NULL);
+        r->in_time_count = r->reply_count + (uint32_t)waiting_count;
+        r->is_late = true;
+    }
+    return r->reply_count >= r->in_time_count;
+}
+
+/* Whether <msg> is the status that ends the answers to a request for last values. If so, reports it and sets
+ * <result>. */
+static bool ends_values(const struct request *r, natsMsg *msg, enum command_status *result)
+{
+    const char *status = "";
+    const char *description = "";
+
+    if (strcmp(r->out.subject, LAST_VALUE_SUBJECT) != 0 || natsMsg_GetDataLength(msg) > 0 ||
+        natsMsgHeader_Get(msg, "Nats-Subject", &status) == NATS_OK ||
+        natsMsgHeader_Get(msg, "Status", &status) != NATS_OK)
+        return false;
+    natsMsgHeader_Get(msg, "Description", &description);
+    *result = strcmp(status, "204") == 0 ? COMMAND_DONE : COMMAND_FAILED;
+    if (*result != COMMAND_DONE)
+        report_error("no last value: %.8s %.80s", status, description != NULL ? description : "");
+    else if (r->reply_count == 0)
+        report_notice("no last value matches");
+    return true;
+}
+
+static enum command_status collect_replies(struct request *r, uint64_t *printed)
+{
+    const struct req_options *o = r->options;
+    uint64_t deadline_ns = r->sent_ns + (uint64_t)o->timeout_ms * CLOCK_NS_A_MS;
+
+    while (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies) {
+        uint64_t now_ns = clock_now_ns();
+        uint64_t left_ms = now_ns < deadline_ns ? (deadline_ns - now_ns) / CLOCK_NS_A_MS + 1 : 0;
+        natsMsg *msg = NULL;
+        enum command_status result;
+        natsStatus s;
+
+        if (is_finished(r, left_ms))
+            return finish_after_timeout(r);
+        s = natsSubscription_NextMsg(&msg, r->sub,
+                                     left_ms < REQ_POLL_MS ? (int64_t)left_ms : REQ_POLL_MS);
+        if (s == NATS_OK && ends_values(r, msg, &result)) {
+            natsMsg_Destroy(msg);
+            return result;
+        }
+        if (s == NATS_OK) {
+            bool is_printed = print_reply(r, msg, printed);
+
+            natsMsg_Destroy(msg);
+            if (!is_printed) {
+                output_explain_failure();
+                return COMMAND_FAILED;
+            }
+            r->reply_count++;
+        } else if (s != NATS_TIMEOUT && s != NATS_SLOW_CONSUMER) {
+            return report_no_reply(r, s);
+        } else if (s == NATS_TIMEOUT && connection_was_denied(r->connection)) {
+            return COMMAND_FAILED;
+        }
+    }
+    return COMMAND_DONE;
+}
+
+static enum command_status request_once(const struct req_options *o, struct connection *connection,
+                                        const struct outgoing *out, uint64_t *printed)
+{
+    struct request r = {.options = o,
+                        .connection = connection,
+                        .out = *out,
+                        .wants_all_values = strcmp(out->subject, LAST_VALUE_SUBJECT) == 0 &&
+                                            subject_has_wildcard(out->payload)};
+    int64_t lost_count = 0;
+    natsStatus s = send_request(&r);
+    enum command_status status = s == NATS_OK
+                                     ? collect_replies(&r, printed)
+                                     : connection_failed(connection, s, "send the request");
+
+    if (status != COMMAND_FAILED && !output_flush()) {
+        output_explain_failure();
+        status = COMMAND_FAILED;
+    }
+    if (natsSubscription_GetDropped(r.sub, &lost_count) == NATS_OK && lost_count > 0)
+        status = listen_report_lost((uint64_t)lost_count);
+    connection_unsubscribe(connection, r.sub);
+    natsInbox_Destroy(r.inbox);
+    return status;
+}
+
+static enum command_status request_all(const struct req_options *o, const struct outgoing *given,
+                                       struct template_message *message)
+{
+    struct connection connection;
+    uint64_t printed = 0;
+    enum command_status status =
+        connection_open(&connection, &o->common,
+                        &(struct connection_purpose){"natter req", CONNECTION_TO_REQUEST,
+                                                     o->timeout_ms, o->timeout_ms});
+
+    if (status != COMMAND_DONE)
+        return status;
+    for (uint32_t i = 1; i <= o->count && status == COMMAND_DONE; i++) {
+        if (i > 1 && o->interval_ms > 0)
+            nats_Sleep(o->interval_ms);
+        status = template_fill(message, given, i, NULL)
+                     ? request_once(o, &connection, &message->out, &printed)
+                     : COMMAND_FAILED;
+    }
+    connection_close(&connection);
+    return status;
+}
+
+static enum command_status run_req(const void *options)
+{
+    const struct req_options *o = options;
+    struct template_message message = {.options = o->templates, .is_input = o->payload == NULL};
+    struct outgoing given = {.subject = o->subject, .headers = &o->headers};
+    struct payload payload = {0};
+    enum command_status status;
+
+    /* Find mistakes before waiting for standard input, and again before connecting. */
+    if (!output_open(&o->common) || !template_fill(&message, &given, 1, NULL)) {
+        status = COMMAND_USAGE;
+    } else if (!payload_read(&payload, o->payload)) {
+        status = COMMAND_FAILED;
+    } else {
+        given.payload = payload_bytes(&payload);
+        status = template_fill(&message, &given, 1, NULL) ? request_all(o, &given, &message)
+                                                          : COMMAND_USAGE;
+    }
+    template_fini(&message);
+    payload_free(&payload);
+    return status;
+}
+
+#define FIELD(name) offsetof(struct req_options, name)
+
+static const struct args_option own_options[] = {
+    {'H', "header", "KEY:VALUE", ARGS_LIST, 0, FIELD(headers), "add a header; may be repeated"},
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
+     "limit to connect and for each request"},
+    {0, "replies", "N", ARGS_NUMBER, 0, FIELD(replies), "wait for N replies; 0: until timeout"},
+    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "send N requests, one after another"},
+    {'i', "interval", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "wait between requests"},
+    {0, "sleep", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "the same"},
+    TEMPLATE_ROWS(FIELD(templates)),
+};
+
+static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+
+const struct command command_req = {
+    .name = "req",
+    .alias = "request",
+    .summary = "send a request and print the reply",
+    .details = "Exits with status 0 if all replies arrived (with --replies 0: at least one).\n"
+               "With --count, the first request that fails ends the command.\n"
+               "A request to $SYS.REQ.LAST_VALUE prints all stored messages that match its\n"
+               "payload, whatever --replies says. A refusal ends it with status 1.\n"
+               "\n"
+               "SUBJECT, headers and PAYLOAD may contain templates. Standard input is sent as\n"
+               "it is, unless you add --templates.\n"
+               "\n" TEMPLATE_HELP,
+    .examples = "  natter req time.now\n"
+                "  natter req orders.total '{\"id\":7}' --timeout 500ms --raw\n"
+                "  natter req '$SRV.PING' '' --replies 0 --timeout 1s --json\n"
+                "  natter req '$SYS.REQ.LAST_VALUE' 'prices.>'\n"
+                "  natter req health.check '' || echo 'service is down'\n",
+    .groups =
+        (const struct args_group *const[]){&own_group, &command_output_group,
+                                           &command_connection_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){
+            {"SUBJECT", true, FIELD(subject), "the subject to send to"},
+            {"PAYLOAD", false, FIELD(payload), "the request; without it, standard input"},
+            {.name = NULL}},
+    .defaults = &(const struct req_options){.timeout_ms = 5000, .count = 1, .replies = 1},
+    .options_bytes = sizeof(struct req_options),
+    .run = run_req,
+};

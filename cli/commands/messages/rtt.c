@@ -1,0 +1,215 @@
+/* natter rtt: measures the round trip to each address of a server. */
+#include "cli/base/report.h"
+#include "cli/client/connection.h"
+#include "cli/client/server_url.h"
+#include "cli/print/output.h"
+#include "cli/print/table.h"
+#include "lib/base/clock.h"
+#include "lib/base/secret.h"
+
+#include <assert.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#define ITERATIONS_DEFAULT 5
+
+struct rtt_options {
+    struct command_common common;
+    const char *iterations;
+    int64_t timeout_ms;
+};
+static_assert(offsetof(struct rtt_options, common) == 0, "common comes first");
+
+struct measurement {
+    const struct rtt_options *options;
+    uint64_t iterations;
+    json_t *rows;
+    enum command_status status; /* of the last server without an address that answers */
+};
+
+static const struct table_column columns[] = {
+    {"SERVER", "server", TABLE_LONG, 0}, {"ADDRESS", "address", TABLE_TEXT, 0},
+    {"RTT", "rtt_ms", TABLE_MS, 0},      {"MIN", "min_ms", TABLE_MS, 1},
+    {"MAX", "max_ms", TABLE_MS, 1},
+};
+
+static double to_ms(int64_t ns)
+{
+    return (double)ns / (double)CLOCK_NS_A_MS;
+}
+
+/* Adds the times to <row>. */
+static enum command_status measure(struct connection *c, uint64_t iterations, json_t *row)
+{
+    int64_t sum_ns = 0;
+    int64_t min_ns = INT64_MAX;
+    int64_t max_ns = 0;
+
+    for (uint64_t i = 0; i < iterations; i++) {
+        int64_t ns = 0;
+        natsStatus s = natsConnection_GetRTT(c->nats, &ns);
+
+        if (s != NATS_OK)
+            return connection_failed(c, s, "measure the round trip");
+        sum_ns += ns;
+        min_ns = ns < min_ns ? ns : min_ns;
+        max_ns = ns > max_ns ? ns : max_ns;
+    }
+    json_object_set_new(row, "rtt_ms", json_real(to_ms(sum_ns) / (double)iterations));
+    json_object_set_new(row, "min_ms", json_real(to_ms(min_ns)));
+    json_object_set_new(row, "max_ms", json_real(to_ms(max_ns)));
+    return COMMAND_DONE;
+}
+
+/* Connects to one address with the credentials in the URL. Returns the result for this address. */
+static enum command_status measure_address(struct measurement *m, const struct server_url *url,
+                                           const char *host)
+{
+    struct command_common common = m->options->common;
+    char name[SERVER_URL_ADDRESS_SIZE];
+    char address[SERVER_URL_ADDRESS_SIZE];
+    size_t size = url->login.len + sizeof address;
+    char *server = malloc(size);
+    json_t *row = json_object();
+    struct connection c;
+    enum command_status status;
+
+    server_url_write_address(name, url->host, url->port);
+    server_url_write_address(address, host, url->port);
+    if (server == NULL) {
+        json_decref(row);
+        return COMMAND_FAILED;
+    }
+    snprintf(server, size, "%.*s%s", BYTES_ARG(url->login), address);
+    common.server = server;
+    common.tls_host = url->host;
+    json_object_set_new(row, "server", json_string(name));
+    json_object_set_new(row, "address", json_string(address));
+    status = connection_open(&c, &common,
+                             &(struct connection_purpose){"natter rtt", CONNECTION_TO_REQUEST,
+                                                          m->options->timeout_ms, 0});
+    if (status == COMMAND_DONE) {
+        status = measure(&c, m->iterations, row);
+        connection_close(&c);
+    }
+    json_array_append_new(m->rows, row);
+    secret_free(server);
+    return status;
+}
+
+/* A name such as "localhost" often has an address where the server does not listen. One that answers is enough. */
+static void measure_server(struct measurement *m, const char *text)
+{
+    enum command_status best = COMMAND_NO_SERVER;
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct addrinfo *addresses = NULL;
+    struct server_url url;
+    int error;
+
+    if (!server_url_parse(&url, text)) {
+        report_error("cannot read the server's address; write host, host:port or nats://host:port");
+        m->status = COMMAND_USAGE;
+        return;
+    }
+    error = getaddrinfo(url.host, url.port, &hints, &addresses);
+    if (error != 0) {
+        report_error("cannot resolve %s: %s", url.host, gai_strerror(error));
+        m->status = COMMAND_NO_SERVER;
+        return;
+    }
+    for (const struct addrinfo *at = addresses; at != NULL; at = at->ai_next) {
+        char host[NI_MAXHOST];
+        enum command_status status;
+
+        if (getnameinfo(at->ai_addr, at->ai_addrlen, host, sizeof host, NULL, 0, NI_NUMERICHOST) !=
+            0)
+            continue;
+        status = measure_address(m, &url, host);
+        if (best != COMMAND_DONE)
+            best = status;
+    }
+    freeaddrinfo(addresses);
+    if (best != COMMAND_DONE)
+        m->status = best;
+}
+
+static enum command_status print_rows(const struct measurement *m)
+{
+    bool is_printed = true;
+
+    if (json_array_size(m->rows) > 0) {
+        is_printed = m->options->common.is_json
+                         ? output_document(m->rows)
+                         : table_print(columns, sizeof columns / sizeof columns[0], m->rows);
+    }
+    return is_printed ? m->status : COMMAND_FAILED;
+}
+
+static enum command_status run_rtt(const void *options)
+{
+    const struct rtt_options *o = options;
+    struct measurement m = {.options = o, .iterations = ITERATIONS_DEFAULT};
+    enum command_status status;
+    char *rest;
+    char *urls;
+
+    if (o->iterations != NULL &&
+        (!bytes_to_u64(bytes_of_str(o->iterations), ARGS_NUMBER_MAX, &m.iterations) ||
+         m.iterations == 0)) {
+        report_error("COUNT is a number from 1, not '%.40s'", o->iterations);
+        return COMMAND_USAGE;
+    }
+    if (!output_open(&o->common))
+        return COMMAND_USAGE;
+    urls = strdup(connection_urls(&o->common));
+    if (urls == NULL) {
+        report_error("out of memory");
+        return COMMAND_FAILED;
+    }
+    m.rows = json_array();
+    for (char *url = strtok_r(urls, ", \t", &rest); url != NULL;
+         url = strtok_r(NULL, ", \t", &rest)) {
+        if (server_url_is_cut(url, rest)) {
+            report_error("cannot read the servers' addresses: begin each one with nats://, and "
+                         "write %%2C for a comma in a password");
+            m.status = COMMAND_USAGE;
+            break;
+        }
+        measure_server(&m, url);
+    }
+    status = print_rows(&m);
+    json_decref(m.rows);
+    secret_free(urls);
+    return status;
+}
+
+#define FIELD(name) offsetof(struct rtt_options, name)
+
+static const struct args_option own_options[] = {
+    {'j', "json", NULL, ARGS_FLAG, 0, offsetof(struct command_common, is_json),
+     "print one line of JSON"},
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms), "limit for each address"},
+};
+
+static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+
+const struct command command_rtt = {
+    .name = "rtt",
+    .summary = "measure the round trip to a server",
+    .details = "Connects to each address of each server, sends PINGs and prints the average time\n"
+               "until the answer. Addresses that do not answer are reported. The exit status is\n"
+               "not 0 if no address of a server answers.\n",
+    .examples = "  natter rtt\n"
+                "  natter rtt 100 --server nats.example\n"
+                "  natter rtt --server east.example,west.example --json\n",
+    .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
+    .operands = (const struct args_operand[]){{"COUNT", false, FIELD(iterations),
+                                               "PINGs for each address; by default 5"},
+                                              {.name = NULL}},
+    .defaults = &(const struct rtt_options){.timeout_ms = 5000},
+    .options_bytes = sizeof(struct rtt_options),
+    .run = run_rtt,
+};

@@ -1,0 +1,272 @@
+/* natter service list, info, stats, ping: asks micro-services with the $SRV requests of ADR-32.
+ * Unlike `natter services`, these need no lookup daemon. */
+#include "cli/base/report.h"
+#include "cli/client/answers.h"
+#include "cli/client/outgoing.h"
+#include "cli/print/output.h"
+#include "cli/print/rows.h"
+#include "cli/print/table.h"
+#include "lib/base/clock.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+struct service_options {
+    struct command_common common;
+    const char *name; /* NULL: all services */
+    const char *id;   /* NULL: all instances */
+    int64_t timeout_ms;
+};
+static_assert(offsetof(struct service_options, common) == 0, "common comes first");
+
+#define COLUMNS(columns) (columns), sizeof(columns) / sizeof((columns)[0])
+
+/* --- tables ----------------------------------------------------------------------------------- */
+
+static bool print_list(const json_t *answers)
+{
+    static const struct table_column columns[] = {
+        {"NAME", "name", TABLE_TEXT, 0},
+        {"VERSION", "version", TABLE_TEXT, 0},
+        {"INSTANCE", "id", TABLE_TEXT, 0},
+        {"DESCRIPTION", "description", TABLE_LONG, 0},
+    };
+
+    return table_print(COLUMNS(columns), answers);
+}
+
+static bool print_pings(const json_t *answers)
+{
+    static const struct table_column columns[] = {
+        {"NAME", "name", TABLE_TEXT, 0},
+        {"INSTANCE", "id", TABLE_TEXT, 0},
+        {"RTT", "rtt_ms", TABLE_MS, 0},
+    };
+
+    return table_print(COLUMNS(columns), answers);
+}
+
+/* Describes the first instance, and names all. */
+static bool print_info(const json_t *answers)
+{
+    static const struct table_column columns[] = {
+        {"name", "first.name", TABLE_TEXT, 0},
+        {"description", "first.description", TABLE_TEXT, 0},
+        {"version", "first.version", TABLE_TEXT, 0},
+        {"metadata", "metadata", TABLE_LIST, 0},
+        {"instances", "ids", TABLE_LIST, 0},
+    };
+    static const struct table_column endpoint_columns[] = {
+        {"ENDPOINT", "name", TABLE_TEXT, 0},
+        {"SUBJECT", "subject", TABLE_TEXT, 0},
+        {"QUEUE", "queue_group", TABLE_TEXT, 0},
+    };
+    json_t *first = json_array_get(answers, 0);
+    json_t *shown = json_pack("{s:O, s:[], s:[]}", "first", first, "metadata", "ids");
+    const char *key;
+    json_t *value;
+    bool is_printed;
+
+    json_object_foreach(json_object_get(first, "metadata"), key, value)
+    {
+        json_array_append_new(
+            json_object_get(shown, "metadata"),
+            json_sprintf("%s=%s", key, json_is_string(value) ? json_string_value(value) : ""));
+    }
+    for (size_t i = 0; i < json_array_size(answers); i++)
+        json_array_append(json_object_get(shown, "ids"),
+                          json_object_get(json_array_get(answers, i), "id"));
+    is_printed = table_print_one(COLUMNS(columns), shown) && output_line(0, "%s", "") &&
+                 output_flush() &&
+                 table_print(COLUMNS(endpoint_columns), json_object_get(first, "endpoints"));
+    json_decref(shown);
+    return is_printed;
+}
+
+/* A row for each endpoint of each instance. */
+static bool print_stats(const json_t *answers)
+{
+    static const struct table_column columns[] = {
+        {"NAME", "instance.name", TABLE_TEXT, 3},
+        {"INSTANCE", "instance.id", TABLE_TEXT, 0},
+        {"ENDPOINT", "endpoint.name", TABLE_TEXT, 0},
+        {"REQUESTS", "endpoint.num_requests", TABLE_COUNT, 0},
+        {"ERRORS", "endpoint.num_errors", TABLE_ALARM, 0},
+        {"TIME", "average_ms", TABLE_MS, 0},
+        {"UP", "instance.started", TABLE_AGE, 2},
+        {"LAST ERROR", "endpoint.last_error", TABLE_LONG, 1},
+    };
+    json_t *rows = json_array();
+    bool is_printed;
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        json_t *instance = json_array_get(answers, i);
+        const json_t *endpoints = json_object_get(instance, "endpoints");
+
+        for (size_t j = 0; j < json_array_size(endpoints); j++) {
+            json_t *endpoint = json_array_get(endpoints, j);
+            double ns = json_number_value(json_object_get(endpoint, "average_processing_time"));
+
+            json_array_append_new(rows,
+                                  json_pack("{s:O, s:O, s:f}", "instance", instance, "endpoint",
+                                            endpoint, "average_ms", ns / (double)CLOCK_NS_A_MS));
+        }
+    }
+    is_printed = table_print(COLUMNS(columns), rows);
+    json_decref(rows);
+    return is_printed;
+}
+
+/* --- asking ----------------------------------------------------------------------------------- */
+
+static enum command_status report_nobody(const struct service_options *o,
+                                         enum command_status status)
+{
+    if (status == COMMAND_TIMED_OUT) {
+        report_error("no service answers; --timeout waits longer");
+        return status;
+    }
+    if (o->name != NULL) {
+        report_error("no service '%s'%s%s is running in this user's account", o->name,
+                     o->id != NULL ? " with the instance " : "", o->id != NULL ? o->id : "");
+        return COMMAND_NOT_FOUND;
+    }
+    report_notice("no services are running in this user's account");
+    return !o->common.is_json || (output_line(0, "[]") && output_flush()) ? COMMAND_DONE
+                                                                          : COMMAND_FAILED;
+}
+
+static enum command_status ask_services(const struct service_options *o, const char *verb,
+                                        bool (*print)(const json_t *answers))
+{
+    static const struct rows_key by_id = {"id", "id"};
+    static const struct rows_key by_name = {"name", "name"};
+    char subject[512];
+    const struct answers_request request = {
+        .subject = subject, .payload = "", .timeout_ms = o->timeout_ms, .wants_all = o->id == NULL};
+    struct connection connection;
+    enum command_status status;
+    json_t *answers;
+
+    snprintf(subject, sizeof subject, "$SRV.%s%s%.240s%s%.240s", verb, o->name != NULL ? "." : "",
+             o->name != NULL ? o->name : "", o->id != NULL ? "." : "", o->id != NULL ? o->id : "");
+    if (!output_open(&o->common) ||
+        !outgoing_check_subject("subject", subject, OUTGOING_TO_PUBLISH))
+        return COMMAND_USAGE;
+    status = connection_open(&connection, &o->common,
+                             &(struct connection_purpose){"natter service", CONNECTION_TO_REQUEST,
+                                                          o->timeout_ms, o->timeout_ms});
+    if (status != COMMAND_DONE)
+        return status;
+    status = answers_collect(&connection, &request, &answers);
+    connection_close(&connection);
+    if (status == COMMAND_NO_RESPONDERS || status == COMMAND_TIMED_OUT)
+        return report_nobody(o, status);
+    if (status != COMMAND_DONE)
+        return status;
+    rows_sort(answers, &by_id, false, 0);
+    rows_sort(answers, &by_name, false, 0);
+    if (!(o->common.is_json ? output_document(answers) : print(answers)))
+        status = COMMAND_FAILED;
+    json_decref(answers);
+    return status;
+}
+
+static enum command_status run_list(const void *options)
+{
+    return ask_services(options, "INFO", print_list);
+}
+
+static enum command_status run_info(const void *options)
+{
+    return ask_services(options, "INFO", print_info);
+}
+
+static enum command_status run_stats(const void *options)
+{
+    return ask_services(options, "STATS", print_stats);
+}
+
+static enum command_status run_ping(const void *options)
+{
+    return ask_services(options, "PING", print_pings);
+}
+
+/* --- commands --------------------------------------------------------------------------------- */
+
+#define FIELD(field) offsetof(struct service_options, field)
+#define DETAILS                                                                                    \
+    "Asks the services in your account, until none has answered for 0.3 seconds.\n"                \
+    "Exits with status 6 if NAME has no instances. 'natter services' asks a lookup\n"              \
+    "daemon instead, which also knows their nodes, and instances that do not answer.\n"
+
+static const struct service_options defaults = {.timeout_ms = CONNECTION_TIMEOUT_MS};
+
+static const struct args_option own_options[] = {
+    {'j', "json", NULL, ARGS_FLAG, 0, FIELD(common.is_json), "print the answers as JSON"},
+    {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(common.is_wide),
+     "show all columns and whole values, however wide"},
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
+     "limit to connect and for all answers"},
+};
+
+static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+static const struct args_group *const groups[] = {&own_group, &command_common_group, NULL};
+
+static const struct args_operand any_service[] = {{"NAME", false, FIELD(name), "only this service"},
+                                                  {"ID", false, FIELD(id), "only this instance"},
+                                                  {.name = NULL}};
+
+const struct command command_service_list = {
+    .name = "service list",
+    .alias = "ls, l",
+    .summary = "list the instances of micro-services",
+    .details = DETAILS,
+    .examples = "  natter service list\n"
+                "  natter micro ls billing --json\n",
+    .groups = groups,
+    .operands = any_service,
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct service_options),
+    .run = run_list,
+};
+
+const struct command command_service_info = {
+    .name = "service info",
+    .alias = "i",
+    .summary = "show a service with its endpoints",
+    .details = DETAILS,
+    .examples = "  natter service info billing\n",
+    .groups = groups,
+    .operands = (const struct args_operand[]){{"NAME", true, FIELD(name), "the service"},
+                                              {"ID", false, FIELD(id),
+                                               "this instance, instead of the first"},
+                                              {.name = NULL}},
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct service_options),
+    .run = run_info,
+};
+
+const struct command command_service_stats = {
+    .name = "service stats",
+    .summary = "requests, errors and times of each endpoint",
+    .details = "TIME is the average for one request.\n\n" DETAILS,
+    .examples = "  natter service stats billing\n",
+    .groups = groups,
+    .operands = any_service,
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct service_options),
+    .run = run_stats,
+};
+
+const struct command command_service_ping = {
+    .name = "service ping",
+    .summary = "show how fast each instance answers",
+    .details = DETAILS,
+    .examples = "  natter service ping\n",
+    .groups = groups,
+    .operands = any_service,
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct service_options),
+    .run = run_ping,
+};

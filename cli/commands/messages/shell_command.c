@@ -1,0 +1,244 @@
+#include "cli/commands/messages/shell_command.h"
+
+#include "lib/base/clock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/pidfd.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define TOKENS_MAX 64
+#define BODY_BYTES_MAX 100000 /* the kernel limits a variable to 128 KiB */
+#define READ_BYTES 65536
+
+struct child {
+    pid_t pid;
+    int in; /* its standard input; -1: closed */
+    int out;
+    struct bytes unsent;
+    uint64_t deadline_ns;
+};
+
+/* --- starting --------------------------------------------------------------------------------- */
+
+/* Everything that the child needs, so that it allocates nothing: other threads may hold locks when it is forked. */
+struct arguments {
+    char *words[TOKENS_MAX + 5];
+    char *subject; /* its tokens are in <words> */
+    char **variables;
+    char *subject_variable;
+    char *body_variable; /* may be NULL */
+};
+
+static bool fits_variable(struct bytes payload)
+{
+    return payload.len == 0 ||
+           (payload.len <= BODY_BYTES_MAX && memchr(payload.data, '\0', payload.len) == NULL);
+}
+
+static char *make_variable(const char *name, struct bytes value)
+{
+    char *text = NULL;
+
+    return asprintf(&text, "%s=%.*s", name, BYTES_ARG(value)) >= 0 ? text : NULL;
+}
+
+/* Adds the variables of the request to those of natter. */
+static void make_variables(struct arguments *a)
+{
+    size_t count = 0;
+
+    while (environ[count] != NULL)
+        count++;
+    a->variables = calloc(count + 3, sizeof *a->variables);
+    if (a->variables == NULL)
+        return;
+    a->variables[0] = a->subject_variable;
+    memcpy(a->variables + 1, environ, count * sizeof *environ);
+    a->variables[count + 1] = a->body_variable;
+}
+
+static bool make_arguments(struct arguments *a, const struct shell_command *c)
+{
+    char *rest;
+
+    *a = (struct arguments){.words = {"sh", "-c", (char *)(uintptr_t)c->command, "natter"}};
+    a->subject = rest = strdup(c->subject);
+    for (int i = 4; rest != NULL && i < TOKENS_MAX + 4; i++)
+        a->words[i] = strsep(&rest, ".");
+    a->subject_variable = make_variable("NATS_REQUEST_SUBJECT", bytes_of_str(c->subject));
+    if (fits_variable(c->payload))
+        a->body_variable = make_variable("NATS_REQUEST_BODY", c->payload);
+    make_variables(a);
+    return a->subject != NULL && a->subject_variable != NULL && a->variables != NULL;
+}
+
+static void free_arguments(struct arguments *a)
+{
+    free(a->subject);
+    free(a->variables);
+    free(a->subject_variable);
+    free(a->body_variable);
+}
+
+/* Runs in the child. */
+static void exec_command(const struct arguments *a, int in, int out)
+{
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    setpgid(0, 0);
+    signal(SIGPIPE, SIG_DFL);
+    signal(SIGXFSZ, SIG_DFL);
+    dup2(in, STDIN_FILENO);
+    dup2(out, STDOUT_FILENO);
+    execve("/bin/sh", a->words, a->variables);
+    _exit(127);
+}
+
+static bool fork_child(struct child *child, const struct arguments *a)
+{
+    int in[2];
+    int out[2];
+
+    if (pipe2(in, O_CLOEXEC) != 0)
+        return false;
+    if (pipe2(out, O_CLOEXEC) != 0) {
+        close(in[0]);
+        close(in[1]);
+        return false;
+    }
+    child->pid = fork();
+    if (child->pid == 0)
+        exec_command(a, in[0], out[1]);
+    close(in[0]);
+    close(out[1]);
+    child->in = in[1];
+    child->out = out[0];
+    if (child->pid < 0) {
+        close(in[1]);
+        close(out[0]);
+        return false;
+    }
+    setpgid(child->pid, child->pid); /* the child may not have done it yet */
+    fcntl(child->in, F_SETFL, O_NONBLOCK);
+    return true;
+}
+
+static bool start(struct child *child, const struct shell_command *c)
+{
+    struct arguments a;
+    bool is_started = make_arguments(&a, c) && fork_child(child, &a);
+
+    free_arguments(&a);
+    return is_started;
+}
+
+/* --- input and output ------------------------------------------------------------------------- */
+
+/* A command need not read its input. */
+static void send_payload(struct child *child)
+{
+    ssize_t n = write(child->in, child->unsent.data, child->unsent.len);
+
+    if (n > 0)
+        child->unsent = bytes_after(child->unsent, (size_t)n);
+    if (child->unsent.len > 0 && (n >= 0 || errno == EAGAIN || errno == EINTR))
+        return;
+    close(child->in);
+    child->in = -1;
+}
+
+/* Returns false at the end of the output. */
+static bool read_output(const struct child *child, struct buffer *out)
+{
+    char piece[READ_BYTES];
+    ssize_t n = read(child->out, piece, sizeof piece);
+
+    if (n > 0)
+        buffer_put(out, bytes_of(piece, (size_t)n));
+    return n > 0 || (n < 0 && errno == EINTR);
+}
+
+static int left_ms(const struct child *child)
+{
+    uint64_t now_ns = clock_now_ns();
+    uint64_t ms = now_ns < child->deadline_ns ? (child->deadline_ns - now_ns) / CLOCK_NS_A_MS : 0;
+
+    return ms < INT32_MAX ? (int)ms : INT32_MAX;
+}
+
+/* Returns false if the command does not end its output in time, or writes too much. */
+static bool exchange(struct child *child, struct buffer *out)
+{
+    bool is_open = true;
+
+    while (is_open && !out->has_failed) {
+        struct pollfd files[] = {{.fd = child->out, .events = POLLIN},
+                                 {.fd = child->in, .events = POLLOUT}};
+        int n = poll(files, 2, left_ms(child));
+
+        if (n == 0)
+            return false;
+        if (n > 0 && child->in >= 0 && files[1].revents != 0)
+            send_payload(child);
+        if (n > 0 && files[0].revents != 0)
+            is_open = read_output(child, out);
+    }
+    return !out->has_failed;
+}
+
+/* Waits for the end of the command, which may come later than the end of its output. */
+static int wait_for_end(const struct child *child)
+{
+    struct pollfd end = {.fd = pidfd_open(child->pid, 0), .events = POLLIN};
+    int status = 0;
+
+    if (left_ms(child) == 0 || (end.fd >= 0 && poll(&end, 1, left_ms(child)) == 0))
+        kill(-child->pid, SIGKILL);
+    if (end.fd >= 0)
+        close(end.fd);
+    while (waitpid(child->pid, &status, 0) < 0 && errno == EINTR)
+        continue;
+    return status;
+}
+
+bool shell_command_run(const struct shell_command *c, struct buffer *out,
+                       char error[SHELL_COMMAND_ERROR_SIZE])
+{
+    struct child child = {.unsent = c->payload,
+                          .deadline_ns = clock_now_ns() + (uint64_t)c->timeout_ms * CLOCK_NS_A_MS};
+    bool is_complete;
+    int status;
+    int code;
+
+    signal(SIGPIPE, SIG_IGN); /* see send_payload() */
+    if (!start(&child, c)) {
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "cannot start the command: %s", strerror(errno));
+        return false;
+    }
+    is_complete = exchange(&child, out);
+    if (!is_complete)
+        child.deadline_ns = 0;
+    if (child.in >= 0)
+        close(child.in);
+    close(child.out);
+    status = wait_for_end(&child);
+    code = WEXITSTATUS(status);
+    if (out->has_failed)
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command's output is too large for a reply");
+    else if (!is_complete || (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL))
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command did not end in time");
+    else if (!WIFEXITED(status))
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "signal %d ended the command", WTERMSIG(status));
+    else if (code != 0)
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command failed with status %d", code);
+    else
+        return true;
+    return false;
+}

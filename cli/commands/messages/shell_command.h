@@ -1,0 +1,31 @@
+/* shell_command: runs a program that answers one request.
+ *
+ *     /bin/sh -c COMMAND natter TOKEN...      $1 is the subject's first token
+ *     standard input                          the request's payload
+ *     NATS_REQUEST_SUBJECT                    its subject
+ *     NATS_REQUEST_BODY                       its payload, unless it is binary or larger than 100 kB
+ *     standard output                         the reply
+ *
+ * It has a process group of its own, so Ctrl-C does not interrupt it. It is killed after a time
+ * limit, and when natter ends.
+ *
+ * Threads   The main thread. */
+#ifndef NATTER_CLI_COMMANDS_MESSAGES_SHELL_COMMAND_H
+#define NATTER_CLI_COMMANDS_MESSAGES_SHELL_COMMAND_H
+
+#include "lib/base/buffer.h"
+
+struct shell_command {
+    const char *command;
+    const char *subject;
+    struct bytes payload;
+    int64_t timeout_ms;
+};
+
+/* Runs the command and appends its output to *out, whose limit is the largest reply. Returns false
+ * and writes the reason to <error> if it fails. From then on the process ignores SIGPIPE. */
+#define SHELL_COMMAND_ERROR_SIZE 128
+bool shell_command_run(const struct shell_command *c, struct buffer *out,
+                       char error[SHELL_COMMAND_ERROR_SIZE]);
+
+#endif

@@ -1,0 +1,122 @@
+/* natter account info: the user, account and permissions of a connection. */
+#include "cli/base/report.h"
+#include "cli/client/answers.h"
+#include "cli/print/output.h"
+#include "cli/print/rows.h"
+#include "cli/print/table.h"
+#include "lib/nats/nkey.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+struct account_info_options {
+    struct command_common common;
+    int64_t timeout_ms;
+};
+static_assert(offsetof(struct account_info_options, common) == 0, "common comes first");
+
+static const struct table_column columns[] = {
+    {"user", "data.user", TABLE_TEXT, 0},
+    {"account", "data.account", TABLE_TEXT, 0},
+    {"may publish to", "data.permissions.publish.allow", TABLE_LIST, 0},
+    {"may not publish to", "data.permissions.publish.deny", TABLE_LIST, 0},
+    {"may subscribe to", "data.permissions.subscribe.allow", TABLE_LIST, 0},
+    {"may not subscribe to", "data.permissions.subscribe.deny", TABLE_LIST, 0},
+    {"replies to a request", "data.permissions.responses.max", TABLE_NUMBER, 0},
+    {"client id", "client.id", TABLE_NUMBER, 0},
+    {"client address", "client.ip", TABLE_TEXT, 0},
+    {"largest payload", "client.max_payload", TABLE_BYTES, 0},
+    {"round trip", "rtt_ms", TABLE_MS, 0},
+    {"server", "server.name", TABLE_TEXT, 0},
+    {"server id", "server.id", TABLE_TEXT, 0},
+    {"version", "server.ver", TABLE_TEXT, 0},
+    {"cluster", "server.cluster", TABLE_TEXT, 0},
+};
+
+#define COLUMN_COUNT (sizeof columns / sizeof columns[0])
+
+/* Adds what the server has said in its INFO. */
+static void add_connection(json_t *info, natsConnection *nats)
+{
+    char server_id[NKEY_TEXT_LEN + 1] = "";
+    uint64_t id = 0;
+    char *ip = NULL;
+
+    natsConnection_GetClientID(nats, &id);
+    natsConnection_GetClientIP(nats, &ip);
+    natsConnection_GetConnectedServerId(nats, server_id, sizeof server_id);
+    json_object_set_new(info, "client",
+                        json_pack("{s:I, s:s*, s:I}", "id", (json_int_t)id, "ip", ip, "max_payload",
+                                  (json_int_t)natsConnection_GetMaxPayload(nats)));
+    if (json_object_get(info, "server") == NULL)
+        json_object_set_new(info, "server", json_pack("{s:s}", "id", server_id));
+    free(ip);
+}
+
+/* Leaves out lines without a value: "may publish to -" would look like a ban. */
+static bool print_info(const json_t *info)
+{
+    struct table_column shown[COLUMN_COUNT];
+    size_t count = 0;
+
+    for (size_t i = 0; i < COLUMN_COUNT; i++) {
+        if (rows_find(info, columns[i].path) != NULL)
+            shown[count++] = columns[i];
+    }
+    return table_print_one(shown, count, info);
+}
+
+static enum command_status run_account_info(const void *options)
+{
+    const struct account_info_options *o = options;
+    struct connection connection;
+    enum command_status status;
+    json_t *answers;
+    json_t *info;
+
+    if (!output_open(&o->common))
+        return COMMAND_USAGE;
+    status = connection_open(&connection, &o->common,
+                             &(struct connection_purpose){"natter account", CONNECTION_TO_REQUEST,
+                                                          o->timeout_ms, o->timeout_ms});
+    if (status != COMMAND_DONE)
+        return status;
+    status = answers_about_user(&connection, o->timeout_ms, &answers);
+    if (status == COMMAND_NO_RESPONDERS || status == COMMAND_TIMED_OUT)
+        report_error("the server does not name the user and account; nats-server does since 2.10");
+    info = answers != NULL ? json_incref(json_array_get(answers, 0)) : json_object();
+    add_connection(info, connection.nats);
+    connection_close(&connection);
+    if (!(o->common.is_json ? output_document(info) : print_info(info)))
+        status = COMMAND_FAILED;
+    json_decref(info);
+    json_decref(answers);
+    return status;
+}
+
+#define FIELD(name) offsetof(struct account_info_options, name)
+
+static const struct args_option own_options[] = {
+    {'j', "json", NULL, ARGS_FLAG, 0, FIELD(common.is_json), "print JSON"},
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
+     "limit to connect and for the answer"},
+};
+
+static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+
+const struct command command_account_info = {
+    .name = "account info",
+    .alias = "nfo",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "show your user, account and permissions",
+    .details = "Also shows the server that you are connected to. Every user may ask, unless its\n"
+               "permissions forbid publishing to $SYS.REQ.USER.INFO. A user without permissions\n"
+               "may do everything. 'natter server account' shows imports, exports and limits.\n",
+    .examples = "  natter account info\n"
+                "  natter account info --context shop --json | jq -r .data.account\n",
+    .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
+    .operands = (const struct args_operand[]){{.name = NULL}},
+    .defaults = &(const struct account_info_options){.timeout_ms = CONNECTION_TIMEOUT_MS},
+    .options_bytes = sizeof(struct account_info_options),
+    .run = run_account_info,
+};

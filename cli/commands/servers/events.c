@@ -1,0 +1,359 @@
+/* natter events: prints what happens on the servers, from the system account. */
+#include "cli/base/escape.h"
+#include "cli/base/interrupt.h"
+#include "cli/base/report.h"
+#include "cli/client/connection.h"
+#include "cli/print/output.h"
+#include "cli/print/rows.h"
+#include "cli/print/table.h"
+#include "lib/base/clock.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PING_SUBJECT "$SYS.REQ.SERVER.PING"
+#define PING_TIMEOUT_MS 2000
+#define LEARN_SERVERS_MS 1000 /* to learn which servers there are */
+#define LOST_MS 35000         /* servers report every 10 s; nats-server 2.9 every 30 s */
+
+#define NAME_WIDTH 20  /* of a client, on terminals */
+#define TEXT_COLUMN 32 /* after the time and the event */
+
+#define RED "\033[31m"
+#define GREEN "\033[32m"
+#define YELLOW "\033[33m"
+#define DIM "\033[2m"
+#define PLAIN "\033[0m"
+
+struct events_options {
+    struct command_common common;
+    const char *account;
+    uint32_t count;
+};
+static_assert(offsetof(struct events_options, common) == 0, "common comes first");
+
+struct watcher {
+    const struct events_options *options;
+    json_t *servers;     /* by ID: {"name": ..., "heard_ms": ...} */
+    size_t server_count; /* in the cluster, as one of them says */
+    bool knows_servers;  /* from now on, unknown servers are new */
+    uint32_t printed;
+    bool has_failed; /* standard output cannot be written */
+};
+
+/* An event in the words of this command. */
+struct event {
+    const char *name; /* such as "client.connected" */
+    const char *colour;
+};
+
+static const struct event connected = {"client.connected", ""};
+static const struct event disconnected = {"client.disconnected", ""};
+static const struct event slow = {"client.slow", RED};
+static const struct event refused = {"client.refused", YELLOW};
+static const struct event joined = {"server.joined", GREEN};
+static const struct event left = {"server.left", YELLOW};
+static const struct event draining = {"server.draining", YELLOW};
+static const struct event lost = {"server.lost", RED};
+
+/* --- printing --------------------------------------------------------------------------------- */
+
+static const char *colour(const char *sequence)
+{
+    return output_is_coloured() ? sequence : "";
+}
+
+static void put_member(struct buffer *line, const char *before, const json_t *data,
+                       const char *path)
+{
+    const char *text = json_string_value(rows_find(data, path));
+
+    if (text == NULL || *text == '\0')
+        return;
+    buffer_put_str(line, before);
+    escape_put(line, bytes_of_str(text));
+}
+
+/* "ann-app (ann@SHOP)". A client without a name is shown as "client 17". */
+static void put_client(struct buffer *line, const json_t *client)
+{
+    struct buffer name;
+
+    buffer_init(&name, SIZE_MAX);
+    put_member(&name, "", client, "name");
+    if (name.len == 0)
+        buffer_printf(&name, "client %" JSON_INTEGER_FORMAT,
+                      json_integer_value(json_object_get(client, "id")));
+    if (!output_is_wide())
+        table_shorten(&name, NAME_WIDTH);
+    buffer_put(line, buffer_bytes(&name));
+    buffer_fini(&name);
+    buffer_put_str(line, " (");
+    put_member(line, "", client, "user");
+    put_member(line, "@", client, "acc");
+    buffer_put_str(line, ")");
+    if (output_is_wide())
+        put_member(line, " from ", client, "host");
+}
+
+/* "21:47:04Z  client.slow          ann-app (ann@SHOP) on n1: Write Deadline" */
+static void put_line(struct buffer *line, const struct event *event, const json_t *data)
+{
+    char now[CLOCK_TEXT_SIZE];
+    const json_t *client = json_object_get(data, "client");
+
+    clock_write(clock_wall_ns(), now);
+    buffer_printf(line, "%s%.8sZ%s  %s%-19s%s  ", colour(DIM), now + 11, colour(PLAIN),
+                  colour(event->colour), event->name, colour(PLAIN));
+    if (client == NULL) {
+        put_member(line, "", data, "server.name");
+        put_member(line, ", cluster ", data, "server.cluster");
+        return;
+    }
+    put_client(line, client);
+    put_member(line, " on ", data, "server.name");
+    put_member(line, ": ", data, "reason");
+}
+
+static void print_event(struct watcher *w, const struct event *event, json_t *data)
+{
+    struct buffer line;
+    bool is_printed;
+
+    if (w->options->common.is_json) {
+        json_object_set_new(data, "event", json_string(event->name));
+        is_printed = output_json(data);
+    } else {
+        buffer_init(&line, SIZE_MAX);
+        put_line(&line, event, data);
+        is_printed = output_wrapped(buffer_bytes(&line), TEXT_COLUMN);
+        buffer_fini(&line);
+    }
+    w->printed++;
+    if (!is_printed || !output_flush()) {
+        output_explain_failure();
+        w->has_failed = true;
+    }
+}
+
+/* --- servers ---------------------------------------------------------------------------------- */
+
+static json_int_t now_ms(void)
+{
+    return (json_int_t)(clock_now_ns() / CLOCK_NS_A_MS);
+}
+
+/* A server reports about itself. */
+static void on_report(struct watcher *w, json_t *data)
+{
+    const char *id = json_string_value(rows_find(data, "server.id"));
+    bool is_new = id != NULL && json_object_get(w->servers, id) == NULL;
+
+    if (id == NULL)
+        return;
+    json_object_set_new(
+        w->servers, id,
+        json_pack("{s:O?, s:I}", "server", json_object_get(data, "server"), "heard_ms", now_ms()));
+    w->server_count = (size_t)json_integer_value(rows_find(data, "statsz.active_servers"));
+    if (is_new && w->knows_servers)
+        print_event(w, &joined, data);
+}
+
+/* A server shuts down or drains. The message is its description. */
+static void on_departure(struct watcher *w, const struct event *event, json_t *server)
+{
+    const char *id = json_string_value(json_object_get(server, "id"));
+    json_t *data = json_pack("{s:O}", "server", server);
+
+    if (id != NULL && json_object_get(w->servers, id) != NULL)
+        print_event(w, event, data);
+    if (event == &left && id != NULL)
+        json_object_del(w->servers, id);
+    json_decref(data);
+}
+
+/* Reports servers that have been silent for too long, while we are connected. */
+static void find_lost_servers(struct watcher *w)
+{
+    const char *id;
+    json_t *known;
+    void *next;
+
+    json_object_foreach_safe(w->servers, next, id, known)
+    {
+        if (connection_is_lost())
+            json_object_set_new(known, "heard_ms", json_integer(now_ms()));
+        if (now_ms() - json_integer_value(json_object_get(known, "heard_ms")) < LOST_MS)
+            continue;
+        print_event(w, &lost, known);
+        json_object_del(w->servers, id);
+    }
+}
+
+/* --- messages --------------------------------------------------------------------------------- */
+
+static void on_client(struct watcher *w, const struct event *event, json_t *data)
+{
+    const char *account = json_string_value(rows_find(data, "client.acc"));
+    const char *reason = json_string_value(json_object_get(data, "reason"));
+
+    if (w->options->account != NULL &&
+        (account == NULL || strcmp(account, w->options->account) != 0))
+        return;
+    if (reason != NULL && strncmp(reason, "Slow Consumer", strlen("Slow Consumer")) == 0)
+        event = &slow;
+    if (reason != NULL && strcmp(reason, "Authentication Failure") == 0 && event == &disconnected)
+        return; /* follows `refused` */
+    print_event(w, event, data);
+}
+
+static bool has_ending(const char *subject, const char *ending)
+{
+    size_t len = strlen(subject);
+
+    return len > strlen(ending) && strcmp(subject + len - strlen(ending), ending) == 0;
+}
+
+static void on_event(struct watcher *w, const char *subject, json_t *data)
+{
+    bool is_of_server = strncmp(subject, "$SYS.SERVER.", strlen("$SYS.SERVER.")) == 0;
+
+    if (is_of_server && has_ending(subject, ".STATSZ"))
+        on_report(w, data);
+    else if (is_of_server && has_ending(subject, ".SHUTDOWN"))
+        on_departure(w, &left, data);
+    else if (is_of_server && has_ending(subject, ".LAMEDUCK"))
+        on_departure(w, &draining, data);
+    else if (is_of_server && has_ending(subject, ".CLIENT.AUTH.ERR"))
+        on_client(w, &refused, data);
+    else if (has_ending(subject, ".DISCONNECT"))
+        on_client(w, &disconnected, data);
+    else if (has_ending(subject, ".CONNECT"))
+        on_client(w, &connected, data);
+}
+
+static void on_message(struct watcher *w, natsMsg *msg)
+{
+    const char *subject = natsMsg_GetSubject(msg);
+    json_t *data;
+
+    if (strncmp(subject, "$SYS.REQ.", strlen("$SYS.REQ.")) == 0)
+        return;
+    data =
+        json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg), JSON_ALLOW_NUL, NULL);
+    if (json_is_object(data))
+        on_event(w, subject, data);
+    json_decref(data);
+}
+
+static enum command_status watch(struct watcher *w, struct connection *c, natsSubscription *sub)
+{
+    json_int_t learned_ms = now_ms() + LEARN_SERVERS_MS;
+    uint32_t wanted = w->options->count;
+
+    while (!interrupt_received() && !w->has_failed && (wanted == 0 || w->printed < wanted)) {
+        natsMsg *msg = NULL;
+        natsStatus s = natsSubscription_NextMsg(&msg, sub, INTERRUPT_POLL_MS);
+
+        if (s == NATS_OK)
+            on_message(w, msg);
+        natsMsg_Destroy(msg);
+        if (s != NATS_OK && s != NATS_TIMEOUT && s != NATS_SLOW_CONSUMER)
+            return connection_failed(c, s, "continue listening");
+        if (!w->knows_servers &&
+            (now_ms() >= learned_ms ||
+             (w->server_count > 0 && json_object_size(w->servers) >= w->server_count))) {
+            w->knows_servers = true;
+            report_notice("watching %zu server%s", json_object_size(w->servers),
+                          REPORT_PLURAL(json_object_size(w->servers)));
+        }
+        if (output_is_closed())
+            return COMMAND_FAILED;
+        find_lost_servers(w);
+    }
+    if (w->has_failed)
+        return COMMAND_FAILED;
+    return wanted > w->printed ? interrupt_status() : COMMAND_DONE;
+}
+
+/* Subscribes, and makes all servers report at once. */
+static enum command_status start(struct connection *c, natsSubscription **sub)
+{
+    natsMsg *reply = NULL;
+    natsStatus s = natsConnection_RequestString(&reply, c->nats, PING_SUBJECT, "", PING_TIMEOUT_MS);
+
+    natsMsg_Destroy(reply);
+    if (s == NATS_NO_RESPONDERS || s == NATS_TIMEOUT) {
+        report_error("only users of the system account see events; log in with --user or --creds, "
+                     "or use 'natter watch' to see nodes and subjects");
+        return COMMAND_FAILED;
+    }
+    if (s == NATS_OK)
+        s = natsConnection_SubscribeSync(sub, c->nats, "$SYS.>");
+    if (s == NATS_OK)
+        s = natsSubscription_SetPendingLimits(*sub, -1, -1);
+    if (s == NATS_OK)
+        s = natsConnection_PublishString(c->nats, PING_SUBJECT, "");
+    return s == NATS_OK ? connection_confirm(c, PING_TIMEOUT_MS)
+                        : connection_failed(c, s, "subscribe");
+}
+
+static enum command_status run_events(const void *options)
+{
+    const struct events_options *o = options;
+    struct watcher watcher = {.options = o, .servers = json_object()};
+    struct connection connection;
+    natsSubscription *sub = NULL;
+    enum command_status status;
+
+    if (!output_open(&o->common))
+        return COMMAND_USAGE;
+    status =
+        connection_open(&connection, &o->common,
+                        &(struct connection_purpose){"natter events", CONNECTION_TO_LISTEN, 0, 0});
+    if (status != COMMAND_DONE)
+        return status;
+    status = start(&connection, &sub);
+    if (status == COMMAND_DONE) {
+        interrupt_catch();
+        status = watch(&watcher, &connection, sub);
+    }
+    connection_unsubscribe(&connection, sub);
+    connection_close(&connection);
+    json_decref(watcher.servers);
+    return status;
+}
+
+#define FIELD(name) offsetof(struct events_options, name)
+
+static const struct args_option own_options[] = {
+    {'a', "account", "NAME", ARGS_TEXT, 0, FIELD(account), "only clients of this account"},
+    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "exit after N events"},
+    {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(common.is_wide), "show whole names, and addresses"},
+    {'j', "json", NULL, ARGS_FLAG, 0, FIELD(common.is_json),
+     "print each event as one line of JSON, as the server\nsends it, with the member \"event\""},
+};
+static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+
+const struct command command_events = {
+    .name = "events",
+    .alias = "event",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "print connects, slow clients and lost servers live",
+    .details = "Needs a user of the system account. Runs until Ctrl-C or --count. Events:\n"
+               "\n"
+               "  client.connected, client.disconnected\n"
+               "  client.slow      closed, because it did not read fast enough\n"
+               "  client.refused   wrong password or token\n"
+               "  server.joined, server.draining, server.left\n"
+               "  server.lost      silent for 35 seconds\n",
+    .examples = "  natter events --user admin\n"
+                "  natter events --account SHOP\n"
+                "  natter events --json | jq -r 'select(.event == \"client.slow\").client.name'\n",
+    .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
+    .operands = (const struct args_operand[]){{.name = NULL}},
+    .defaults = &(const struct events_options){.count = 0},
+    .options_bytes = sizeof(struct events_options),
+    .run = run_events,
+};

@@ -1,0 +1,249 @@
+/* natter server list, info, ping: the servers of a cluster. */
+#include "cli/base/report.h"
+#include "cli/print/output.h"
+#include "cli/print/rows.h"
+#include "cli/print/table.h"
+#include "cli/query/server_source.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+struct list_options {
+    struct server_options server;
+    const char *sort;
+    bool is_reversed;
+};
+static_assert(offsetof(struct list_options, server.common) == 0, "common comes first");
+
+static const struct server_question varz = {.page = "VARZ"};
+
+/* Opens the source, asks for the pages of all servers, and closes it. */
+static enum command_status ask_all(const struct server_options *options, json_t **answers)
+{
+    struct server_source source;
+    enum command_status status;
+
+    if (!output_open(&options->common))
+        return COMMAND_USAGE;
+    status = server_source_open(&source, options);
+    if (status != COMMAND_DONE)
+        return status;
+    status = server_source_ask(&source, &varz, answers);
+    server_source_close(&source);
+    return status;
+}
+
+static enum command_status print_rows(const struct server_options *o, json_t *rows,
+                                      const struct table_column *columns, size_t column_count)
+{
+    bool is_printed =
+        o->common.is_json ? output_document(rows) : table_print(columns, column_count, rows);
+
+    return is_printed ? COMMAND_DONE : COMMAND_FAILED;
+}
+
+/* --- server list ------------------------------------------------------------------------------ */
+
+static const struct table_column list_columns[] = {
+    {"NAME", "server.name", TABLE_ID, 0},
+    {"CLUSTER", "server.cluster", TABLE_LONG, 2},
+    {"UP", "data.start", TABLE_AGE, 0},
+    {"CLIENTS", "data.connections", TABLE_NUMBER, 0},
+    {"SUBS", "data.subscriptions", TABLE_NUMBER, 0},
+    {"ROUTES", "data.routes", TABLE_NUMBER, 0},
+    {"CPU", "data.cpu", TABLE_PERCENT, 0},
+    {"MEMORY", "data.mem", TABLE_BYTES, 0},
+    {"SLOW", "data.slow_consumers", TABLE_ALARM, 0},
+    {"RTT", "rtt_ms", TABLE_MS, 3},
+    {"VERSION", "data.version", TABLE_TEXT, 5},
+    {"ADDRESS", "data.connect_urls", TABLE_FIRST, 4},
+    {"ID", "server.id", TABLE_ID, 1},
+};
+
+static const struct rows_key list_keys[] = {
+    {"name", "server.name"},
+    {"cluster", "server.cluster"},
+    {"conns", "data.connections"},
+    {"subs", "data.subscriptions"},
+    {"routes", "data.routes"},
+    {"mem", "data.mem"},
+    {"cpu", "data.cpu"},
+    {"slow", "data.slow_consumers"},
+    {"uptime", "data.start"},
+    {"rtt", "rtt_ms"},
+    {NULL, NULL},
+};
+
+static enum command_status run_list(const void *options)
+{
+    const struct list_options *o = options;
+    const struct rows_key *key = rows_find_key(list_keys, o->sort);
+    enum command_status status;
+    json_t *answers;
+
+    if (key == NULL)
+        return COMMAND_USAGE;
+    status = ask_all(&o->server, &answers);
+    if (status != COMMAND_DONE)
+        return status;
+    rows_sort(answers, key, o->is_reversed, 0);
+    status =
+        print_rows(&o->server, answers, list_columns, sizeof list_columns / sizeof list_columns[0]);
+    json_decref(answers);
+    return status;
+}
+
+static const struct args_option list_rows[] = {
+    {0, "sort", "KEY", ARGS_TEXT, 0, offsetof(struct list_options, sort),
+     "name (default), cluster, conns, subs, routes, mem,\ncpu, slow, uptime or rtt"},
+    {'R', "reverse", NULL, ARGS_FLAG, 0, offsetof(struct list_options, is_reversed),
+     "reverse the order"},
+};
+static const struct args_group list_group = {"Order", list_rows, 2};
+
+const struct command command_server_list = {
+    .name = "server list",
+    .alias = "ls",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "list the servers with their load",
+    .details = "A user of the system account sees the whole cluster, any other user only the\n"
+               "server that it is connected to, through its monitoring port. SLOW counts clients\n"
+               "and routes that were closed because they did not read fast enough.\n",
+    .examples = "  natter server list --user admin\n"
+                "  natter server list --sort cpu\n"
+                "  natter server list --http 10.0.0.1,10.0.0.2:8222\n"
+                "  natter server list --json | jq -r '.[].server.name'\n",
+    .groups = (const struct args_group *const[]){&list_group, &server_filter_group,
+                                                 &server_source_group, &command_common_group, NULL},
+    .operands = (const struct args_operand[]){{.name = NULL}},
+    .defaults =
+        &(const struct list_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .sort = "name"},
+    .options_bytes = sizeof(struct list_options),
+    .run = run_list,
+};
+
+/* --- server info ------------------------------------------------------------------------------ */
+
+static const struct table_column info_columns[] = {
+    {"name", "server.name", TABLE_TEXT, 0},
+    {"id", "server.id", TABLE_TEXT, 0},
+    {"cluster", "server.cluster", TABLE_TEXT, 0},
+    {"version", "data.version", TABLE_TEXT, 0},
+    {"up", "data.start", TABLE_AGE, 0},
+    {"configuration loaded", "data.config_load_time", TABLE_AGE, 0},
+    {"client urls", "data.connect_urls", TABLE_LIST, 0},
+    {"port", "data.port", TABLE_NUMBER, 0},
+    {"requires a login", "data.auth_required", TABLE_FLAG, 0},
+    {"requires TLS", "data.tls_required", TABLE_FLAG, 0},
+    {"certificate valid for", "data.tls_cert_not_after", TABLE_LEFT, 0},
+    {"clients", "data.connections", TABLE_NUMBER, 0},
+    {"clients at most", "data.max_connections", TABLE_NUMBER, 0},
+    {"subscriptions", "data.subscriptions", TABLE_NUMBER, 0},
+    {"routes", "data.routes", TABLE_NUMBER, 0},
+    {"largest payload", "data.max_payload", TABLE_BYTES, 0},
+    {"pending at most", "data.max_pending", TABLE_BYTES, 0},
+    {"slow consumers", "data.slow_consumers", TABLE_ALARM, 0},
+    {"cpu", "data.cpu", TABLE_PERCENT, 0},
+    {"memory", "data.mem", TABLE_BYTES, 0},
+    {"messages in", "data.in_msgs", TABLE_NUMBER, 0},
+    {"messages out", "data.out_msgs", TABLE_NUMBER, 0},
+    {"bytes in", "data.in_bytes", TABLE_BYTES, 0},
+    {"bytes out", "data.out_bytes", TABLE_BYTES, 0},
+};
+
+static enum command_status run_info(const void *options)
+{
+    const struct server_options *o = options;
+    struct server_source source;
+    enum command_status status;
+    const json_t *answer;
+    json_t *answers;
+    bool is_printed;
+
+    if (!output_open(&o->common))
+        return COMMAND_USAGE;
+    status = server_source_open(&source, o);
+    if (status != COMMAND_DONE)
+        return status;
+    status = server_source_ask_one(&source, &answers);
+    server_source_close(&source);
+    if (status != COMMAND_DONE)
+        return status;
+    answer = json_array_get(answers, 0);
+    is_printed =
+        o->common.is_json
+            ? output_document(answer)
+            : table_print_one(info_columns, sizeof info_columns / sizeof info_columns[0], answer);
+    json_decref(answers);
+    return is_printed ? COMMAND_DONE : COMMAND_FAILED;
+}
+
+const struct command command_server_info = {
+    .name = "server info",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "show one server in detail",
+    .details = "--json prints everything that the server reports about itself.\n",
+    .examples = "  natter server info\n"
+                "  natter server info n2 --user admin\n"
+                "  natter server info --http 10.0.0.1 --json | jq .data.connect_urls\n",
+    .groups = (const struct args_group *const[]){&server_source_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){{"SERVER", false, offsetof(struct server_options, host),
+                                       "a name or id; without it, the connected server"},
+                                      {.name = NULL}},
+    .defaults = &(const struct server_options){.timeout_ms = SERVER_SOURCE_TIMEOUT_MS},
+    .options_bytes = sizeof(struct server_options),
+    .run = run_info,
+};
+
+/* --- server ping ------------------------------------------------------------------------------ */
+
+static const struct table_column ping_columns[] = {
+    {"NAME", "server.name", TABLE_ID, 0},
+    {"CLUSTER", "server.cluster", TABLE_LONG, 1},
+    {"RTT", "rtt_ms", TABLE_MS, 0},
+    {"ID", "server.id", TABLE_ID, 0},
+};
+
+static void print_summary(const json_t *answers)
+{
+    size_t count = json_array_size(answers);
+    double sum = 0;
+
+    for (size_t i = 0; i < count; i++)
+        sum += json_number_value(json_object_get(json_array_get(answers, i), "rtt_ms"));
+    report_notice("%zu server%s, %.2f ms on average", count, REPORT_PLURAL(count),
+                  sum / (double)count);
+}
+
+static enum command_status run_ping(const void *options)
+{
+    static const struct rows_key by_rtt = {"rtt", "rtt_ms"};
+    const struct server_options *o = options;
+    json_t *answers;
+    enum command_status status = ask_all(o, &answers);
+
+    if (status != COMMAND_DONE)
+        return status;
+    rows_sort(answers, &by_rtt, true, 0); /* the nearest one first */
+    status = print_rows(o, answers, ping_columns, sizeof ping_columns / sizeof ping_columns[0]);
+    if (status == COMMAND_DONE && !o->common.is_json)
+        print_summary(answers);
+    json_decref(answers);
+    return status;
+}
+
+const struct command command_server_ping = {
+    .name = "server ping",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "measure how long each server takes to answer",
+    .details = "The times include the way through the server that you are connected to.\n",
+    .examples = "  natter server ping --user admin\n"
+                "  natter server ping --cluster shop\n",
+    .groups = (const struct args_group *const[]){&server_filter_group, &server_source_group,
+                                                 &command_common_group, NULL},
+    .operands = (const struct args_operand[]){{.name = NULL}},
+    .defaults = &(const struct server_options){.timeout_ms = SERVER_SOURCE_TIMEOUT_MS},
+    .options_bytes = sizeof(struct server_options),
+    .run = run_ping,
+};

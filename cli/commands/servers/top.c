@@ -1,0 +1,634 @@
+/* natter top: a live table of servers, clients or subjects. */
+#include "cli/base/quantity.h"
+#include "cli/base/report.h"
+#include "cli/commands/servers/top_rows.h"
+#include "cli/commands/servers/traffic.h"
+#include "cli/print/output.h"
+#include "cli/print/rows.h"
+#include "cli/print/screen.h"
+#include "cli/print/table.h"
+#include "cli/query/pages.h"
+#include "cli/query/server_source.h"
+#include "lib/base/clock.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#define CLIENTS_MAX 1024 /* of each server */
+#define TRAFFIC_ROWS 100 /* unless --limit asks for more */
+#define TITLE_LINES 4    /* besides the rows: summary, empty line, headings, keys */
+
+/* Within this time a lookup daemon receives two reports of each node. */
+#define REPORTS_NS (12 * CLOCK_NS_A_SECOND)
+
+struct top_options {
+    struct server_options server;
+    const char *name;    /* of the only server; NULL: all */
+    const char *sort;    /* NULL: choose */
+    const char *account; /* for the tables of traffic.h; NULL: all */
+    int64_t delay_ms;
+    uint32_t limit; /* rows; 0: as many as fit */
+    bool is_reversed;
+    bool shows_clients;
+    bool shows_servers;
+    bool shows_subjects;
+    bool shows_publishers;
+    bool shows_no_subscribers;
+};
+static_assert(offsetof(struct top_options, server.common) == 0, "common comes first");
+
+/* --- the tables ------------------------------------------------------------------------------- */
+
+static const struct table_column server_columns[] = {
+    {"SERVER", "name", TABLE_ID, 0},
+    {"CLUSTER", "cluster", TABLE_LONG, 6},
+    {"CPU", "cpu", TABLE_PERCENT, 0},
+    {"MEM", "mem", TABLE_BYTES, 3},
+    {"CLIENTS", "clients", TABLE_COUNT, 0},
+    {"SUBS", "subs", TABLE_COUNT, 2},
+    {"SLOW", "slow", TABLE_ALARM, 0},
+    {"IN/S", "in_msgs_rate", TABLE_COUNT, 0},
+    {"OUT/S", "out_msgs_rate", TABLE_COUNT, 0},
+    {"IN B/S", "in_bytes_rate", TABLE_BYTES, 1},
+    {"OUT B/S", "out_bytes_rate", TABLE_BYTES, 1},
+    {"UP", "start", TABLE_AGE, 4},
+    {"VERSION", "version", TABLE_TEXT, 7},
+};
+
+static const struct rows_key server_keys[] = {
+    {"out-msgs", "out_msgs_rate"},
+    {"in-msgs", "in_msgs_rate"},
+    {"out-bytes", "out_bytes_rate"},
+    {"in-bytes", "in_bytes_rate"},
+    {"cpu", "cpu"},
+    {"mem", "mem"},
+    {"clients", "clients"},
+    {"subs", "subs"},
+    {"slow", "slow"},
+    {"name", "name"},
+    {NULL, NULL},
+};
+
+static const struct table_column client_columns[] = {
+    {"CID", "cid", TABLE_NUMBER, 0},
+    {"NAME", "name", TABLE_LONG, 0},
+    {"SERVER", "server", TABLE_ID, 5},
+    {"ACCOUNT", "account", TABLE_LONG, 6},
+    {"USER", "user", TABLE_LONG, 7},
+    {"ADDRESS", "address", TABLE_TEXT, 8},
+    {"SUBS", "subs", TABLE_COUNT, 2},
+    {"PENDING", "pending", TABLE_BYTES, 0},
+    {"IN/S", "in_msgs_rate", TABLE_COUNT, 0},
+    {"OUT/S", "out_msgs_rate", TABLE_COUNT, 0},
+    {"IN B/S", "in_bytes_rate", TABLE_BYTES, 3},
+    {"OUT B/S", "out_bytes_rate", TABLE_BYTES, 3},
+    {"UP", "start", TABLE_AGE, 4},
+    {"WAITING", "waiting_bytes", TABLE_BYTES, TABLE_IF_ANY + 2},
+    {"DROPPED", "dropped_msgs", TABLE_COUNT, TABLE_IF_ANY + 1},
+    {"SLOW RULE", "slow_rule", TABLE_LONG, TABLE_IF_ANY},
+};
+
+static const struct rows_key client_keys[] = {
+    {"out-msgs", "out_msgs_rate"},
+    {"in-msgs", "in_msgs_rate"},
+    {"out-bytes", "out_bytes_rate"},
+    {"in-bytes", "in_bytes_rate"},
+    {"pending", "pending"},
+    {"subs", "subs"},
+    {"uptime", "start"},
+    {"cid", "cid"},
+    {"name", "name"},
+    {NULL, NULL},
+};
+
+static const struct view {
+    const char *what;
+    const struct table_column *columns;
+    size_t column_count;
+    const struct rows_key *keys;
+    const struct traffic_table *traffic; /* instead of <columns>; or NULL */
+} views[] = {
+    {"server", server_columns, sizeof server_columns / sizeof *server_columns, server_keys, NULL},
+    {"client", client_columns, sizeof client_columns / sizeof *client_columns, client_keys, NULL},
+    {"message", NULL, 0, traffic_keys, &traffic_subjects},
+    {"message", NULL, 0, traffic_keys, &traffic_clients},
+    {"such message", NULL, 0, traffic_keys, &traffic_no_subscribers},
+};
+enum { SERVERS, CLIENTS, SUBJECTS, PUBLISHERS, NO_SUBSCRIBERS };
+#define VIEW_KEYS "sctpn" /* that show them */
+
+/* --- asking ----------------------------------------------------------------------------------- */
+
+struct top {
+    const struct top_options *options;
+    struct server_options server; /* with <name> */
+    struct server_source source;
+    struct daemon daemon; /* with --lookupd */
+    struct daemon_options daemon_options;
+    bool is_open;
+    bool is_live;
+    int view;   /* index in <views> */
+    size_t key; /* index in the view's keys */
+    bool is_reversed;
+    bool is_paused;
+    bool shows_keys; /* until the next key */
+    size_t skipped;  /* rows above the first one on the screen */
+    json_t *rows;    /* NULL: none yet */
+    double seconds;  /* that the rows of a traffic table cover */
+    uint64_t asked_ns;
+};
+
+static bool uses_lookupd(const struct top *t)
+{
+    return t->options->server.common.lookupd != NULL;
+}
+
+static enum command_status open_source(struct top *t)
+{
+    enum command_status status = uses_lookupd(t) ? daemon_open(&t->daemon, &t->daemon_options)
+                                                 : server_source_open(&t->source, &t->server);
+
+    t->is_open = status == COMMAND_DONE;
+    return status;
+}
+
+static void close_source(struct top *t)
+{
+    if (t->is_open && uses_lookupd(t))
+        daemon_close(&t->daemon);
+    else if (t->is_open)
+        server_source_close(&t->source);
+    t->is_open = false;
+}
+
+/* Servers return only CLIENTS_MAX clients, so ask for those that matter most. */
+static const char *server_side_order(const char *key)
+{
+    static const struct {
+        const char *key;
+        const char *order;
+    } orders[] = {
+        {"out-msgs", "msgs_to"},    {"in-msgs", "msgs_from"}, {"out-bytes", "bytes_to"},
+        {"in-bytes", "bytes_from"}, {"pending", "pending"},   {"subs", "subs"},
+    };
+
+    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++) {
+        if (strcmp(orders[i].key, key) == 0)
+            return orders[i].order;
+    }
+    return "cid";
+}
+
+static enum command_status ask_daemon(struct top *t, json_t **rows)
+{
+    const struct daemon_list_options all = {.cluster = t->server.cluster};
+    json_t *document;
+    enum command_status status = pages_fetch(
+        &t->daemon, &(struct pages_request){.path = "/nodes?", .list = "nodes"}, &all, &document);
+
+    if (status != COMMAND_DONE)
+        return status;
+    *rows = top_rows_of_nodes(json_object_get(document, "nodes"));
+    json_decref(document);
+    return status;
+}
+
+static enum command_status ask_servers(struct top *t, json_t **rows)
+{
+    json_t *options =
+        json_pack("{s:b, s:i, s:s}", "auth", 1, "limit", CLIENTS_MAX, "sort",
+                  server_side_order(client_keys[t->view == CLIENTS ? t->key : 0].name));
+    const struct server_question question = {
+        .page = t->view == CLIENTS ? "CONNZ" : "VARZ",
+        .options = t->view == CLIENTS ? options : NULL,
+    };
+    json_t *answers;
+    enum command_status status = server_source_ask(&t->source, &question, &answers);
+
+    json_decref(options);
+    if (status != COMMAND_DONE)
+        return status;
+    *rows = t->view == CLIENTS ? top_rows_of_clients(answers) : top_rows_of_servers(answers);
+    json_decref(answers);
+    return status;
+}
+
+/* Messages without subscribers may be rare, so their table covers the longer time. */
+static enum command_status ask_for_traffic(struct top *t, json_t **rows)
+{
+    uint32_t limit = t->options->limit > TRAFFIC_ROWS ? t->options->limit : TRAFFIC_ROWS;
+    const struct traffic_question question = {
+        .account = t->options->account,
+        .sort = traffic_keys[t->key].name,
+        .limit = limit < TRAFFIC_LIMIT_MAX ? limit : TRAFFIC_LIMIT_MAX,
+        .is_recent = t->view != NO_SUBSCRIBERS,
+        .is_hurried = t->is_live};
+    json_t *sum;
+    enum command_status status = uses_lookupd(t) ? traffic_ask_daemon(&t->daemon, &question, &sum)
+                                                 : traffic_ask_servers(&t->source, &question, &sum);
+
+    if (status != COMMAND_DONE)
+        return status;
+    *rows = json_incref(traffic_rows(sum, views[t->view].traffic));
+    t->seconds = json_number_value(json_object_get(sum, "seconds"));
+    json_decref(sum);
+    return status;
+}
+
+/* Replaces the rows. After a failure the old ones stay, and the next call connects again. */
+static enum command_status ask(struct top *t)
+{
+    uint64_t now_ns = clock_now_ns();
+    json_t *rows = NULL;
+    enum command_status status = t->is_open ? COMMAND_DONE : open_source(t);
+
+    if (status == COMMAND_DONE && views[t->view].traffic != NULL)
+        status = ask_for_traffic(t, &rows);
+    else if (status == COMMAND_DONE)
+        status = uses_lookupd(t) ? ask_daemon(t, &rows) : ask_servers(t, &rows);
+    if (status != COMMAND_DONE) {
+        close_source(t);
+        return status;
+    }
+    top_rows_add_rates(rows, t->rows, now_ns - t->asked_ns);
+    json_decref(t->rows);
+    t->rows = rows;
+    t->asked_ns = now_ns;
+    return COMMAND_DONE;
+}
+
+/* --- printing --------------------------------------------------------------------------------- */
+
+static void print_summary(const struct top *t)
+{
+    const struct view *view = &views[t->view];
+    size_t count = json_array_size(t->rows);
+    size_t client_count = (size_t)top_rows_sum(t->rows, "clients");
+    char rates[128];
+    char time_text[16];
+    time_t now = time(NULL);
+    struct tm local;
+
+    top_rows_write_rates(t->rows, t->view == SERVERS, rates, sizeof rates);
+    strftime(time_text, sizeof time_text, "%H:%M:%S", localtime_r(&now, &local));
+    if (view->traffic != NULL) {
+        printf("%s  %s in the last %.0f s\n\n", time_text, view->traffic->title, t->seconds);
+        return;
+    }
+    printf("%s  %zu %s%s", time_text, count, view->what, REPORT_PLURAL(count));
+    if (t->view == SERVERS)
+        printf(", %zu client%s", client_count, REPORT_PLURAL(client_count));
+    if (top_rows_count_rates(t->rows) > 0)
+        printf("  %s", rates);
+    /* The sum above counts a message once, but each server that it passes has it in its row. */
+    printf("\n%s\n", t->view == SERVERS && count > 1
+                         ? "IN and OUT below include traffic between servers"
+                         : "");
+}
+
+/* Returns the rows that are shown, in their order. */
+static json_t *choose_rows(const struct top *t, size_t limit)
+{
+    json_t *rows = json_copy(t->rows);
+    json_t *shown = json_array();
+
+    rows_sort(rows, &views[t->view].keys[t->key], t->is_reversed, 0);
+    for (size_t i = t->skipped; i < json_array_size(rows) && i - t->skipped < limit; i++)
+        json_array_append(shown, json_array_get(rows, i));
+    json_decref(rows);
+    return shown;
+}
+
+static bool print_rows(const struct view *view, const json_t *rows)
+{
+    return view->traffic != NULL
+               ? table_print(view->traffic->columns, view->traffic->column_count, rows)
+               : table_print(view->columns, view->column_count, rows);
+}
+
+static bool print_table(const struct top *t, size_t limit)
+{
+    json_t *rows = choose_rows(t, limit);
+    bool is_printed = print_rows(&views[t->view], rows);
+
+    json_decref(rows);
+    return is_printed;
+}
+
+/* The last line: an error, or the order and the keys. A line break or a character too many would scroll
+ * the screen. */
+static void print_last_line(const struct top *t, const char *error)
+{
+    bool is_error = *error != '\0';
+    const char *colour = !output_is_coloured() ? "" : is_error ? "\033[31m" : "\033[2m";
+    char text[REPORT_LINE_MAX];
+
+    snprintf(text, sizeof text, "%sby %s%s | q quit, ? keys, s servers, %st subjects, n no subs",
+             t->is_paused ? "PAUSED, " : "", views[t->view].keys[t->key].name,
+             t->is_reversed ? " reversed" : "", uses_lookupd(t) ? "" : "c clients, ");
+    if (t->shows_keys)
+        snprintf(text, sizeof text,
+                 "q quit, <> order, r reverse, up/down scroll, space pause, p publishers");
+    if (is_error)
+        snprintf(text, sizeof text, "%s", error);
+    printf("\033[%u;1H%s%.*s%s", screen_size().ws_row, colour, screen_size().ws_col - 1, text,
+           *colour != '\0' ? "\033[0m" : "");
+}
+
+static bool draw(struct top *t)
+{
+    unsigned height = screen_size().ws_row;
+    size_t limit = height > TITLE_LINES ? height - TITLE_LINES : 1;
+    size_t count = json_array_size(t->rows);
+    const char *error = screen_take_report();
+
+    if (t->options->limit > 0 && t->options->limit < limit)
+        limit = t->options->limit;
+    if (t->skipped + limit > count)
+        t->skipped = count > limit ? count - limit : 0;
+    screen_begin();
+    print_summary(t);
+    if (count == 0)
+        printf("no %ss\n", views[t->view].what);
+    else if (!print_table(t, limit))
+        return false;
+    print_last_line(t, error);
+    return output_flush();
+}
+
+/* --- keys ------------------------------------------------------------------------------------- */
+
+static void change_view(struct top *t, int view)
+{
+    if (t->view == view || (uses_lookupd(t) && view == CLIENTS))
+        return;
+    t->view = view;
+    t->key = 0;
+    t->skipped = 0;
+    json_decref(t->rows);
+    t->rows = NULL;
+    t->asked_ns = 0;
+}
+
+static size_t count_keys(const struct top *t)
+{
+    size_t count = 0;
+
+    while (views[t->view].keys[count].name != NULL)
+        count++;
+    return count;
+}
+
+/* Returns false to quit. */
+static bool handle_key(struct top *t, int key)
+{
+    if (key != SCREEN_NOTHING && key != SCREEN_RESIZED)
+        t->shows_keys = key == '?' && !t->shows_keys;
+    switch (key) {
+    case 'q':
+    case 4: /* Ctrl-D */
+    case SCREEN_END:
+        return false;
+    case SCREEN_RIGHT:
+    case '>':
+        t->key = (t->key + 1) % count_keys(t);
+        return true;
+    case SCREEN_LEFT:
+    case '<':
+        t->key = (t->key + count_keys(t) - 1) % count_keys(t);
+        return true;
+    case SCREEN_DOWN:
+        t->skipped++;
+        return true;
+    case SCREEN_UP:
+        t->skipped -= t->skipped > 0;
+        return true;
+    case 'r':
+        t->is_reversed = !t->is_reversed;
+        return true;
+    case ' ':
+        t->is_paused = !t->is_paused;
+        return true;
+    default:
+        for (size_t i = 0; i < sizeof views / sizeof *views; i++) {
+            if (key == VIEW_KEYS[i])
+                change_view(t, (int)i);
+        }
+        return true;
+    }
+}
+
+/* --- running ---------------------------------------------------------------------------------- */
+
+static int first_view(const struct top_options *o)
+{
+    if (o->shows_no_subscribers)
+        return NO_SUBSCRIBERS;
+    if (o->shows_publishers)
+        return PUBLISHERS;
+    return o->shows_subjects ? SUBJECTS : SERVERS;
+}
+
+/* For a single server, the default is its clients. */
+static void choose_view(struct top *t)
+{
+    const struct top_options *o = t->options;
+
+    if (!uses_lookupd(t) &&
+        (o->shows_clients || (!o->shows_servers && json_array_size(t->rows) == 1)))
+        change_view(t, CLIENTS);
+}
+
+/* Returns false if --sort is wrong, after reporting the error. */
+static bool choose_key(struct top *t)
+{
+    const struct rows_key *keys = views[t->view].keys;
+    const struct rows_key *key =
+        t->options->sort != NULL ? rows_find_key(keys, t->options->sort) : keys;
+
+    if (key != NULL)
+        t->key = (size_t)(key - keys);
+    return key != NULL;
+}
+
+/* Connects, and chooses what to show. */
+static enum command_status begin(struct top *t, const struct top_options *options)
+{
+    enum command_status status;
+
+    *t = (struct top){
+        .options = options, .server = options->server, .is_reversed = options->is_reversed};
+    if (options->name != NULL)
+        t->server.host = options->name;
+    t->daemon_options = (struct daemon_options){.common = options->server.common,
+                                                .timeout_ms = options->server.timeout_ms};
+    t->view = first_view(options);
+    if (t->view != SERVERS)
+        return choose_key(t) ? ask(t) : COMMAND_USAGE;
+    status = ask(t);
+    if (status != COMMAND_DONE)
+        return status;
+    choose_view(t);
+    return choose_key(t) ? COMMAND_DONE : COMMAND_USAGE;
+}
+
+static void end(struct top *t)
+{
+    close_source(t);
+    json_decref(t->rows);
+}
+
+static uint64_t next_ask_ns(const struct top *t)
+{
+    return t->asked_ns + (uint64_t)t->options->delay_ms * CLOCK_NS_A_MS;
+}
+
+/* Runs in a process of its own; see screen.h. */
+static enum command_status run_live(const void *options)
+{
+    struct top t;
+    enum command_status status;
+    uint64_t retry_ns = 0;
+    bool is_running;
+
+    screen_begin();
+    fputs("Asking the servers...", stdout);
+    output_flush();
+    status = begin(&t, options);
+    is_running = status == COMMAND_DONE;
+    t.is_live = true;
+
+    while (is_running) {
+        uint64_t now_ns = clock_now_ns();
+        int view = t.view;
+        uint64_t due_ns;
+        int key;
+
+        if (!t.is_paused && now_ns >= next_ask_ns(&t) && now_ns >= retry_ns &&
+            ask(&t) != COMMAND_DONE)
+            retry_ns = clock_now_ns() + CLOCK_NS_A_SECOND;
+        if (!draw(&t))
+            break;
+        due_ns = next_ask_ns(&t) > retry_ns ? next_ask_ns(&t) : retry_ns;
+        now_ns = clock_now_ns();
+        key = screen_read_key(t.is_paused       ? 60000
+                              : due_ns > now_ns ? (int64_t)((due_ns - now_ns) / CLOCK_NS_A_MS) + 1
+                                                : 1);
+        is_running = handle_key(&t, key);
+        if (t.view != view)
+            t.is_paused = false;
+    }
+    end(&t);
+    return status;
+}
+
+/* Without a terminal: prints one table. Rates need two answers, and nodes report to a lookup daemon only every five
+ * seconds. */
+static enum command_status run_once(const struct top_options *o)
+{
+    uint64_t deadline_ns = clock_now_ns() + REPORTS_NS;
+    struct top t;
+    enum command_status status = begin(&t, o);
+
+    if (status == COMMAND_DONE && t.rows == NULL)
+        status = ask(&t);
+    if (status == COMMAND_DONE && views[t.view].traffic == NULL) {
+        do {
+            nats_Sleep(o->delay_ms);
+            status = ask(&t);
+        } while (status == COMMAND_DONE && uses_lookupd(&t) &&
+                 top_rows_count_rates(t.rows) < json_array_size(t.rows) &&
+                 clock_now_ns() < deadline_ns);
+    }
+    if (status == COMMAND_DONE) {
+        json_t *rows = choose_rows(&t, o->limit > 0 ? o->limit : SIZE_MAX);
+        bool is_printed =
+            o->server.common.is_json ? output_document(rows) : print_rows(&views[t.view], rows);
+
+        if (!o->server.common.is_json && json_array_size(rows) == 0 && t.view == NO_SUBSCRIBERS)
+            report_notice("no messages without subscribers in the last %.0f s", t.seconds);
+        json_decref(rows);
+        status = is_printed ? COMMAND_DONE : COMMAND_FAILED;
+    }
+    end(&t);
+    return status;
+}
+
+static enum command_status run_top(const void *options)
+{
+    const struct top_options *o = options;
+
+    if (!output_open(&o->server.common))
+        return COMMAND_USAGE;
+    if (o->server.common.lookupd != NULL && (o->shows_clients || o->name != NULL)) {
+        report_error("a lookup daemon knows no clients; use --server or --http for them");
+        return COMMAND_USAGE;
+    }
+    if (!o->server.common.is_json && screen_is_possible())
+        return screen_run(run_live, o);
+    return run_once(o);
+}
+
+#define FIELD(field) offsetof(struct top_options, field)
+
+static const struct args_option own_rows[] = {
+    {0, "clients", NULL, ARGS_FLAG, 0, FIELD(shows_clients),
+     "show clients; the default for a single server"},
+    {0, "servers", NULL, ARGS_FLAG, 0, FIELD(shows_servers), "show servers"},
+    {0, "subjects", NULL, ARGS_FLAG, 0, FIELD(shows_subjects), "show the busiest subjects"},
+    {0, "publishers", NULL, ARGS_FLAG, 0, FIELD(shows_publishers),
+     "show who publishes most, also if it has left"},
+    {0, "no-subscribers", NULL, ARGS_FLAG, 0, FIELD(shows_no_subscribers),
+     "show messages without subscribers"},
+    {0, "account", "NAME", ARGS_TEXT, 0, FIELD(account), "only this account in these three tables"},
+    {0, "sort", "KEY", ARGS_TEXT, 0, FIELD(sort),
+     "out-msgs (default), in-msgs, out-bytes, in-bytes,\nsubs, name; servers also cpu, mem, "
+     "clients, "
+     "slow;\nclients also pending, uptime, cid;\nthe other tables only msgs (default), bytes"},
+    {'R', "reverse", NULL, ARGS_FLAG, 0, FIELD(is_reversed), "reverse the order"},
+    {'n', "limit", "N", ARGS_NUMBER, 1, FIELD(limit), "show at most N rows"},
+    {'d', "delay", "DURATION", ARGS_DURATION, 0, FIELD(delay_ms), "time between two answers"},
+    {'l', "lookupd", "URL", ARGS_URL, 0, FIELD(server.common.lookupd),
+     "ask a lookup daemon instead"},
+};
+static const struct args_group own_group = {"Options", own_rows,
+                                            sizeof own_rows / sizeof *own_rows};
+
+const struct command command_top = {
+    .name = "top",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "show busy servers, clients and subjects live",
+    .details = "A user of the system account sees the whole cluster, any other user only the\n"
+               "server that it is connected to, through its monitoring port. Lookup daemons\n"
+               "learn new numbers every five seconds.\n"
+               "\n"
+               "Keys: left and right change the order, r reverses it, up and down scroll,\n"
+               "space pauses, q quits. s shows servers, c clients, t subjects, p publishers,\n"
+               "n messages without subscribers.\n"
+               "\n"
+               "IN and OUT of a server include its routes and leaf nodes. The sum in the first\n"
+               "line counts only what clients send and receive.\n"
+               "\n"
+               "SLOW RULE is a client's rule of slow_subscribers, if it has one. WAITING data\n"
+               "can still be replaced or dropped by it; DROPPED counts such messages.\n"
+               "\n"
+               "If the output is no terminal, it prints one table.\n",
+    .examples = "  natter top\n"
+                "  natter top east-1 --sort pending\n"
+                "  natter top --subjects --account SHOP --sort bytes\n"
+                "  natter top --http 127.0.0.1:8222 --delay 5s\n"
+                "  natter top --lookupd 127.0.0.1\n"
+                "  natter top --servers --json | jq '.[].cpu'\n",
+    .groups = (const struct args_group *const[]){&own_group, &server_source_group,
+                                                 &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){
+            {"SERVER", false, FIELD(name), "only this server: its name or id"}, {.name = NULL}},
+    .defaults = &(const struct top_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS,
+                                            .delay_ms = 1000},
+    .options_bytes = sizeof(struct top_options),
+    .run = run_top,
+};

@@ -1,0 +1,256 @@
+#include "cli/commands/servers/top_rows.h"
+
+#include "cli/base/quantity.h"
+#include "cli/print/rows.h"
+#include "lib/base/clock.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static const char *const counters[] = {"in_msgs",   "out_msgs",       "in_bytes",
+                                       "out_bytes", "in_client_msgs", "out_client_msgs"};
+#define COUNTER_COUNT (sizeof counters / sizeof counters[0])
+
+/* A member of a row, and its path in the answer. */
+struct source {
+    const char *member;
+    const char *path;
+};
+
+static void copy_members(json_t *row, const json_t *from, const struct source *sources,
+                         size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const json_t *value = rows_find(from, sources[i].path);
+
+        if (value != NULL)
+            json_object_set_new(row, sources[i].member, json_copy((json_t *)value));
+    }
+}
+
+#define COPY(row, from, sources)                                                                   \
+    copy_members(row, from, sources, sizeof(sources) / sizeof *(sources))
+
+json_t *top_rows_of_servers(const json_t *answers)
+{
+    static const struct source sources[] = {
+        {"key", "server.id"},
+        {"name", "server.name"},
+        {"cluster", "server.cluster"},
+        {"version", "server.ver"},
+        {"start", "data.start"},
+        {"cpu", "data.cpu"},
+        {"mem", "data.mem"},
+        {"clients", "data.connections"},
+        {"subs", "data.subscriptions"},
+        {"slow", "data.slow_consumers"},
+        {"in_msgs", "data.in_msgs"},
+        {"out_msgs", "data.out_msgs"},
+        {"in_client_msgs", "data.in_client_msgs"},
+        {"out_client_msgs", "data.out_client_msgs"},
+        {"in_bytes", "data.in_bytes"},
+        {"out_bytes", "data.out_bytes"},
+    };
+    json_t *rows = json_array();
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        json_t *row = json_object();
+
+        COPY(row, json_array_get(answers, i), sources);
+        json_array_append_new(rows, row);
+    }
+    return rows;
+}
+
+json_t *top_rows_of_nodes(const json_t *nodes)
+{
+    static const struct source sources[] = {
+        {"key", "id"},
+        {"name", "name"},
+        {"cluster", "cluster"},
+        {"version", "version"},
+        {"start", "load.started"},
+        {"cpu", "load.cpu"},
+        {"mem", "load.mem"},
+        {"clients", "load.connections"},
+        {"subs", "load.subscriptions"},
+        {"slow", "load.slow_consumers"},
+        {"in_msgs", "load.in_msgs"},
+        {"out_msgs", "load.out_msgs"},
+        {"in_client_msgs", "load.in_client_msgs"},
+        {"out_client_msgs", "load.out_client_msgs"},
+        {"in_bytes", "load.in_bytes"},
+        {"out_bytes", "load.out_bytes"},
+        {"at", "load.at"},
+    };
+    json_t *rows = json_array();
+
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        json_t *row = json_object();
+
+        COPY(row, json_array_get(nodes, i), sources);
+        json_array_append_new(rows, row);
+    }
+    return rows;
+}
+
+static json_t *make_client(const json_t *server, const json_t *connection)
+{
+    static const struct source sources[] = {
+        {"cid", "cid"},
+        {"name", "name"},
+        {"account", "account"},
+        {"user", "authorized_user"},
+        {"start", "start"},
+        {"subs", "subscriptions"},
+        {"pending", "pending_bytes"},
+        {"slow_rule", "slow_rule"},
+        {"waiting_bytes", "waiting_bytes"},
+        {"dropped_msgs", "dropped_msgs"},
+        {"in_msgs", "in_msgs"},
+        {"out_msgs", "out_msgs"},
+        {"in_bytes", "in_bytes"},
+        {"out_bytes", "out_bytes"},
+    };
+    static const struct source server_sources[] = {{"server", "name"}};
+    const char *id = json_string_value(json_object_get(server, "id"));
+    const char *ip = json_string_value(json_object_get(connection, "ip"));
+    const char *name = json_string_value(json_object_get(connection, "name"));
+    json_int_t port = json_integer_value(json_object_get(connection, "port"));
+    json_t *row = json_object();
+    char address[128];
+    char key[128];
+
+    snprintf(address, sizeof address, "%s:%" JSON_INTEGER_FORMAT, ip != NULL ? ip : "", port);
+    snprintf(key, sizeof key, "%s %" JSON_INTEGER_FORMAT, id != NULL ? id : "",
+             json_integer_value(json_object_get(connection, "cid")));
+    COPY(row, connection, sources);
+    COPY(row, server, server_sources);
+    json_object_set_new(row, "key", json_string(key));
+    json_object_set_new(row, "address", json_string(address));
+    if (name == NULL || *name == '\0')
+        json_object_set_new(row, "name", json_string(address));
+    return row;
+}
+
+json_t *top_rows_of_clients(const json_t *answers)
+{
+    json_t *rows = json_array();
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *answer = json_array_get(answers, i);
+        const json_t *list = rows_find(answer, "data.connections");
+
+        for (size_t k = 0; k < json_array_size(list); k++)
+            json_array_append_new(
+                rows, make_client(json_object_get(answer, "server"), json_array_get(list, k)));
+    }
+    return rows;
+}
+
+/* {"<key>": row} */
+static json_t *index_rows(const json_t *rows)
+{
+    json_t *index = json_object();
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        const char *key = json_string_value(json_object_get(row, "key"));
+
+        if (key != NULL)
+            json_object_set(index, key, row);
+    }
+    return index;
+}
+
+/* The seconds between the reports in two rows, or <elapsed_s> if they have no time. */
+static double seconds_between(const json_t *row, const json_t *earlier, double elapsed_s)
+{
+    const char *now = json_string_value(json_object_get(row, "at"));
+    const char *before = json_string_value(json_object_get(earlier, "at"));
+    int64_t now_ms;
+    int64_t before_ms;
+
+    if (now == NULL || before == NULL || !quantity_read_time(bytes_of_str(now), &now_ms) ||
+        !quantity_read_time(bytes_of_str(before), &before_ms))
+        return elapsed_s;
+    return (double)(now_ms - before_ms) / 1000;
+}
+
+static void add_rate(json_t *row, const json_t *earlier, const char *counter, double seconds)
+{
+    const json_t *now = json_object_get(row, counter);
+    const json_t *before = json_object_get(earlier, counter);
+    json_int_t growth = json_integer_value(now) - json_integer_value(before);
+    char member[32];
+
+    snprintf(member, sizeof member, "%s_rate", counter);
+    if (seconds <= 0) { /* still the same report */
+        json_object_set(row, member, json_object_get(earlier, member));
+        return;
+    }
+    if (now == NULL || before == NULL)
+        return;
+    /* A server that has restarted counts from 0. */
+    json_object_set_new(
+        row, member, json_integer(growth > 0 ? (json_int_t)((double)growth / seconds + 0.5) : 0));
+}
+
+void top_rows_add_rates(json_t *rows, const json_t *before, uint64_t elapsed_ns)
+{
+    json_t *index = index_rows(before);
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        const char *key = json_string_value(json_object_get(row, "key"));
+        const json_t *earlier = key != NULL ? json_object_get(index, key) : NULL;
+        double seconds =
+            seconds_between(row, earlier, (double)elapsed_ns / (double)CLOCK_NS_A_SECOND);
+
+        for (size_t k = 0; k < COUNTER_COUNT && earlier != NULL; k++)
+            add_rate(row, earlier, counters[k], seconds);
+    }
+    json_decref(index);
+}
+
+size_t top_rows_count_rates(const json_t *rows)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        count += json_object_get(json_array_get(rows, i), "in_msgs_rate") != NULL;
+    return count;
+}
+
+void top_rows_write_rates(const json_t *rows, bool are_servers, char *out, size_t size)
+{
+    bool has_clients = are_servers;
+    char in_text[QUANTITY_SIZE];
+    char out_text[QUANTITY_SIZE];
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+
+        if (json_object_get(row, "in_msgs") != NULL &&
+            json_object_get(row, "in_client_msgs") == NULL)
+            has_clients = false;
+    }
+    quantity_write_count(in_text, (uint64_t)top_rows_sum(rows, has_clients ? "in_client_msgs_rate"
+                                                                           : "in_msgs_rate"));
+    quantity_write_count(out_text, (uint64_t)top_rows_sum(rows, has_clients ? "out_client_msgs_rate"
+                                                                            : "out_msgs_rate"));
+    if (has_clients)
+        snprintf(out, size, "%s msgs/s from clients, %s to them", in_text, out_text);
+    else
+        snprintf(out, size, "%s msgs/s in, %s out%s", in_text, out_text,
+                 are_servers ? ", with routes" : "");
+}
+
+double top_rows_sum(const json_t *rows, const char *member)
+{
+    double sum = 0;
+
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        sum += json_number_value(json_object_get(json_array_get(rows, i), member));
+    return sum;
+}

@@ -1,0 +1,215 @@
+#include "cli/commands/servers/traffic.h"
+
+#include "cli/base/report.h"
+#include "cli/print/output.h"
+#include "lib/nats/traffic_sum.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+/* --- tables ----------------------------------------------------------------------------------- */
+
+static const struct table_column account_columns[] = {
+    {"ACCOUNT", "account", TABLE_LONG, 0},         {"MSGS/S", "msgs_rate", TABLE_RATE, 0},
+    {"BYTES/S", "bytes_rate", TABLE_BYTES, 0},     {"MSGS", "msgs", TABLE_COUNT, 1},
+    {"NO SUBS", "no_subscribers", TABLE_COUNT, 0},
+};
+
+static const struct table_column subject_columns[] = {
+    {"SUBJECT", "subject", TABLE_TEXT, 0},  {"ACCOUNT", "account", TABLE_LONG, 0},
+    {"MSGS/S", "msgs_rate", TABLE_RATE, 0}, {"BYTES/S", "bytes_rate", TABLE_BYTES, 0},
+    {"MSGS", "msgs", TABLE_COUNT, 2},       {"NO SUBS", "no_subscribers", TABLE_COUNT, 0},
+    {"MARGIN", "margin", TABLE_PERCENT, 1},
+};
+
+static const struct table_column client_columns[] = {
+    {"CLIENT", "client", TABLE_LONG, 0},    {"CID", "cid", TABLE_NUMBER, 0},
+    {"SERVER", "node", TABLE_ID, 0},        {"ACCOUNT", "account", TABLE_LONG, 1},
+    {"USER", "user", TABLE_LONG, 3},        {"ADDRESS", "ip", TABLE_TEXT, 4},
+    {"MSGS/S", "msgs_rate", TABLE_RATE, 0}, {"BYTES/S", "bytes_rate", TABLE_BYTES, 0},
+    {"MSGS", "msgs", TABLE_COUNT, 5},       {"NO SUBS", "no_subscribers", TABLE_COUNT, 2},
+};
+
+static const struct table_column no_subscriber_columns[] = {
+    {"SUBJECT", "subject", TABLE_TEXT, 0},  {"ACCOUNT", "account", TABLE_LONG, 0},
+    {"MSGS/S", "msgs_rate", TABLE_RATE, 0}, {"MSGS", "msgs", TABLE_COUNT, 0},
+    {"CLIENT", "client", TABLE_LONG, 0},    {"CID", "cid", TABLE_NUMBER, 1},
+    {"SERVER", "node", TABLE_ID, 1},        {"USER", "user", TABLE_LONG, 2},
+    {"ADDRESS", "ip", TABLE_TEXT, 3},
+};
+
+#define COLUMNS(columns) columns, sizeof(columns) / sizeof *(columns)
+
+static const struct traffic_table traffic_accounts = {"accounts", "Accounts",
+                                                      COLUMNS(account_columns)};
+const struct traffic_table traffic_subjects = {"subjects", "Subjects", COLUMNS(subject_columns)};
+const struct traffic_table traffic_clients = {"clients", "Publishers", COLUMNS(client_columns)};
+const struct traffic_table traffic_no_subscribers = {
+    "no_subscribers", "Messages without subscribers", COLUMNS(no_subscriber_columns)};
+
+const struct rows_key traffic_keys[] = {
+    {"msgs", "msgs_rate"}, {"bytes", "bytes_rate"}, {NULL, NULL}};
+
+json_t *traffic_rows(const json_t *sum, const struct traffic_table *table)
+{
+    json_t *rows = json_object_get(sum, table->list);
+
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        json_t *name = json_object_get(row, "name");
+        double margin = json_number_value(json_object_get(row, "msgs_margin"));
+        double msgs = json_number_value(json_object_get(row, "msgs"));
+
+        if (name != NULL)
+            json_object_set(row, "client",
+                            json_string_length(name) > 0 ? name : json_object_get(row, "ip"));
+        if (margin > 0 && msgs > 0)
+            json_object_set_new(row, "margin", json_real(100 * margin / msgs));
+    }
+    return rows;
+}
+
+/* --- asking ----------------------------------------------------------------------------------- */
+
+enum command_status traffic_ask_servers(struct server_source *source,
+                                        const struct traffic_question *q, json_t **out)
+{
+    json_t *options =
+        json_pack("{s:s*, s:s, s:b, s:i}", "acc", q->account, "sort", q->sort, "recent",
+                  q->is_recent, "limit", (int)traffic_sum_node_limit(q->limit));
+    const struct server_question question = {
+        .page = "TRAFFICZ", .options = options, .is_hurried = q->is_hurried};
+    struct traffic_sum sum = {.is_by_bytes = strcmp(q->sort, "bytes") == 0};
+    json_t *answers;
+    enum command_status status = server_source_ask(source, &question, &answers);
+
+    json_decref(options);
+    if (status != COMMAND_DONE)
+        return status;
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *answer = json_array_get(answers, i);
+        const char *name = json_string_value(rows_find(answer, "server.name"));
+
+        traffic_sum_add(&sum, answer, name != NULL ? name : "");
+    }
+    json_decref(answers);
+    *out = traffic_sum_result(&sum, q->limit);
+    traffic_sum_fini(&sum);
+    if (*out == NULL)
+        report_error("out of memory");
+    return *out == NULL ? COMMAND_FAILED : COMMAND_DONE;
+}
+
+enum command_status traffic_ask_daemon(struct daemon *daemon, const struct traffic_question *q,
+                                       json_t **out)
+{
+    enum command_status status = COMMAND_FAILED;
+    struct buffer path;
+
+    buffer_init(&path, SIZE_MAX);
+    buffer_put_str(&path, "/traffic?");
+    daemon_url_put_argument(&path, "account", q->account);
+    buffer_printf(&path, "sort=%s&recent=%d&limit=%u", q->sort, q->is_recent, q->limit);
+    buffer_put(&path, bytes_of("", 1));
+    if (path.has_failed)
+        report_error("out of memory");
+    else
+        status =
+            daemon_fetch(daemon, &(struct daemon_request){.path = buffer_bytes(&path).data}, out);
+    buffer_fini(&path);
+    return status;
+}
+
+/* --- natter server report traffic ------------------------------------------------------------- */
+
+struct traffic_options {
+    struct server_options server;
+    struct traffic_question question;
+};
+static_assert(offsetof(struct traffic_options, server.common) == 0, "common comes first");
+
+static bool print_tables(const json_t *sum)
+{
+    const struct traffic_table *const tables[] = {&traffic_accounts, &traffic_subjects,
+                                                  &traffic_clients, &traffic_no_subscribers};
+    double seconds = json_number_value(json_object_get(sum, "seconds"));
+    bool is_printed = true;
+
+    if (json_array_size(traffic_rows(sum, &traffic_accounts)) == 0) {
+        report_notice("no messages in the last %.0f s", seconds);
+        return true;
+    }
+    printf("Published in the last %.0f s\n", seconds);
+    for (size_t i = 0; i < sizeof tables / sizeof tables[0] && is_printed; i++) {
+        json_t *rows = traffic_rows(sum, tables[i]);
+
+        printf(output_is_coloured() ? "\n\033[1m%s\033[0m%s\n" : "\n%s%s\n", tables[i]->title,
+               json_array_size(rows) == 0 ? ": none" : "");
+        is_printed = json_array_size(rows) == 0
+                         ? output_flush()
+                         : table_print(tables[i]->columns, tables[i]->column_count, rows);
+    }
+    return is_printed;
+}
+
+static enum command_status run_traffic(const void *options)
+{
+    const struct traffic_options *o = options;
+    struct traffic_question question = o->question;
+    struct server_source source;
+    enum command_status status;
+    json_int_t disabled;
+    json_t *sum;
+
+    if (!output_open(&o->server.common) || rows_find_key(traffic_keys, question.sort) == NULL)
+        return COMMAND_USAGE;
+    if (question.limit > TRAFFIC_LIMIT_MAX)
+        question.limit = TRAFFIC_LIMIT_MAX;
+    status = server_source_open(&source, &o->server);
+    if (status != COMMAND_DONE)
+        return status;
+    status = traffic_ask_servers(&source, &question, &sum);
+    server_source_close(&source);
+    if (status != COMMAND_DONE)
+        return status;
+    disabled = json_integer_value(json_object_get(sum, "disabled_nodes"));
+    if (disabled > 0)
+        report_notice("no_traffic_stats is set on %lld server%s", (long long)disabled,
+                      REPORT_PLURAL(disabled));
+    if (!(o->server.common.is_json ? output_document(sum) : print_tables(sum)))
+        status = COMMAND_FAILED;
+    json_decref(sum);
+    return status;
+}
+
+#define FIELD(name) offsetof(struct traffic_options, question.name)
+
+static const struct args_option own_rows[] = {
+    {0, "sort", "KEY", ARGS_TEXT, 0, FIELD(sort), "msgs (default) or bytes"},
+    {0, "top", "N", ARGS_NUMBER, 1, FIELD(limit), "rows of each list, up to 1000"},
+    {0, "recent", NULL, ARGS_FLAG, 0, FIELD(is_recent),
+     "the last 5 to 10 seconds, not 1 to 2 minutes"},
+};
+static const struct args_group own_group = ARGS_GROUP("Order and time", own_rows);
+
+const struct command command_server_report_traffic = {
+    .name = "server report traffic",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "the busiest subjects and publishers",
+    .details = "Adds up all natter-nodes; nats-servers do not count subjects. NO SUBS is the\n"
+               "number of messages without subscribers. Busy nodes count samples: MARGIN then\n"
+               "says how far a number may be off. Any user sees its own account.\n",
+    .examples = "  natter server report traffic\n"
+                "  natter server report traffic SHOP --user admin --sort bytes\n"
+                "  natter server report traffic --json | jq .no_subscribers\n",
+    .groups = (const struct args_group *const[]){&own_group, &server_filter_group,
+                                                 &server_source_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){{"ACCOUNT", false, FIELD(account), "only this account"},
+                                      {.name = NULL}},
+    .defaults = &(const struct traffic_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS,
+                                                .question = {.sort = "msgs", .limit = 10}},
+    .options_bytes = sizeof(struct traffic_options),
+    .run = run_traffic,
+};

@@ -1,0 +1,192 @@
+#include "cli/print/screen.h"
+
+#include "cli/base/report.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <termios.h>
+#include <unistd.h>
+
+#define ENTER "\033[?1049h\033[?25l" /* another screen, without a cursor */
+#define LEAVE "\033[?25h\033[?1049l"
+#define ESCAPE 27
+
+/* The last report of the child, shared with its parent. */
+static struct shared {
+    char error[REPORT_LINE_MAX];
+} *shared;
+
+static pthread_mutex_t report_lock = PTHREAD_MUTEX_INITIALIZER;
+static char report[REPORT_LINE_MAX];
+static volatile sig_atomic_t child_pid;
+
+/* --- the parent: restores the terminal -------------------------------------------------------- */
+
+bool screen_is_possible(void)
+{
+    const char *term = getenv("TERM");
+
+    return isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) && term != NULL &&
+           strcmp(term, "dumb") != 0;
+}
+
+static void pass_on(int number)
+{
+    if (child_pid > 0)
+        kill((pid_t)child_pid, number);
+}
+
+/* The terminal sends SIGINT to both processes. */
+static void handle_signals(void)
+{
+    struct sigaction ignored = {.sa_handler = SIG_IGN};
+    struct sigaction passed = {.sa_handler = pass_on};
+
+    sigaction(SIGINT, &ignored, NULL);
+    sigaction(SIGQUIT, &ignored, NULL);
+    sigaction(SIGTERM, &passed, NULL);
+    sigaction(SIGHUP, &passed, NULL);
+}
+
+static struct termios make_raw(struct termios mode)
+{
+    mode.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
+    mode.c_cc[VMIN] = 0;
+    mode.c_cc[VTIME] = 0;
+    mode.c_cc[VSUSP] = _POSIX_VDISABLE; /* Ctrl-Z would leave the terminal like this */
+    return mode;
+}
+
+static enum command_status wait_for_child(void)
+{
+    int status = 0;
+
+    while (waitpid((pid_t)child_pid, &status, 0) < 0 && errno == EINTR)
+        continue;
+    return WIFEXITED(status) ? (enum command_status)WEXITSTATUS(status)
+                             : (enum command_status)(128 + WTERMSIG(status));
+}
+
+/* --- the child -------------------------------------------------------------------------------- */
+
+/* libnats reports from its own threads, too. */
+static void keep_report(const char *text)
+{
+    pthread_mutex_lock(&report_lock);
+    snprintf(report, sizeof report, "%s", text);
+    if (shared != NULL)
+        snprintf(shared->error, sizeof shared->error, "%s", text);
+    pthread_mutex_unlock(&report_lock);
+}
+
+const char *screen_take_report(void)
+{
+    static char taken[REPORT_LINE_MAX];
+
+    pthread_mutex_lock(&report_lock);
+    memcpy(taken, report, sizeof taken);
+    *report = '\0';
+    pthread_mutex_unlock(&report_lock);
+    return taken;
+}
+
+static void on_resize(int number)
+{
+    (void)number; /* it ends poll() */
+}
+
+static void run_child(enum command_status (*live)(const void *arg), const void *arg)
+{
+    struct sigaction resized = {.sa_handler = on_resize};
+
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    signal(SIGINT, SIG_DFL);
+    signal(SIGQUIT, SIG_DFL);
+    signal(SIGTERM, SIG_DFL);
+    signal(SIGHUP, SIG_DFL);
+    sigaction(SIGWINCH, &resized, NULL);
+    report_open(true);
+    report_errors_to(keep_report);
+    _exit((int)live(arg));
+}
+
+enum command_status screen_run(enum command_status (*live)(const void *arg), const void *arg)
+{
+    struct termios before;
+    struct termios raw;
+    enum command_status status;
+
+    if (tcgetattr(STDIN_FILENO, &before) != 0) {
+        report_error("cannot use the terminal: %s", strerror(errno));
+        return COMMAND_FAILED;
+    }
+    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (shared == MAP_FAILED)
+        shared = NULL;
+    raw = make_raw(before);
+    fflush(stdout);
+    handle_signals();
+    tcsetattr(STDIN_FILENO, TCSAFLUSH, &raw);
+    (void)!write(STDOUT_FILENO, ENTER, strlen(ENTER));
+    child_pid = fork();
+    if (child_pid == 0)
+        run_child(live, arg);
+    status = child_pid > 0 ? wait_for_child() : COMMAND_FAILED;
+    (void)!write(STDOUT_FILENO, LEAVE, strlen(LEAVE));
+    tcsetattr(STDIN_FILENO, TCSAFLUSH, &before);
+    if (status != COMMAND_DONE && shared != NULL && *shared->error != '\0')
+        report_error("%s", shared->error);
+    return status;
+}
+
+/* Arrows are ESC [ A to ESC [ D, or ESC O A. */
+static int read_arrow(void)
+{
+    static const int keys[] = {SCREEN_UP, SCREEN_DOWN, SCREEN_RIGHT, SCREEN_LEFT};
+    char rest[2] = {0};
+
+    if (read(STDIN_FILENO, rest, sizeof rest) != sizeof rest || rest[1] < 'A' || rest[1] > 'D')
+        return ESCAPE;
+    return keys[rest[1] - 'A'];
+}
+
+int screen_read_key(int64_t wait_ms)
+{
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    int n = poll(&input, 1, wait_ms > 0 ? (int)wait_ms : 0);
+    unsigned char key;
+
+    if (n < 0)
+        return SCREEN_RESIZED; /* or another signal: drawing again does no harm */
+    if (n == 0)
+        return SCREEN_NOTHING;
+    if (read(STDIN_FILENO, &key, 1) != 1)
+        return SCREEN_END;
+    return key == ESCAPE ? read_arrow() : key;
+}
+
+struct winsize screen_size(void)
+{
+    struct winsize size = {0};
+
+    if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0)
+        (void)ioctl(STDERR_FILENO, TIOCGWINSZ, &size);
+    if (size.ws_row == 0)
+        size.ws_row = 24;
+    if (size.ws_col == 0)
+        size.ws_col = 80;
+    return size;
+}
+
+void screen_begin(void)
+{
+    fputs("\033[H\033[2J", stdout);
+}

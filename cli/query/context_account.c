@@ -1,0 +1,93 @@
+#include "cli/query/context_account.h"
+
+#include "cli/base/report.h"
+#include "cli/client/answers.h"
+#include "cli/client/context.h"
+#include "cli/client/tracer.h"
+#include "cli/print/rows.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define ACCOUNT_SIZE 512
+#define ASK_MS 2000 /* to connect, and again for the answer */
+
+/* Writes the account of the context's user to <fd>, or nothing. */
+static void ask_server(const char *name, int fd)
+{
+    struct command_common common = {.context = name};
+    const struct connection_purpose purpose = {"natter account", CONNECTION_TO_REQUEST, ASK_MS,
+                                               ASK_MS};
+    struct connection connection;
+    json_t *answers = NULL;
+
+    if (!context_apply(&common, COMMAND_OF_SERVER) ||
+        connection_open(&connection, &common, &purpose) != COMMAND_DONE)
+        return;
+    if (answers_about_user(&connection, ASK_MS, &answers) == COMMAND_DONE)
+        dprintf(fd, "%s", tracer_text(rows_find(json_array_get(answers, 0), "data"), "account"));
+    json_decref(answers);
+    connection_close(&connection);
+}
+
+/* Asks in another process, because a connection that hangs ends its process (time_limit.h). The lookup
+ * daemon is needed most when servers fail. */
+static void ask_in_child(const char *name, char out[ACCOUNT_SIZE])
+{
+    int ends[2];
+    pid_t child;
+    ssize_t len;
+
+    if (pipe(ends) != 0)
+        return;
+    child = fork();
+    if (child == 0) {
+        close(ends[0]);
+        ask_server(name, ends[1]);
+        _exit(0);
+    }
+    close(ends[1]);
+    len = read(ends[0], out, ACCOUNT_SIZE - 1);
+    out[len > 0 ? len : 0] = '\0';
+    close(ends[0]);
+    if (child > 0)
+        waitpid(child, NULL, 0);
+}
+
+static void find_account(const struct command_common *common, char out[ACCOUNT_SIZE])
+{
+    char *name = context_choose(common, COMMAND_OF_SERVER);
+    json_t *context;
+
+    if (name == NULL)
+        name = context_choose(common, COMMAND_OF_LOOKUPD);
+    context = name != NULL ? context_load(name) : NULL;
+    snprintf(out, ACCOUNT_SIZE, "%s", tracer_text(context, "account"));
+    /* Without "url", the context's password would go to the server of NATS_URL. */
+    if (*out == '\0' && *tracer_text(context, "url") != '\0') {
+        ask_in_child(name, out);
+        if (*out == '\0') {
+            report_notice(
+                "using the account $G, since the server does not name that of the context; "
+                "'natter context add %s --account NAME' saves it",
+                name);
+        }
+    }
+    json_decref(context);
+    free(name);
+}
+
+const char *context_account(const struct command_common *common, const char *given)
+{
+    static char account[ACCOUNT_SIZE];
+    static bool is_known;
+
+    if (given != NULL)
+        return given;
+    if (!is_known)
+        find_account(common, account);
+    is_known = true;
+    return *account != '\0' ? account : NULL;
+}

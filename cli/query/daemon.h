@@ -1,0 +1,108 @@
+/* daemon: HTTP requests to a lookup daemon (docs/guides/lookup-daemons.md).
+ *
+ * If several daemons are configured, requests go to the first until it fails, then to the next
+ * one, and never back. A daemon has failed if it does not answer, cuts off its answer, or
+ * answers 503. Any other error is final. Redirections are not followed, and no proxy is used.
+ *
+ * Errors are reported with the daemon's URL, but never with its password.
+ *
+ * Ownership  Owns libcurl and its handle from daemon_open() to daemon_close().
+ * Threads    The main thread.
+ * Limits     DAEMON_ANSWERS_BYTES_MAX, and --timeout for each answer. */
+#ifndef NATTER_CLI_QUERY_DAEMON_H
+#define NATTER_CLI_QUERY_DAEMON_H
+
+#include "cli/base/command.h"
+#include "cli/query/daemon_url.h"
+#include "lib/base/buffer.h"
+
+#include <curl/curl.h>
+#include <jansson.h>
+
+#define DAEMON_TIMEOUT_MS 5000
+#define DAEMON_ANSWERS_BYTES_MAX ((size_t)64 << 20) /* all answers for one command */
+
+/* Used if neither an option nor the URL contains credentials. */
+#define DAEMON_USER_VARIABLE "NATTER_LOOKUPD_USER"
+#define DAEMON_PASSWORD_VARIABLE "NATTER_LOOKUPD_PASSWORD"
+#define DAEMON_TOKEN_VARIABLE "NATTER_LOOKUPD_TOKEN"
+
+/* The first member of the options of commands that ask a lookup daemon. */
+struct daemon_options {
+    struct command_common common;
+    int64_t timeout_ms; /* for one answer of one daemon */
+};
+
+/* The first member of the options of commands that print a list. */
+struct daemon_list_options {
+    struct daemon_options daemon;
+    const char *account; /* NULL: see context_account.h; only for commands about subjects */
+    const char *cluster; /* NULL: all */
+    uint32_t limit;      /* 0: no limit */
+    uint32_t offset;
+};
+
+#define DAEMON_OPTIONS_DEFAULT {.timeout_ms = DAEMON_TIMEOUT_MS}
+#define DAEMON_LIST_OPTIONS_DEFAULT {.daemon = DAEMON_OPTIONS_DEFAULT}
+
+extern const struct args_group daemon_group;          /* --json, --lookupd, --user, ...  */
+extern const struct args_group daemon_list_group;     /* --cluster, --limit, --offset */
+extern const struct args_group daemon_subjects_group; /* the same and --account */
+
+/* Why a daemon failed, and the program's exit status if no other daemon answers. */
+struct daemon_failure {
+    char text[160];
+    enum command_status status;
+};
+
+struct daemon {
+    struct daemon_urls urls;
+    size_t at; /* the index of the current daemon */
+    int64_t timeout_ms;
+    const struct command_common *common; /* for the credentials and TLS files */
+    CURL *curl;
+    struct buffer body; /* of the current answer */
+    size_t taken_bytes; /* total size of the previous answers */
+};
+
+struct daemon_request {
+    const char *path; /* such as "/nodes?limit=1000", escaped */
+    bool is_post;
+    const char *unknown; /* the error text for status 404, such as "no node n1 is registered" */
+    bool ignores_404;    /* the caller reports status 404 itself */
+};
+
+/* Returns COMMAND_DONE. Otherwise the error has been reported, and there is nothing to close. */
+enum command_status daemon_open(struct daemon *d, const struct daemon_options *options);
+void daemon_close(struct daemon *d);
+
+/* Sends a request. On COMMAND_DONE, *out is the answer's JSON object; call json_decref() on it.
+ * Otherwise the error has been reported. */
+enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *q, json_t **out);
+
+/* The URL of the current daemon, without its password. */
+const char *daemon_display_url(const struct daemon *d);
+
+/* Functions for other kinds of requests (event_stream.h): */
+
+/* Prepares <curl> for a request to the current daemon. False if memory runs out. */
+bool daemon_prepare(const struct daemon *d, CURL *curl, const char *path);
+
+/* Describes a timeout. A daemon that had accepted the connection is slow; otherwise it is
+ * unreachable. */
+void daemon_explain_timeout(CURL *curl, struct daemon_failure *silence);
+
+/* Describes the error <code> of libcurl, which is not CURLE_OK. */
+void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure *silence);
+
+/* Switches to the next daemon and reports that. False if there is none. */
+bool daemon_try_next(struct daemon *d, const struct daemon_failure *silence);
+
+/* Reports that no daemon answers. Returns the exit status. */
+enum command_status daemon_give_up(const struct daemon *d, const struct daemon_failure *silence);
+
+/* Reports an error answer, with its <http_status> and <body>. Returns the exit status. */
+enum command_status daemon_report_http_error(const struct daemon *d, const struct daemon_request *q,
+                                             long http_status, struct bytes body);
+
+#endif

@@ -1,0 +1,40 @@
+/* listing: requests a list from a lookup daemon and prints it as a table.
+ *
+ * Threads   The main thread. */
+#ifndef NATTER_CLI_QUERY_LISTING_H
+#define NATTER_CLI_QUERY_LISTING_H
+
+#include "cli/print/rows.h"
+#include "cli/print/table.h"
+#include "cli/query/pages.h"
+
+struct listing {
+    struct buffer path;  /* such as "/nodes?"; listing_run() frees it */
+    const char *list;    /* the answer's member with the list, such as "nodes" */
+    const char *unknown; /* the error text for status 404 */
+    const char *none;    /* the text for an empty list, such as "no nodes are registered" */
+    bool is_of_account;  /* the command has --account */
+    const struct table_column *columns;
+    size_t column_count;
+    const struct rows_key *sort_key; /* NULL: the daemon's order */
+    /* Converts the answer into an array of rows, which the caller frees. NULL: out of memory.
+     * Without this function, the list itself contains the rows. */
+    json_t *(*make_rows)(const json_t *document);
+    /* Prints further parts of the answer; may be NULL. */
+    bool (*print_more)(const json_t *document);
+};
+
+#define LISTING_NONE_MAX 400
+
+/* Writes <what> with the account that was searched, such as "no subscriptions in account SHOP".
+ * Without --account, it also says how to search another one. */
+void listing_write_none(char out[LISTING_NONE_MAX], const char *what,
+                        const struct daemon_list_options *options);
+
+/* Returns a path that begins with <text>. */
+struct buffer listing_path(const char *text);
+
+/* Sends the request, prints the answer, and returns the exit status. */
+enum command_status listing_run(struct listing *listing, const struct daemon_list_options *options);
+
+#endif
