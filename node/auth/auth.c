@@ -87,34 +87,108 @@ const struct user *auth_find_dn(const struct auth *auth, const struct distinguis
     return user != NULL ? user : table_find(&auth->by_dn, hash, has_dn_parts, dn);
 }
 
-static bool is_equal_or_both_empty(const char *a, const char *b)
+const struct user *auth_find_again(const struct auth *auth, const struct user *user)
 {
-    return strcmp(a == NULL ? "" : a, b == NULL ? "" : b) == 0;
-}
-
-const struct user *auth_find_again(const struct auth *auth, const struct auth *before,
-                                   const struct user *user)
-{
-    const struct user *current;
+    const struct user *current = &auth->sole;
 
     if (auth->kind == AUTH_OPEN)
-        return &auth->sole;
-    if (auth->kind != before->kind)
+        return current;
+    if (auth->kind != user->kind)
         return NULL;
-    if (auth->kind == AUTH_TOKEN)
-        return is_equal_or_both_empty(auth->token, before->token) ? &auth->sole : NULL;
-    if (auth->kind == AUTH_USER)
-        current = &auth->sole;
-    else if (user->nkey[0] != '\0')
-        current = auth_find_nkey(auth, user->nkey);
-    else
-        current = auth_find_user(auth, user->name);
-    if (auth->maps_certificates && !before->maps_certificates && user->nkey[0] == '\0')
+    if (auth->kind == AUTH_USERS)
+        current = user->nkey[0] != '\0' ? auth_find_nkey(auth, user->nkey)
+                                        : auth_find_user(auth, user->name);
+    if (auth->kind != AUTH_TOKEN && auth->maps_certificates && !user->is_mapped &&
+        user->nkey[0] == '\0')
         return NULL; /* the client's certificate was not kept, so it cannot be checked */
-    if (current == NULL || !is_equal_or_both_empty(current->name, user->name) ||
-        !is_equal_or_both_empty(current->password, user->password))
+    if (current == NULL || strcmp(current->name, user->name) != 0 ||
+        strcmp(current->password, user->password) != 0)
         return NULL;
     return current;
+}
+
+/* --- memory ---------------------------------------------------------------------------------- */
+
+struct auth_string {
+    struct auth_string *next;
+    char text[];
+};
+
+const char *auth_keep(struct auth_reading *r, const char *text)
+{
+    size_t size = text == NULL ? 0 : strlen(text) + 1;
+    struct auth_string *copy = size == 0 ? NULL : malloc(sizeof *copy + size);
+
+    if (size > 0 && copy == NULL)
+        auth_report(r, (struct conf_place){0}, "out of memory");
+    if (copy == NULL)
+        return text;
+    copy->next = r->auth->strings;
+    r->auth->strings = copy;
+    return memcpy(copy->text, text, size);
+}
+
+static void free_unused(struct user_owner *owner)
+{
+    struct auth *auth = (struct auth *)owner;
+
+    while (auth->strings != NULL) {
+        struct auth_string *next = auth->strings->next;
+
+        explicit_bzero(auth->strings->text, strlen(auth->strings->text)); /* may be a password */
+        free(auth->strings);
+        auth->strings = next;
+    }
+    while (auth->permissions != NULL) {
+        struct permissions *next = auth->permissions->next;
+
+        permissions_free(auth->permissions);
+        auth->permissions = next;
+    }
+    for (size_t i = 0; i < auth->account_count; i++) {
+        mappings_free(auth->accounts[i].mappings);
+        mappings_free(auth->accounts[i].unrouted);
+        free(auth->accounts[i].last_value.rules);
+        imports_free(auth->accounts[i].imports);
+        free(auth->accounts[i].rate_limit);
+    }
+    for (size_t i = 0; i < auth->user_count; i++)
+        free(auth->users[i].rate_limit);
+    slow_rules_free(auth->slow_rule_lists);
+    table_fini(&auth->by_name);
+    table_fini(&auth->by_nkey);
+    table_fini(&auth->by_dn);
+    free(auth->users);
+    free(auth->accounts);
+    free(auth);
+}
+
+void auth_free(struct auth *auth)
+{
+    if (auth != NULL)
+        user_owner_unref(&auth->owner);
+}
+
+static void adopt_user(struct auth *auth, struct user *user)
+{
+    user->owner = &auth->owner;
+    user->kind = auth->kind;
+    user->is_mapped = auth->maps_certificates;
+}
+
+/* Returns r->auth, or frees it after errors. */
+static struct auth *finish_reading(struct auth_reading *r)
+{
+    struct auth *auth = r->auth;
+
+    auth->owner = (struct user_owner){.references = 1, .free = free_unused};
+    adopt_user(auth, &auth->sole);
+    for (size_t i = 0; i < auth->user_count; i++)
+        adopt_user(auth, &auth->users[i]);
+    if (r->errors == 0)
+        return auth;
+    auth_free(auth);
+    return NULL;
 }
 
 /* --- building -------------------------------------------------------------------------------- */
@@ -193,8 +267,10 @@ static void choose_kind(struct auth_reading *r)
         auth->sole.password = r->password == NULL ? "" : r->password;
         auth_check_hash(r, r->place, auth->sole.password);
     }
-    if (has_token)
+    if (has_token) {
+        auth->sole.password = auth->token;
         auth_check_hash(r, r->place, auth->token);
+    }
 }
 
 static void choose_decoy(struct auth *auth)
@@ -276,9 +352,9 @@ static void warn_if_open(struct auth_reading *r, const struct auth_sources *sour
 /* Credentials on the command line replace those in the configuration file. */
 static bool read_flags(struct auth_reading *r, const struct auth_sources *sources)
 {
-    r->user = null_if_empty(sources->user);
-    r->password = null_if_empty(sources->password);
-    r->auth->token = null_if_empty(sources->token);
+    r->user = auth_keep(r, null_if_empty(sources->user));
+    r->password = auth_keep(r, null_if_empty(sources->password));
+    r->auth->token = auth_keep(r, null_if_empty(sources->token));
     return r->user != NULL || r->password != NULL || r->auth->token != NULL;
 }
 
@@ -341,10 +417,7 @@ struct auth *auth_build(const struct auth_sources *sources, const struct auth_li
         .maps_certificates = sources->maps_certificates,
         .sole = {.name = "", .password = "", .nkey = "", .account = AUTH_GLOBAL_ACCOUNT}};
     read_sources(&r, sources);
-    if (r.errors == 0)
-        return r.auth;
-    auth_free(r.auth);
-    return NULL;
+    return finish_reading(&r);
 }
 
 struct auth *auth_build_leafnodes(const struct auth_leaf_sources *sources,
@@ -368,36 +441,5 @@ struct auth *auth_build_leafnodes(const struct auth_leaf_sources *sources,
     index_users(&r);
     choose_decoy(r.auth);
     r.auth->kind = r.auth->user_count > 0 ? AUTH_USERS : AUTH_OPEN;
-    if (r.errors == 0)
-        return r.auth;
-    auth_free(r.auth);
-    return NULL;
-}
-
-void auth_free(struct auth *auth)
-{
-    if (auth == NULL)
-        return;
-    while (auth->permissions != NULL) {
-        struct permissions *next = auth->permissions->next;
-
-        permissions_free(auth->permissions);
-        auth->permissions = next;
-    }
-    for (size_t i = 0; i < auth->account_count; i++) {
-        mappings_free(auth->accounts[i].mappings);
-        mappings_free(auth->accounts[i].unrouted);
-        free(auth->accounts[i].last_value.rules);
-        imports_free(auth->accounts[i].imports);
-        free(auth->accounts[i].rate_limit);
-    }
-    for (size_t i = 0; i < auth->user_count; i++)
-        free(auth->users[i].rate_limit);
-    slow_rules_free(auth->slow_rule_lists);
-    table_fini(&auth->by_name);
-    table_fini(&auth->by_nkey);
-    table_fini(&auth->by_dn);
-    free(auth->users);
-    free(auth->accounts);
-    free(auth);
+    return finish_reading(&r);
 }

@@ -3,9 +3,10 @@
  * Built from the configuration's "authorization" and "accounts" blocks, and replaced as a whole on reload.
  * credentials.h checks a client's credentials against it.
  *
- * Ownership  Owns users, permissions, mappings, rate limits and lookup tables. Strings belong to the
- *            configuration, which must outlive it.
- * Threads    Constant once built, apart from the atomic counters in rate limits. Any thread may read.
+ * Ownership  Owns users, permissions, mappings, rate limits and lookup tables. A reference to one of its users
+ *            (user.h) keeps it in memory after auth_free(). The strings of users are copies. Other strings belong to
+ *            the configuration, and may be read only while that exists.
+ * Threads    Constant once built, apart from atomic counters. Any thread may read.
  * Limits     AUTH_USERS_MAX, AUTH_ACCOUNTS_MAX, PERMISSION_ENTRIES_MAX. */
 #ifndef NATTER_NODE_AUTH_AUTH_H
 #define NATTER_NODE_AUTH_AUTH_H
@@ -13,14 +14,13 @@
 #include "lib/base/conf.h"
 #include "lib/base/table.h"
 #include "lib/login/password.h"
-#include "lib/nats/nkey.h"
 #include "node/auth/distinguished_name.h"
 #include "node/auth/imports.h"
 #include "node/auth/last_value_option.h"
 #include "node/auth/mappings.h"
 #include "node/auth/permissions.h"
 #include "node/auth/rate_limit.h"
-#include "node/auth/slow_rules.h"
+#include "node/auth/user.h"
 
 #define AUTH_USERS_MAX 100000
 #define AUTH_ACCOUNTS_MAX 3000
@@ -32,33 +32,6 @@
 
 /* The default system account. */
 #define AUTH_SYSTEM_ACCOUNT "$SYS"
-
-/* How a client connects. The values are bits of <connection_types>. */
-enum connection_type {
-    CONNECTION_STANDARD = 1,
-    CONNECTION_WEBSOCKET = 2,
-    CONNECTION_OTHER = 4, /* a type that natter does not support */
-    CONNECTION_LEAFNODE = 8,
-    CONNECTION_LEAFNODE_WEBSOCKET = 16
-};
-
-struct user {
-    const char *name;     /* empty for nkey users, and if no user name is required */
-    const char *password; /* plain text or a bcrypt hash; empty if none is required */
-    const char *nkey;     /* public key as text; empty for other users */
-    uint8_t key[NKEY_BYTES];
-    const char *account;
-    const struct permissions *permissions; /* NULL: no restrictions */
-    struct rate_limit *rate_limit;         /* shared by all clients of this user; NULL: none */
-    struct slow_rules slow_rules;
-    unsigned connection_types; /* 0: any */
-    struct conf_place place;   /* for error messages */
-};
-
-static inline bool user_allows_connection(const struct user *user, enum connection_type type)
-{
-    return user->connection_types == 0 || (user->connection_types & (unsigned)type) != 0;
-}
 
 /* An account in the configuration. Limits are -1 if there is none. */
 struct auth_account {
@@ -75,14 +48,11 @@ struct auth_account {
     bool uses_jetstream; /* its clients may use the streams of nats-servers in the cluster */
 };
 
-enum auth_kind {
-    AUTH_OPEN,  /* anyone may connect */
-    AUTH_TOKEN, /* one token for everyone */
-    AUTH_USER,  /* one user name and password for everyone */
-    AUTH_USERS  /* a list of users */
-};
+struct auth_string;
 
 struct auth {
+    struct user_owner owner; /* first; counts the references to all its users */
+    struct auth_string *strings;
     enum auth_kind kind;
     const char *token;  /* AUTH_TOKEN: plain text or a bcrypt hash */
     struct user sole;   /* the user of every client, unless <kind> is AUTH_USERS */
@@ -151,6 +121,8 @@ struct auth_leaf_sources {
 /* Builds a configuration with only these users; each can have its own account. Errors are as with auth_build(). */
 struct auth *auth_build_leafnodes(const struct auth_leaf_sources *sources,
                                   const struct auth_listener *listener);
+
+/* Frees it once nobody refers to one of its users. Accepts NULL. */
 void auth_free(struct auth *auth);
 
 static inline bool auth_asks(const struct auth *auth)
@@ -170,9 +142,8 @@ const struct user *auth_find_nkey(const struct auth *auth, const char *nkey);
 /* Finds a user by distinguished name. Prefers a user whose name has the parts in the same order. */
 const struct user *auth_find_dn(const struct auth *auth, const struct distinguished_name *dn);
 
-/* After a reload: finds <user>, who has authenticated against <before>, in <auth>. Returns NULL if
- * its credentials have changed. */
-const struct user *auth_find_again(const struct auth *auth, const struct auth *before,
-                                   const struct user *user);
+/* After a reload: finds <user>, who belongs to an earlier configuration, in <auth>. Returns NULL if its credentials
+ * have changed. */
+const struct user *auth_find_again(const struct auth *auth, const struct user *user);
 
 #endif

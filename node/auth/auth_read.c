@@ -78,7 +78,7 @@ const char *auth_text(struct auth_reading *r, const struct conf_value *value, co
         auth_report(r, value->place, "%s: expected a text without NUL bytes", what);
         return NULL;
     }
-    return value->text;
+    return auth_keep(r, value->text);
 }
 
 /* Leaves *out unchanged after reporting an error. */
@@ -265,10 +265,10 @@ static const char *text_or_empty(const char *text)
 
 void auth_read_leaf_user(struct auth_reading *r, const struct auth_leaf_sources *sources)
 {
-    struct user user = {.name = text_or_empty(sources->user),
-                        .password = text_or_empty(sources->password),
-                        .nkey = text_or_empty(sources->nkey),
-                        .account = sources->account,
+    struct user user = {.name = text_or_empty(auth_keep(r, sources->user)),
+                        .password = text_or_empty(auth_keep(r, sources->password)),
+                        .nkey = text_or_empty(auth_keep(r, sources->nkey)),
+                        .account = auth_keep(r, sources->account),
                         .place = sources->place};
 
     check_user(r, &user);
@@ -298,7 +298,7 @@ void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources
         struct user user = {.name = "",
                             .password = "",
                             .nkey = "",
-                            .account = sources->account,
+                            .account = auth_keep(r, sources->account),
                             .place = map->place};
 
         if (map->kind != CONF_MAP) {
@@ -550,7 +550,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
         return;
     for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
         if (auth_is_key(value, "users"))
-            read_users(r, value, block->key);
+            read_users(r, value, auth_keep(r, block->key));
         else if (auth_is_key(value, "default_permissions default_permission permissions"))
             read_permissions(r, value, &defaults);
         else if (auth_is_key(value, "limits"))

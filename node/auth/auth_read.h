@@ -49,7 +49,10 @@ void auth_ignore(struct auth_reading *r, const struct conf_value *value);
 /* Whether a value switches something on. A block does, unless it contains "enabled: false". */
 bool auth_is_on(const struct conf_value *value);
 
-/* Returns the text of a value, or NULL after reporting an error. */
+/* Returns a copy that r->auth owns. Returns <text> itself if it is NULL, or after reporting that memory is out. */
+const char *auth_keep(struct auth_reading *r, const char *text);
+
+/* Returns such a copy of the text of a value, or NULL after reporting an error. */
 const char *auth_text(struct auth_reading *r, const struct conf_value *value, const char *what);
 
 /* Add the users and accounts of a block to r->auth, or report errors. <has_flags>: ignore the

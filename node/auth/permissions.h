@@ -7,7 +7,7 @@
  * A subscription is allowed if one entry covers every subject that it matches. If only some of these subjects
  * are denied, the subscription is accepted, and the denied messages are not delivered to it.
  *
- * Ownership  Owns its lists. Strings belong to the configuration, which must outlive it.
+ * Ownership  Owns its lists. Strings belong to struct auth.
  * Threads    Constant once read. Any thread may read.
  * Cost       One comparison for each entry, so callers cache the answers (permission_cache.h). */
 #ifndef NATTER_NODE_AUTH_PERMISSIONS_H

@@ -7,7 +7,7 @@
  * order.
  * node/broker/client/waiting.h carries it out.
  *
- * Ownership  struct auth owns the lists. Subjects belong to the configuration.
+ * Ownership  struct auth owns the lists and their subjects.
  * Threads    Constant once built. Any thread may read.
  * Limits     SLOW_RULES_MAX rules in one list. */
 #ifndef NATTER_NODE_AUTH_SLOW_RULES_H

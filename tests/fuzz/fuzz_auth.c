@@ -54,7 +54,7 @@ static void check_credentials(const struct auth *auth, struct bytes json)
         assert((result.hash != NULL) == (verdict == CREDENTIALS_HASHED));
         assert(auth_asks(auth) || verdict == CREDENTIALS_RIGHT);
         assert(result.user == NULL || result.user == auth->no_auth_user ||
-               auth_find_again(auth, auth, result.user) == result.user);
+               auth_find_again(auth, result.user) == result.user);
     }
     connect_fini(&connect);
 }

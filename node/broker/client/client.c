@@ -519,9 +519,9 @@ void client_free(struct peer *p)
     record_closed(c);
     client_drop_waiting(c);
     free(c->waiting);
-    client_auth_end(c);
     stream_import_remove_all(c);
     account_unsubscribe_all(c->account, &c->subs);
+    client_auth_end(c); /* no other shard reads its user any more */
     client_count_subscription_bytes(c, -(int64_t)c->subscription_bytes);
     p->shard->has_new_interest = true;
     note_account_change(c);

@@ -21,15 +21,20 @@ static bool requires_credentials(const struct auth *auth)
 
 /* --- setting the user ------------------------------------------------------------------------ */
 
-/* Take the lock: any shard may be reading the permissions for a plan. */
-static void set_permissions(struct client *c, const struct permissions *permissions)
+/* Any shard may be reading the user of a subscriber for a plan. */
+static void set_user(struct client *c, const struct user *user,
+                     const struct permissions *permissions)
 {
-    if (permissions == c->permissions)
-        return;
-    account_write(c->account);
+    bool is_shared = client_subscription_count(c) > 0;
+    bool regroups = is_shared && permissions != c->permissions;
+
+    if (is_shared)
+        account_write(c->account);
+    c->user = user;
     c->permissions = permissions;
-    account_write_end(c->account);
-    if (client_subscription_count(c) > 0)
+    if (is_shared)
+        account_write_end(c->account);
+    if (regroups)
         client_regroup(&c->peer);
 }
 
@@ -66,6 +71,7 @@ static void free_certificate(struct client *c)
 static enum status apply_user(struct client *c, const struct auth *auth, const struct user *user)
 {
     const struct permissions *permissions = user == NULL ? NULL : user->permissions;
+    const struct user *before = c->user;
     struct permission_cache *permission_cache =
         permissions == NULL ? NULL : permission_cache_new(permissions);
     enum status st;
@@ -82,11 +88,11 @@ static enum status apply_user(struct client *c, const struct auth *auth, const s
     permission_cache_free(c->permission_cache);
     c->permission_cache = permission_cache;
     c->peer.allows_responses = permissions != NULL && permissions->has_responses;
-    set_permissions(c, permissions);
+    set_user(c, user_ref(user), permissions);
     c->auth = auth;
-    c->user = user;
     update_slow_rules(c);
     client_set_checked(c);
+    user_unref(before);
     c->is_admitted = true;
     free_certificate(c);
     keepalive_expect(&c->peer, 0);
@@ -255,7 +261,7 @@ static enum status start_password_check(struct client *c, const struct credentia
                                              result->hash, result->given);
     if (c->verification == NULL)
         return STATUS_VERIFIER_FULL;
-    c->claimed_user = result->user;
+    c->claimed_user = user_ref(result->user);
     peer_suspend(&c->peer);
     keepalive_expect(&c->peer, 0);
     return STATUS_OK;
@@ -311,7 +317,8 @@ void client_auth_verified(struct shard *shard, uint64_t cid, enum status verdict
         return;
     c->verification = NULL;
     peer_resume(p);
-    st = apply_check_result(c, verdict);
+    st = p->is_closing ? STATUS_OK : apply_check_result(c, verdict);
+    user_unref(c->claimed_user);
     c->claimed_user = NULL;
     if (st != STATUS_OK)
         peer_refuse(p, st);
@@ -325,7 +332,7 @@ void client_auth_verified(struct shard *shard, uint64_t cid, enum status verdict
 static const struct user *find_in_reloaded_auth(const struct client *c, const struct auth *auth,
                                                 const struct user *user)
 {
-    const struct user *reloaded = user == NULL ? NULL : auth_find_again(auth, c->auth, user);
+    const struct user *reloaded = user == NULL ? NULL : auth_find_again(auth, user);
 
     return reloaded != NULL && user_allows_connection(reloaded, connection_type_of(c)) ? reloaded
                                                                                        : NULL;
@@ -334,8 +341,11 @@ static const struct user *find_in_reloaded_auth(const struct client *c, const st
 /* Keep waiting for the password check only if the user's credentials are unchanged. */
 static enum status recheck_claim(struct client *c, const struct auth *auth)
 {
+    const struct user *before = c->claimed_user;
+
     c->claimed_user =
-        requires_credentials(auth) ? find_in_reloaded_auth(c, auth, c->claimed_user) : NULL;
+        requires_credentials(auth) ? user_ref(find_in_reloaded_auth(c, auth, before)) : NULL;
+    user_unref(before);
     return c->claimed_user == NULL ? STATUS_NOT_AUTHORIZED : STATUS_OK;
 }
 
@@ -361,12 +371,14 @@ void client_auth_options_changed(struct client *c)
     const struct auth *auth = c->peer.shard->options->auth;
     enum status st = STATUS_OK;
 
-    if (auth == c->auth || c->peer.is_closing)
+    if (auth == c->auth)
         return;
-    if (c->verification != NULL)
+    client_rate_limit_end(c); /* it may have tokens of the account's old limit */
+    if (!c->peer.is_closing && c->verification != NULL)
         st = recheck_claim(c, auth);
-    if (st == STATUS_OK)
+    if (!c->peer.is_closing && st == STATUS_OK)
         st = recheck_user(c, auth);
+    c->auth = auth; /* a closing client keeps only its user */
     if (st != STATUS_OK)
         peer_close(&c->peer, st);
 }
@@ -381,4 +393,6 @@ void client_auth_end(struct client *c)
     free_certificate(c);
     client_rate_limit_end(c);
     permission_cache_free(c->permission_cache);
+    user_unref(c->claimed_user);
+    user_unref(c->user);
 }

@@ -53,7 +53,7 @@ enum status client_auth_refuse(struct client *c);
  * STATUS_VERIFIER_FULL if it was not completed. Ignored if the client has disconnected. */
 void client_auth_verified(struct shard *shard, uint64_t cid, enum status verdict);
 
-/* Call this after a reload: the auth configuration may have changed. */
+/* Call this after a reload, also for a closing client. Afterwards the old configuration may be freed. */
 void client_auth_options_changed(struct client *c);
 
 /* Call this before the client is freed. It cancels a running password check. */

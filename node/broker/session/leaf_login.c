@@ -253,7 +253,7 @@ enum status leaf_login_options_changed(struct leaf *leaf)
     }
     if (user == NULL || !asks)
         return STATUS_NOT_AUTHORIZED; /* or its account may be another one: it connects again */
-    leaf->user = auth_find_again(auth, before, user);
+    leaf->user = auth_find_again(auth, user);
     if (leaf->user == NULL || !user_allows_connection(leaf->user, type_of(leaf)))
         return STATUS_NOT_AUTHORIZED;
     return strcmp(leaf_login_account(leaf), leaf->account->name) == 0 &&

@@ -313,7 +313,7 @@ static const struct user *find_after_reload(const char *before, const char *name
     conf = NULL;
     user = before_auth->kind == AUTH_USERS ? auth_find_user(before_auth, name) : &before_auth->sole;
     cr_assert_not_null(build_auth(after));
-    user = auth_find_again(auth, before_auth, user);
+    user = auth_find_again(auth, user);
     auth_free(before_auth);
     conf_free(before_conf);
     return user;
@@ -426,8 +426,8 @@ static bool stays(const char *old_text, const char *new_text)
     auth = NULL;
     conf = NULL;
     cr_assert(before != NULL && build_auth(new_text) != NULL, "%s", complaints);
-    is_found = auth_find_again(auth, before,
-                               before->user_count > 0 ? before->users : &before->sole) != NULL;
+    is_found =
+        auth_find_again(auth, before->user_count > 0 ? before->users : &before->sole) != NULL;
     auth_free(before);
     conf_free(conf_before);
     return is_found;

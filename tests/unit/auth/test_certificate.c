@@ -173,8 +173,8 @@ Test(certificate, enabling_verify_and_map_requires_new_logins)
     conf = NULL;
     cr_assert_not_null(build_auth("verify_and_map: 1\n"
                                   "authorization { users: [ {user: ali, password: x} ] }"));
-    cr_expect_null(auth_find_again(auth, before, &before->users[0]));
-    cr_expect_eq(auth_find_again(auth, auth, &auth->users[0]), &auth->users[0]);
+    cr_expect_null(auth_find_again(auth, &before->users[0]));
+    cr_expect_eq(auth_find_again(auth, &auth->users[0]), &auth->users[0]);
     auth_free(before);
     conf_free(conf_before);
 }

@@ -356,3 +356,22 @@ Test(waiting, subscriptions_and_clients_share_one_copy_of_a_large_message)
     pass(1.1);
     cr_expect_eq(shard->waiting_bytes + fixture.shards[0]->waiting_bytes, 0);
 }
+
+/* Only AddressSanitizer is certain to notice the use of a freed user. */
+Test(waiting, client_that_closes_during_reloads_keeps_its_user_and_rules)
+{
+    struct client *late;
+
+    configure(
+        LATEST
+        "authorization { users: [ {user: ali, password: x, permissions: {subscribe: \"p.>\"}},"
+        " {user: eve, password: x} ] }");
+    late = join_as(1, "ali");
+    feed = join_as(0, "eve");
+    say(late, "SUB p.* 1\r\n");
+    configure("authorization { users: [ {user: eve, password: x} ] }");
+    configure("authorization { users: [ {user: eve, password: x}, {user: tom, password: x} ] }");
+    publish("p.a", "1");
+    cr_expect_str_eq(heard(late), "-ERR 'Authorization Violation'\r\n");
+    cr_expect_str_eq(client_user_name(late), "ali");
+}

@@ -1,0 +1,84 @@
+/* user: the identity of a connection, with its account, permissions and limits.
+ *
+ * A connection takes a reference to its user when it logs in, and never for a message. The reference keeps the user
+ * and everything that it points to in memory, also after a reload. The users of a configuration share one owner
+ * (struct auth). A user that is made at login, from a token or by a service, brings an owner of its own.
+ *
+ * Threads    Constant, apart from the atomic counters. Any thread may read a user, and take or drop a reference. */
+#ifndef NATTER_NODE_AUTH_USER_H
+#define NATTER_NODE_AUTH_USER_H
+
+#include "lib/base/conf.h"
+#include "lib/nats/nkey.h"
+#include "node/auth/slow_rules.h"
+
+#include <stdatomic.h>
+
+struct permissions;
+struct rate_limit;
+
+/* How a client connects. The values are bits of <connection_types>. */
+enum connection_type {
+    CONNECTION_STANDARD = 1,
+    CONNECTION_WEBSOCKET = 2,
+    CONNECTION_OTHER = 4, /* a type that natter does not support */
+    CONNECTION_LEAFNODE = 8,
+    CONNECTION_LEAFNODE_WEBSOCKET = 16
+};
+
+enum auth_kind {
+    AUTH_OPEN,  /* anyone may connect */
+    AUTH_TOKEN, /* one token for everyone */
+    AUTH_USER,  /* one user name and password for everyone */
+    AUTH_USERS  /* a list of users */
+};
+
+/* The memory of one or more users, with everything that they point to. */
+struct user_owner {
+    _Atomic uint64_t references;
+    void (*free)(struct user_owner *owner); /* called on the thread that drops the last reference */
+};
+
+struct user {
+    struct user_owner *owner; /* NULL: the user outlives all connections */
+    enum auth_kind kind;      /* how it logs in */
+    bool is_mapped;           /* verify_and_map applies to it */
+    const char *name;         /* empty for nkey users, and if no user name is required */
+    const char *password; /* or the token; plain text or a bcrypt hash; empty if none is required */
+    const char *nkey;     /* public key as text; empty for other users */
+    uint8_t key[NKEY_BYTES];
+    const char *account;
+    const struct permissions *permissions; /* NULL: no restrictions */
+    struct rate_limit *rate_limit;         /* shared by all clients of this user; NULL: none */
+    struct slow_rules slow_rules;
+    unsigned connection_types; /* 0: any */
+    struct conf_place place;   /* for error messages while the configuration is read */
+};
+
+static inline bool user_allows_connection(const struct user *user, enum connection_type type)
+{
+    return user->connection_types == 0 || (user->connection_types & (unsigned)type) != 0;
+}
+
+static inline void user_owner_unref(struct user_owner *owner)
+{
+    if (atomic_fetch_sub(&owner->references, 1) == 1)
+        owner->free(owner);
+}
+
+/* Takes a reference, and returns <user>. The caller must have one already, or use a current configuration. Both
+ * functions accept NULL. */
+static inline const struct user *user_ref(const struct user *user)
+{
+    if (user != NULL && user->owner != NULL)
+        atomic_fetch_add(&user->owner->references, 1);
+    return user;
+}
+
+static inline void user_unref(const struct user *user)
+{
+    if (user != NULL && user->owner != NULL)
+        user_owner_unref(user->owner);
+}
+
+#endif
