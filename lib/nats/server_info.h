@@ -78,8 +78,8 @@ struct server_info {
 
     /* leaf nodes */
     bool info_on_connect; /* another INFO with <connect_info> will answer CONNECT */
-    /* addresses where leaf nodes can connect; a hub sends the list even if it is empty. Without <items>, there is no
-     * list */
+    /* addresses where leaf nodes can connect. Old leaf nodes require the list, even an empty one. Without <items>,
+     * there is no list */
     struct server_urls leafnode_urls;
 
     /* routes: fields of newer nats-servers and of natter */

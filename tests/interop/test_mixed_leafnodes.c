@@ -19,6 +19,7 @@ static char hub_lines[2048];
 static char leaf_lines[1024];
 static int port_holder, websocket_holder;
 static const char *hub2_lines;
+static const char *hub_options = "";
 static bool has_tls, by_websocket;
 
 /* <kinds>: of all servers. The first <hubs> belong to the hub, the others are leaf nodes of the first one. */
@@ -46,8 +47,8 @@ static struct cluster *begin_with(const char *kinds, size_t hubs)
                  websocket_port, has_tls ? hub_tls : ", no_tls: true");
     snprintf(hub_lines, sizeof hub_lines,
              "leafnodes { listen: \"127.0.0.1:%u\", authorization { user: site, password: secret } "
-             "%s }\n%s",
-             port, hub_tls, websocket);
+             "%s %s }\n%s",
+             port, hub_options, hub_tls, websocket);
     snprintf(
         leaf_lines, sizeof leaf_lines,
         "leafnodes { reconnect: 1, remotes: [ { url: \"%s://site:secret@localhost:%u\" %s } ] }",
@@ -123,11 +124,13 @@ static void deliver_each_message_once(const char *kinds)
 
 Test(leafnodes, messages_reach_a_natter_hub_and_its_leaf_node_once)
 {
+    hub_options = ", no_advertise: true";
     deliver_each_message_once("natter natter nats");
 }
 
 Test(leafnodes, messages_reach_a_natter_leaf_node_and_its_hub_once)
 {
+    hub_options = ", no_advertise: true"; /* as the Helm chart of NATS sets it */
     deliver_each_message_once("nats nats natter");
 }
 

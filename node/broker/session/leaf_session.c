@@ -300,6 +300,13 @@ static bool start_tls(struct leaf *leaf)
     return callbacks->encrypt(callbacks->arg, leaf->dial, &leaf->peer);
 }
 
+/* The INFO of a client port has only client_id, and that of a route may have only leafnode_urls. nats-server 2.15
+ * leaves out leafnode_urls if it has no_advertise, and old hubs do not know info_on_connect. */
+static bool is_from_leaf_port(const struct server_info *info)
+{
+    return info->client_id != 0 && (info->info_on_connect || info->leafnode_urls.items != NULL);
+}
+
 static enum status send_connect(struct leaf *leaf, const struct server_info *info)
 {
     struct broker *broker = leaf->peer.shard->broker;
@@ -317,7 +324,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     char signature[USER_KEY_SIGNATURE_SIZE];
     size_t len;
 
-    if (info->client_id == 0 || info->leafnode_urls.items == NULL)
+    if (!is_from_leaf_port(info))
         return STATUS_NO_LEAF_PORT;
     if ((info->tls_required || leaf->needs_tls) && !leaf->by_websocket &&
         leaf->peer.tls_version == NULL && !start_tls(leaf))

@@ -647,6 +647,18 @@ Test(leaf_session, port_of_another_kind_is_recognized)
     fake_leaf_say(hub, "INFO {\"client_id\":3}\r\n");
     cr_expect_eq(hub->peer.status, STATUS_NO_LEAF_PORT);
     cr_expect_eq(lost_hubs.count, 1);
+    hub = fake_hub_is_reached();
+    fake_leaf_say(hub, "INFO {\"lnoc\":true,\"leafnode_urls\":[\"10.0.0.7:7422\"]}\r\n");
+    cr_expect_eq(hub->peer.status, STATUS_NO_LEAF_PORT, "a route");
+}
+
+Test(leaf_session, hub_that_advertises_no_address_is_recognized)
+{
+    struct leaf *hub = fake_hub_is_reached();
+
+    fake_leaf_say(hub, "INFO {\"client_id\":3,\"info_on_connect\":true}\r\n");
+    cr_expect_not_null(strstr(fake_leaf_heard(hub), "CONNECT {"));
+    cr_expect(!hub->peer.is_closing);
 }
 
 /* Each node of a cluster is connected to the hub itself. */
