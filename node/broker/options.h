@@ -25,8 +25,11 @@
 /* Default port of lookup daemons, for nodes. */
 #define LOOKUPD_PORT 4160
 
-/* The ports that clients connect to. They speak the same protocol, and differ in the URLs that INFO advertises. */
+/* The ports that clients connect to. Each has a row in client/client_protocol.c. */
 enum port_kind { PORT_NATS, PORT_WEBSOCKET, PORT_KINDS };
+
+/* The layer that carries the text of NATS on a connection. TLS may lie below each of them. */
+enum transport { TRANSPORT_TCP, TRANSPORT_WEBSOCKET };
 
 /* Which members of a queue group are preferred. */
 enum queue_affinity {
@@ -202,15 +205,6 @@ static inline const struct auth *options_leaf_auth(const struct options *options
 static inline int64_t options_route_port(const struct options *options)
 {
     return options->cluster_port == 0 && options->lookupds.count > 0 ? -1 : options->cluster_port;
-}
-
-/* The TLS settings of a client port. The WebSocket port uses those of the NATS port if it has none of its own. */
-static inline const struct tls_settings *options_port_tls(const struct options *options,
-                                                          enum port_kind kind)
-{
-    return kind == PORT_WEBSOCKET && tls_is_configured(&options->websocket_tls)
-               ? &options->websocket_tls
-               : &options->tls;
 }
 
 /* The subjects that are exchanged with other nodes. NULL: all. As in nats-server, the newer option takes precedence. */

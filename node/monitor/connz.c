@@ -9,6 +9,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -229,7 +230,7 @@ static void begin_connection(const struct connz_query *query, struct page *page,
 {
     page_open(page, NULL, '{');
     page_str(page, "kind", "Client");
-    page_str(page, "type", facts->port_kind == PORT_WEBSOCKET ? "websocket" : "nats");
+    page_str(page, "type", client_protocols[facts->port_kind].name);
     page_fields(page, fields, sizeof fields / sizeof fields[0], facts);
     if (facts->slow_rule[0] != '\0' || facts->waiting > 0)
         page_fields(page, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);

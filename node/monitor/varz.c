@@ -1,6 +1,7 @@
 /* /varz: the node's identity, options and counters. */
 #include "lib/base/clock.h"
 #include "lib/nats/version.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/leafnode/leaf.h"
@@ -60,15 +61,14 @@ static const struct page_field websocket_options[] = {
 
 /* --- parts ------------------------------------------------------------------------------------- */
 
-static void put_urls(struct page *page, const char *name, const struct broker *broker,
-                     enum port_kind kind)
+static void put_urls(struct page *page, const struct broker *broker, enum port_kind kind)
 {
     const struct server_urls lists[] = {broker_urls_for(&broker->own_urls[kind], ""),
                                         broker_urls_for(&broker->cluster_urls[kind], "")};
 
     if (lists[1].count == 0)
         return; /* the node is alone, so clients are sent no URLs at all */
-    page_open(page, name, '[');
+    page_open(page, client_protocols[kind].urls_name, '[');
     for (size_t i = 0; i < COUNT(lists); i++) {
         for (size_t url = 0; url < lists[i].count; url++)
             page_str(page, NULL, lists[i].items[url]);
@@ -124,10 +124,8 @@ static void put_identity(struct request *request)
     if (has_tls && options->tls.verify)
         page_flag(page, "tls_verify", true);
     put_expiry(request, "clients");
-    if (!options->no_advertise) {
-        put_urls(page, "connect_urls", facts->broker, PORT_NATS);
-        put_urls(page, "ws_connect_urls", facts->broker, PORT_WEBSOCKET);
-    }
+    for (enum port_kind kind = 0; !options->no_advertise && kind < PORT_KINDS; kind++)
+        put_urls(page, facts->broker, kind);
     page_str(page, "http_host", facts->http_host);
     page_number(page, "http_port", facts->http_port);
     page_str(page, "http_base_path", options->http_base_path);

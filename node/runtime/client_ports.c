@@ -3,6 +3,7 @@
 #include "lib/base/log.h"
 #include "lib/net/interfaces.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/session/client_session.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
@@ -11,22 +12,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The configuration of one port. */
-struct port_options {
-    const char *name; /* in the log */
-    const char *host;
-    int64_t port;
-    const char *advertise; /* may be NULL */
-};
-
 static struct port_options port_options_of(const struct client_port *port)
 {
-    const struct options *o = node_options(port->node);
-
-    if (port->kind == PORT_NATS)
-        return (struct port_options){"clients", o->host, o->port, o->client_advertise};
-    return (struct port_options){"websocket", o->websocket_host, o->websocket_port,
-                                 o->websocket_advertise};
+    return client_protocols[port->kind].options(node_options(port->node));
 }
 
 /* --- accepting --------------------------------------------------------------------------------- */
@@ -34,24 +22,29 @@ static struct port_options port_options_of(const struct client_port *port)
 /* Hands an accepted connection to another worker. */
 struct open_command {
     struct command command; /* first */
+    enum port_kind kind;
     struct listener_accepted accepted;
     struct handshake_terms terms;
 };
 
 static struct peer *make_client(void *arg, const struct peer_setup *setup)
 {
-    struct client *c = client_session_begin(setup);
+    struct peer_setup at_port = *setup;
+    struct client *c;
 
-    (void)arg;
+    at_port.port_kind = *(const enum port_kind *)arg;
+    c = client_session_begin(&at_port);
     return c == NULL ? NULL : &c->peer;
 }
 
-static void open_client(struct worker *worker, const struct listener_accepted *accepted,
+static void open_client(struct worker *worker, enum port_kind kind,
+                        const struct listener_accepted *accepted,
                         const struct handshake_terms *terms)
 {
     connection_open(worker, &(struct connection_setup){.fd = accepted->fd,
                                                        .address = &accepted->peer,
                                                        .make = make_client,
+                                                       .arg = &kind,
                                                        .terms = terms});
 }
 
@@ -59,23 +52,19 @@ static void open_posted_client(struct worker *worker, struct command *command)
 {
     struct open_command *open = (struct open_command *)command;
 
-    open_client(worker, &open->accepted, &open->terms);
+    open_client(worker, open->kind, &open->accepted, &open->terms);
     tls_context_unref(open->terms.context);
     free(open);
 }
 
-/* On the WebSocket port, TLS comes first if it is configured, then the upgrade, then INFO. */
 static struct handshake_terms handshake_terms_of(const struct client_port *port)
 {
-    const struct options *options = node_options(port->node);
+    struct port_options options = port_options_of(port);
 
-    if (port->kind == PORT_NATS) {
-        return (struct handshake_terms){.context = port->tls,
-                                        .is_optional = options->allow_non_tls,
-                                        .first_ns = options->tls_first_ns};
-    }
-    return (struct handshake_terms){
-        .context = port->tls, .first_ns = TLS_FIRST_ALWAYS, .by_websocket = true};
+    return (struct handshake_terms){.context = port->tls,
+                                    .is_optional = options.tls_is_optional,
+                                    .first_ns = options.tls_first_ns,
+                                    .transport = client_protocols[port->kind].transport};
 }
 
 static void open_on_worker(void *arg, const struct listener_accepted *accepted)
@@ -89,13 +78,15 @@ static void open_on_worker(void *arg, const struct listener_accepted *accepted)
     if (chosen != 0)
         open = malloc(sizeof *open);
     if (open == NULL) {
-        open_client(&node->workers[0], accepted, &terms);
+        open_client(&node->workers[0], port->kind, accepted, &terms);
         return;
     }
     if (terms.context != NULL)
         tls_context_ref(terms.context);
-    *open = (struct open_command){
-        .command.run = open_posted_client, .accepted = *accepted, .terms = terms};
+    *open = (struct open_command){.command.run = open_posted_client,
+                                  .kind = port->kind,
+                                  .accepted = *accepted,
+                                  .terms = terms};
     worker_post(&node->workers[chosen], &open->command);
 }
 
@@ -106,7 +97,7 @@ static bool listen_on_port(struct client_port *port)
     if (options.port == 0)
         return true;
     if (!acceptor_open(&port->acceptor, port->node->workers[0].loop, options.host,
-                       (int)options.port, options.name))
+                       (int)options.port, client_protocols[port->kind].label))
         return false;
     port->node->broker.ports[port->kind] = (uint16_t)listener_port(port->acceptor.listener);
     acceptor_serve(&port->acceptor, open_on_worker, port);
@@ -116,19 +107,19 @@ static bool listen_on_port(struct client_port *port)
 
 /* --- TLS --------------------------------------------------------------------------------------- */
 
-/* If one certificate fails to load, the other one is still renewed. */
+/* If one certificate fails to load, the others are still renewed. */
 bool client_ports_load_tls(struct node *node)
 {
-    struct client_port *websocket = &node->client_ports[PORT_WEBSOCKET];
-    struct client_port *plain = &node->client_ports[PORT_NATS];
-    const struct options *options = node_options(node);
-    bool is_loaded = tls_context_load(&plain->tls, TLS_SERVER, &options->tls, "clients");
+    bool is_loaded = true;
 
-    if (options->websocket_port == 0 || options->websocket_no_tls)
-        return is_loaded;
-    return tls_context_load(&websocket->tls, TLS_SERVER, options_port_tls(options, PORT_WEBSOCKET),
-                            "websocket") &&
-           is_loaded;
+    for (int kind = 0; kind < PORT_KINDS; kind++) {
+        struct client_port *port = &node->client_ports[kind];
+
+        if (!tls_context_load(&port->tls, TLS_SERVER, port_options_of(port).tls,
+                              client_protocols[kind].label))
+            is_loaded = false;
+    }
+    return is_loaded;
 }
 
 /* --- advertised URLs --------------------------------------------------------------------------- */
@@ -187,7 +178,8 @@ static bool update_urls(struct client_port *port)
     is_set = broker_set_urls(urls, list.items, list.count);
     urls->are_local = is_set && all.are_local;
     broker_unlock(broker);
-    log_event(LOG_INFO, "node.addresses", "for=%s count=%zu first=%s", options.name, list.count,
+    log_event(LOG_INFO, "node.addresses", "for=%s count=%zu first=%s",
+              client_protocols[port->kind].label, list.count,
               list.count > 0 ? list.items[0] : "none");
     return is_set;
 }

@@ -1,4 +1,4 @@
-/* client_ports: the ports where clients connect, one for plain NATS and one for WebSocket.
+/* client_ports: the ports where clients connect, one for each row of client_protocol.h.
  *
  * Each accepted connection goes to the worker that balance.h chooses. This module also determines the URLs that the
  * node advertises to clients and to other nodes.

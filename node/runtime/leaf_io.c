@@ -196,7 +196,8 @@ static struct handshake_terms dial_terms(const struct leaf_dial *dial)
 {
     return (struct handshake_terms){.context = dial->tls,
                                     .first_ns = TLS_FIRST_ALWAYS,
-                                    .by_websocket = dial->remote->by_websocket,
+                                    .transport = dial->remote->by_websocket ? TRANSPORT_WEBSOCKET
+                                                                            : TRANSPORT_TCP,
                                     .server_name = configured_url(dial)->host,
                                     .server_other_name = dial->host,
                                     .server_address = dial->host};
@@ -374,7 +375,7 @@ static struct peer *make_adopted_leaf(void *arg, const struct peer_setup *setup)
     struct peer_setup by_websocket = *setup;
     struct peer *peer;
 
-    by_websocket.port_kind = PORT_WEBSOCKET;
+    by_websocket.transport = TRANSPORT_WEBSOCKET;
     peer = make_accepted_leaf(adoption->leaf_io, &by_websocket);
     if (peer != NULL) {
         peer->tls_version = adoption->tls_version;

@@ -4,6 +4,7 @@
 #include "lib/base/log.h"
 #include "lib/process/files.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
@@ -21,6 +22,8 @@ const struct options *node_options(struct node *node)
 
 /* --- TLS ------------------------------------------------------------------------------------- */
 
+_Static_assert(PORT_KINDS + 2 <= TLS_REPORT_PORTS_MAX, "clients, routes and leaf nodes must fit");
+
 /* If one certificate fails to load, the others are still renewed. */
 bool node_load_tls(struct node *node)
 {
@@ -28,8 +31,8 @@ bool node_load_tls(struct node *node)
     bool is_loaded;
 
     file_watch_clear(&node->tls_watch);
-    file_watch_add_tls(&node->tls_watch, &options->tls);
-    file_watch_add_tls(&node->tls_watch, &options->websocket_tls);
+    for (int kind = 0; kind < PORT_KINDS; kind++)
+        file_watch_add_tls(&node->tls_watch, client_protocols[kind].options(options).tls);
     file_watch_add_tls(&node->tls_watch, &options->cluster_tls);
     file_watch_add_tls(&node->tls_watch, &options->leafnode_tls);
     for (size_t i = 0; i < options->leaf_remote_count; i++)
@@ -40,8 +43,9 @@ bool node_load_tls(struct node *node)
     is_loaded = leaf_io_load_tls(&node->leaf_io, options) && is_loaded;
     is_loaded = monitoring_load_tls(node) && is_loaded;
     tls_report_begin(&node->certificates, is_loaded);
-    tls_report_add(&node->certificates, "clients", node->client_ports[PORT_NATS].tls);
-    tls_report_add(&node->certificates, "websocket", node->client_ports[PORT_WEBSOCKET].tls);
+    for (int kind = 0; kind < PORT_KINDS; kind++)
+        tls_report_add(&node->certificates, client_protocols[kind].label,
+                       node->client_ports[kind].tls);
     tls_report_add(&node->certificates, "routes", node->cluster_io.tls[TLS_SERVER]);
     tls_report_add(&node->certificates, "leafnodes", node->leaf_io.tls);
     return is_loaded;

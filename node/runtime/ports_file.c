@@ -2,42 +2,44 @@
 
 #include "lib/base/log.h"
 #include "lib/process/files.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/runtime/node.h"
 #include "node/runtime/settings/settings_table.h"
 
-struct node_ports {
-    struct process_port clients;
-    struct process_port websocket;
-    struct process_port monitoring;
-    struct process_port routes;
-    struct process_port leafnodes;
-};
+/* In the list of ports, these follow the ports of clients. */
+enum { AT_MONITORING = PORT_KINDS, AT_ROUTES, AT_LEAFNODES, PORT_COUNT };
 
-static struct node_ports ports_of(struct node *node)
+_Static_assert(PORT_COUNT <= PROCESS_PORTS_MAX, "all ports must fit into the ports file");
+
+static void list_ports(struct node *node, struct process_port ports[PORT_COUNT])
 {
     const struct options *options = node_options(node);
     unsigned route_port = cluster_io_is_on(&node->cluster_io) ? node->cluster_io.cluster.port : 0;
 
-    return (struct node_ports){
-        .clients = {"nats", tls_is_configured(&options->tls) ? "tls" : "nats", options->host,
-                    node->broker.ports[PORT_NATS]},
-        .websocket = {"websocket", node->client_ports[PORT_WEBSOCKET].tls != NULL ? "wss" : "ws",
-                      options->websocket_host, node->broker.ports[PORT_WEBSOCKET]},
-        .monitoring = {"monitoring", options->https_port != 0 ? "https" : "http",
-                       monitoring_host(options), monitor_port(&node->monitor)},
-        .routes = {"cluster", tls_is_configured(&options->cluster_tls) ? "tls" : "nats",
-                   options->cluster_host, route_port},
-        .leafnodes = {"leafnodes", "nats", options->leafnode_host, node->leaf_io.leafnodes.port}};
+    for (int kind = 0; kind < PORT_KINDS; kind++) {
+        const struct client_protocol *protocol = &client_protocols[kind];
+        struct port_options port = protocol->options(options);
+
+        ports[kind] = (struct process_port){
+            protocol->name, tls_is_configured(port.tls) ? protocol->tls_scheme : protocol->scheme,
+            port.host, node->broker.ports[kind]};
+    }
+    ports[AT_MONITORING] =
+        (struct process_port){"monitoring", options->https_port != 0 ? "https" : "http",
+                              monitoring_host(options), monitor_port(&node->monitor)};
+    ports[AT_ROUTES] =
+        (struct process_port){"cluster", tls_is_configured(&options->cluster_tls) ? "tls" : "nats",
+                              options->cluster_host, route_port};
+    ports[AT_LEAFNODES] = (struct process_port){"leafnodes", "nats", options->leafnode_host,
+                                                node->leaf_io.leafnodes.port};
 }
 
 bool ports_file_write(struct node *node)
 {
-    struct node_ports ports = ports_of(node);
-    struct process_port list[] = {ports.clients, ports.websocket, ports.monitoring, ports.routes,
-                                  ports.leafnodes};
+    struct process_port ports[PORT_COUNT];
 
-    return process_files_write(&node_options(node)->process.files, list,
-                               sizeof list / sizeof list[0]);
+    list_ports(node, ports);
+    return process_files_write(&node_options(node)->process.files, ports, PORT_COUNT);
 }
 
 static const char *url_of(const struct process_port *port, char out[ADDRESS_URL_SIZE])
@@ -48,15 +50,18 @@ static const char *url_of(const struct process_port *port, char out[ADDRESS_URL_
 
 void ports_file_log(struct node *node)
 {
-    struct node_ports ports = ports_of(node);
+    struct process_port ports[PORT_COUNT];
     char url[ADDRESS_URL_SIZE];
 
-    if (ports.websocket.port != 0)
-        log_nats_line("Listening for websocket clients on %s://%s", ports.websocket.scheme,
-                      url_of(&ports.websocket, url));
-    if (ports.clients.port != 0)
-        log_nats_line("Listening for client connections on %s", url_of(&ports.clients, url));
+    list_ports(node, ports);
+    for (int kind = PORT_NATS + 1; kind < PORT_KINDS; kind++) {
+        if (ports[kind].port != 0)
+            log_nats_line("Listening for %s clients on %s://%s", ports[kind].name,
+                          ports[kind].scheme, url_of(&ports[kind], url));
+    }
+    if (ports[PORT_NATS].port != 0)
+        log_nats_line("Listening for client connections on %s", url_of(&ports[PORT_NATS], url));
     log_nats_line("Server is ready");
-    if (ports.routes.port != 0)
-        log_nats_line("Listening for route connections on %s", url_of(&ports.routes, url));
+    if (ports[AT_ROUTES].port != 0)
+        log_nats_line("Listening for route connections on %s", url_of(&ports[AT_ROUTES], url));
 }

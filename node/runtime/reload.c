@@ -8,6 +8,7 @@
 #include "lib/settings/settings_main.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/session/turn.h"
 #include "node/runtime/loop/connection.h"
@@ -38,9 +39,9 @@ static bool is_still_pinned(struct connection *conn, const struct tls_settings *
 static const struct tls_settings *tls_settings_of(struct peer *p, const struct options *options)
 {
     if (p->type == PEER_CLIENT)
-        return options_port_tls(options, client_of(p)->port_kind);
+        return client_protocols[client_of(p)->port_kind].options(options).tls;
     if (p->type == PEER_LEAF && leaf_of(p)->by_websocket)
-        return options_port_tls(options, PORT_WEBSOCKET);
+        return client_protocols[PORT_WEBSOCKET].options(options).tls;
     return p->type == PEER_LEAF ? &options->leafnode_tls : &options->cluster_tls;
 }
 

@@ -4,6 +4,7 @@
 #include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_auth.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/client_rate_limit.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/permission_cache.h"
@@ -93,8 +94,7 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
 {
     struct broker *broker = client->peer.shard->broker;
     const struct options *options = client->peer.shard->options;
-    bool by_websocket = client->port_kind == PORT_WEBSOCKET;
-    const char *advertise = by_websocket ? options->websocket_advertise : options->client_advertise;
+    struct port_options of_port = client_protocols[client->port_kind].options(options);
     uint16_t port = broker->ports[client->port_kind];
     const char *items[CLIENT_URLS_MAX];
     struct route_url advertised;
@@ -104,7 +104,7 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
         .version = NATTER_VERSION,
         .proto = 1,
         .go = NATTER_LANGUAGE,
-        .host = by_websocket ? options->websocket_host : options->host,
+        .host = of_port.host,
         .port = port,
         .headers = !options->no_header_support,
         .tls_required = client->tls.is_required,
@@ -119,7 +119,8 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
     };
     size_t len;
 
-    if (advertise != NULL && route_url_read(bytes_of_str(advertise), port, &advertised)) {
+    if (of_port.advertise != NULL &&
+        route_url_read(bytes_of_str(of_port.advertise), port, &advertised)) {
         info.host = advertised.host;
         info.port = advertised.port;
     }

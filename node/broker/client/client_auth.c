@@ -5,6 +5,7 @@
 #include "node/auth/credentials.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/client_rate_limit.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/waiting.h"
@@ -141,7 +142,7 @@ static enum status reapply_user(struct client *c, const struct auth *auth, const
 
 static enum connection_type connection_type_of(const struct client *c)
 {
-    return c->port_kind == PORT_WEBSOCKET ? CONNECTION_WEBSOCKET : CONNECTION_STANDARD;
+    return client_protocols[c->port_kind].connection_type;
 }
 
 /* Returns the user for clients without credentials on this port, or NULL. */

@@ -3,6 +3,7 @@
 
 #include "lib/base/log.h"
 #include "node/auth/auth.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/cluster_name.h"
 #include "node/broker/cluster/node_sync.h"
@@ -113,10 +114,9 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
     struct route_url url;
 
     route->info_number = cluster->info_number;
-    if (has_urls) {
-        info.connect_urls = broker_urls_for(&broker->own_urls[PORT_NATS], route->peer.ip);
-        info.ws_connect_urls = broker_urls_for(&broker->own_urls[PORT_WEBSOCKET], route->peer.ip);
-    }
+    for (enum port_kind kind = 0; has_urls && kind < PORT_KINDS; kind++)
+        client_protocol_set_urls(kind, &info,
+                                 broker_urls_for(&broker->own_urls[kind], route->peer.ip));
     if (broker->leafnode_url != NULL)
         info.leafnode_urls = (struct server_urls){.items = &broker->leafnode_url, .count = 1};
     if (options->cluster_advertise != NULL && options->cluster_advertise[0] != '\0' &&
@@ -204,7 +204,8 @@ static bool announce_to(const struct route *node, struct route *to)
     if (gossip_write_info(to, &info))
         return true;
     /* too long: leave out the URLs for clients */
-    info.connect_urls = info.ws_connect_urls = (struct server_urls){0};
+    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++)
+        client_protocol_set_urls(kind, &info, (struct server_urls){0});
     gossip_write_info(to, &info); /* if this fails, gossip_announce_random() tries again */
     return true;
 }
@@ -424,15 +425,14 @@ static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool
         uint32_t at = 0;
 
         for (const struct route *r = cluster->routes; r != NULL; r = r->next, at++) {
-            const struct server_urls *urls =
-                kind == PORT_WEBSOCKET ? &r->info.ws_connect_urls : &r->info.connect_urls;
-            bool is_known = urls->count > 0 && contains((const char *const *)known->items,
-                                                        known->count, urls->items[0]);
+            struct server_urls urls = client_protocol_urls(kind, &r->info);
+            bool is_known = urls.count > 0 && contains((const char *const *)known->items,
+                                                       known->count, urls.items[0]);
             int its_pass = is_known ? 0 : at >= begin ? 1 : 2;
 
             if (r->is_registered && r->is_lookupd == of_gates && !r->info.ldm && !r->info.unready &&
                 its_pass == pass && choice->nodes < GOSSIP_CLIENT_NODES_MAX)
-                add_urls(choice, urls);
+                add_urls(choice, &urls);
         }
     }
 }
@@ -482,9 +482,12 @@ static bool update_urls(struct cluster *cluster, enum port_kind kind)
 
 bool gossip_clients_need(const struct cluster *cluster, const struct route *route)
 {
-    return route->is_lookupd || cluster->client_nodes[PORT_NATS] < GOSSIP_CLIENT_NODES_MAX ||
-           (route->info.ws_connect_urls.count > 0 &&
-            cluster->client_nodes[PORT_WEBSOCKET] < GOSSIP_CLIENT_NODES_MAX);
+    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
+        if (client_protocol_urls(kind, &route->info).count > 0 &&
+            cluster->client_nodes[kind] < GOSSIP_CLIENT_NODES_MAX)
+            return true;
+    }
+    return route->is_lookupd;
 }
 
 void gossip_update_client_urls(struct cluster *cluster)

@@ -9,6 +9,7 @@
 #include "node/auth/auth.h"
 #include "node/auth/permissions.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
@@ -121,7 +122,7 @@ static void describe_client(const struct client *c, bool is_shared, struct reque
     info->lang = c->connect.lang;
     info->version = c->connect.version;
     info->kind = "Client";
-    info->client_type = c->port_kind == PORT_WEBSOCKET ? "websocket" : "nats";
+    info->client_type = client_protocols[c->port_kind].name;
 }
 
 static void describe_leaf(const struct leaf *leaf, bool is_shared, struct request_info *info)

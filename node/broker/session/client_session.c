@@ -8,6 +8,7 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_auth.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/client_rate_limit.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/stream_import.h"
@@ -603,13 +604,11 @@ static void client_session_info_changed(struct peer *p)
 static struct ping_rules client_session_ping_rules(const struct peer *p)
 {
     const struct options *options = p->shard->options;
-    bool has_own = ((const struct client *)p)->port_kind == PORT_WEBSOCKET &&
-                   options->websocket_ping_interval_ns != 0;
+    struct port_options port =
+        client_protocols[((const struct client *)p)->port_kind].options(options);
 
-    return (struct ping_rules){
-        .interval_ns =
-            (uint64_t)(has_own ? options->websocket_ping_interval_ns : options->ping_interval_ns),
-        .unanswered_max = options->ping_max};
+    return (struct ping_rules){.interval_ns = (uint64_t)port.ping_interval_ns,
+                               .unanswered_max = options->ping_max};
 }
 
 static const struct peer_kind client_kind = {

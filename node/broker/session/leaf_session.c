@@ -864,7 +864,7 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
     leaf->peer.limits = parser_limits_for(leaf);
     keepalive_start(&leaf->peer, setup->now_ns);
     leaf->tls = setup->tls;
-    leaf->by_websocket = setup->port_kind == PORT_WEBSOCKET;
+    leaf->by_websocket = setup->transport == TRANSPORT_WEBSOCKET;
     if (setup->has_handshake)
         keepalive_expect(&leaf->peer, KEEPALIVE_LATER);
     else

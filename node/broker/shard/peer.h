@@ -198,6 +198,7 @@ struct peer_setup {
     uint64_t now_ns;
     bool has_handshake; /* begins with a TLS or WebSocket handshake */
     struct tls_offer tls;
+    enum transport transport;
     enum port_kind port_kind; /* clients only */
 };
 

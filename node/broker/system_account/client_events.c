@@ -4,6 +4,7 @@
 #include "node/auth/auth.h"
 #include "node/auth/permissions.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -42,7 +43,7 @@ static char *write_event(struct client *c, const char *account, const char *user
                                   .name = facts.name,
                                   .lang = facts.lang,
                                   .version = facts.version,
-                                  .type = facts.port_kind == PORT_WEBSOCKET ? "websocket" : "nats",
+                                  .type = client_protocols[facts.port_kind].name,
                                   .rtt_ns = facts.rtt_ns,
                                   .sent = {facts.in_msgs, facts.in_bytes},
                                   .received = {facts.out_msgs, facts.out_bytes},

@@ -106,7 +106,7 @@ static struct peer *make_peer(struct worker *worker, const struct connection_set
     if (setup->terms != NULL) {
         of_peer.has_handshake = handshake_is_needed(setup->terms);
         of_peer.tls = handshake_offer(setup->terms);
-        of_peer.port_kind = setup->terms->by_websocket ? PORT_WEBSOCKET : PORT_NATS;
+        of_peer.transport = setup->terms->transport;
     }
     return setup->make(setup->arg, &of_peer);
 }

@@ -392,6 +392,7 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
     struct handshake *handshake = calloc(1, sizeof *handshake);
     bool info_after_wait = terms->first_ns > 0;
     bool is_encrypted = terms->context != NULL;
+    bool by_websocket = terms->transport == TRANSPORT_WEBSOCKET;
     bool is_closing = peer_is_closing(conn->peer); /* do not send its -ERR in plaintext */
 
     if (handshake == NULL)
@@ -399,12 +400,13 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
     *handshake = (struct handshake){
         .conn = conn,
         .context = is_encrypted ? tls_context_ref(terms->context) : NULL,
-        .info_left = is_closing || terms->by_websocket ? 0 : conn->peer->outbox.pending,
-        .by_websocket = terms->by_websocket,
+        .info_left =
+            is_closing || terms->transport != TRANSPORT_TCP ? 0 : conn->peer->outbox.pending,
+        .by_websocket = by_websocket,
         .is_optional = terms->is_optional,
         .is_info_held = terms->first_ns != 0,
         .info_after_wait = info_after_wait};
-    if (terms->by_websocket && terms->server_name != NULL) {
+    if (by_websocket && terms->server_name != NULL) {
         handshake->host = bytes_dup(bytes_of_str(terms->server_name));
         if (handshake->host == NULL) {
             tls_context_unref(handshake->context);

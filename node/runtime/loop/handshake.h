@@ -30,8 +30,8 @@ struct handshake_terms {
     struct tls_context *context; /* NULL: no TLS */
     bool is_optional;            /* the client may also continue in plaintext */
     int64_t first_ns; /* time to wait for TLS before INFO goes out in plaintext; TLS_FIRST_ALWAYS */
-    bool by_websocket; /* the client must request a WebSocket upgrade */
-    /* only for dialled connections; <context> is a client context then, and with <by_websocket>, this node requests the
+    enum transport transport; /* starts after TLS */
+    /* only for dialled connections; <context> is a client context then, and with WebSocket, this node requests the
      * upgrade */
     const char *server_name;       /* name expected in the server certificate */
     const char *server_other_name; /* accepted instead; may be NULL */
@@ -44,7 +44,7 @@ struct tls_offer handshake_offer(const struct handshake_terms *terms);
 /* False if the connection starts with NATS operations at once. */
 static inline bool handshake_is_needed(const struct handshake_terms *terms)
 {
-    return terms->context != NULL || terms->by_websocket;
+    return terms->context != NULL || terms->transport != TRANSPORT_TCP;
 }
 
 /* Starts the handshake. The outbox of <connection> already contains INFO. False if memory runs out. Also for a

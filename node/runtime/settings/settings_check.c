@@ -10,6 +10,7 @@
 #include "lib/settings/settings.h"
 #include "lib/settings/settings_show.h"
 #include "node/auth/auth.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/options.h"
 #include "node/runtime/settings/leaf_remotes.h"
 
@@ -135,7 +136,7 @@ static void check_monitoring(struct reading *r, const struct options *o)
 static bool websocket_lacks_tls(const struct options *o)
 {
     return o->websocket_port != 0 && !o->websocket_no_tls &&
-           !tls_is_configured(options_port_tls(o, PORT_WEBSOCKET));
+           !tls_is_configured(client_protocols[PORT_WEBSOCKET].options(o).tls);
 }
 
 static void check_websocket(struct reading *r, const struct options *o)

@@ -1,0 +1,72 @@
+#include "node/broker/client/client_protocol.h"
+
+static const struct tls_settings without_tls = {.pinned_certs = ""};
+
+static struct port_options nats_options(const struct options *o)
+{
+    return (struct port_options){.host = o->host,
+                                 .port = o->port,
+                                 .advertise = o->client_advertise,
+                                 .tls = &o->tls,
+                                 .tls_is_optional = o->allow_non_tls,
+                                 .tls_first_ns = o->tls_first_ns,
+                                 .ping_interval_ns = o->ping_interval_ns};
+}
+
+/* The port takes the certificate and the ping interval of the NATS port, unless it has its own. */
+static struct port_options websocket_options(const struct options *o)
+{
+    struct port_options port = {.host = o->websocket_host,
+                                .port = o->websocket_port,
+                                .advertise = o->websocket_advertise,
+                                .tls = &o->websocket_tls,
+                                .tls_first_ns = TLS_FIRST_ALWAYS,
+                                .ping_interval_ns = o->websocket_ping_interval_ns};
+
+    if (port.port == 0 || o->websocket_no_tls)
+        port.tls = &without_tls;
+    else if (!tls_is_configured(port.tls))
+        port.tls = &o->tls;
+    if (port.ping_interval_ns == 0)
+        port.ping_interval_ns = o->ping_interval_ns;
+    return port;
+}
+
+#define URLS(member) .urls_name = #member, .urls_offset = offsetof(struct server_info, member)
+
+const struct client_protocol client_protocols[PORT_KINDS] = {
+    [PORT_NATS] = {.name = "nats",
+                   .label = "clients",
+                   .connection_type = CONNECTION_STANDARD,
+                   .transport = TRANSPORT_TCP,
+                   .scheme = "nats",
+                   .tls_scheme = "tls",
+                   URLS(connect_urls),
+                   .options = nats_options},
+    [PORT_WEBSOCKET] = {.name = "websocket",
+                        .label = "websocket",
+                        .connection_type = CONNECTION_WEBSOCKET,
+                        .transport = TRANSPORT_WEBSOCKET,
+                        .scheme = "ws",
+                        .tls_scheme = "wss",
+                        URLS(ws_connect_urls),
+                        .options = websocket_options},
+};
+
+struct server_urls client_protocol_urls(enum port_kind kind, const struct server_info *info)
+{
+    const struct client_protocol *protocol = &client_protocols[kind];
+
+    if (protocol->urls_name == NULL)
+        return (struct server_urls){0};
+    return *(const struct server_urls *)((const char *)info + protocol->urls_offset);
+}
+
+void client_protocol_set_urls(enum port_kind kind, struct server_info *info,
+                              struct server_urls urls)
+{
+    const struct client_protocol *protocol = &client_protocols[kind];
+
+    if (protocol->urls_name != NULL)
+        *(struct server_urls *)((char *)info + protocol->urls_offset) = urls;
+}
