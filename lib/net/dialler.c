@@ -1,9 +1,11 @@
 #include "lib/net/dialler.h"
 
+#include "lib/base/clock.h"
 #include "lib/net/tcp_socket.h"
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -37,36 +39,73 @@ static void explain_connect_error(struct net_error *error, const struct address_
     }
 }
 
-static void close_socket(struct dialler *dialler)
+/* Ends the attempt at the current address. */
+static void stop_connecting(struct dialler *dialler)
 {
-    if (dialler->fd >= 0)
-        close(dialler->fd);
-    dialler->fd = -1;
-}
-
-/* Stops watching; the socket stays open. */
-static void stop_watchers(struct dialler *dialler)
-{
-    ev_io_stop(dialler->loop, &dialler->writable);
-    ev_timer_stop(dialler->loop, &dialler->deadline);
-    dialler->loop = NULL;
+    ev_io_stop(dialler->request.loop, &dialler->writable);
+    ev_timer_stop(dialler->request.loop, &dialler->deadline);
+    if (dialler->result.fd >= 0)
+        close(dialler->result.fd);
+    dialler->result.fd = -1;
 }
 
 /* Passes the socket or the error to the callback, which may free the dialler. */
-static void report_result(struct dialler *dialler, int error_number)
+static void report_result(struct dialler *dialler)
 {
-    struct dialler_result result = {.fd = -1, .peer = dialler->peer};
+    struct dialler_result result = dialler->result;
 
-    stop_watchers(dialler);
+    dialler->result.fd = -1;
+    dialler_cancel(dialler);
+    dialler->request.done(dialler->request.arg, &result);
+}
+
+static void set_deadline(struct dialler *dialler, uint64_t wait_ns)
+{
+    ev_now_update(dialler->request.loop); /* the loop's time may be old */
+    ev_timer_set(&dialler->deadline, (double)wait_ns / (double)CLOCK_NS_A_SECOND, 0);
+    ev_timer_start(dialler->request.loop, &dialler->deadline);
+}
+
+/* Returns 0 if the connection is being established, or an errno. */
+static int start_connecting(struct dialler_result *result)
+{
+    struct sockaddr_storage address;
+    socklen_t len = address_to_socket(result->peer.ip, result->peer.port, &address);
+
+    if (len == 0 || result->peer.port == 0)
+        return EINVAL;
+    result->fd = socket(address.ss_family, SOCK_STREAM | TCP_SOCKET_FLAGS, 0);
+    if (result->fd < 0)
+        return errno;
+    if (connect(result->fd, (struct sockaddr *)&address, len) != 0 && errno != EINPROGRESS)
+        return errno;
+    return 0;
+}
+
+static void dial_next_address(struct dialler *dialler)
+{
+    struct dialler_result *result = &dialler->result;
+    int error_number;
+
+    memcpy(result->peer.ip, dialler->addresses[dialler->tried++], sizeof result->peer.ip);
+    error_number = start_connecting(result);
+    /* on_deadline() reports this error, unless the socket answers before */
+    explain_connect_error(&result->error, &result->peer,
+                          error_number == 0 ? ETIMEDOUT : error_number);
     if (error_number == 0) {
-        result.fd = dialler->fd;
-        dialler->fd = -1;
-        tcp_socket_disable_delay(result.fd);
-    } else {
-        close_socket(dialler);
-        explain_connect_error(&result.error, &dialler->peer, error_number);
+        ev_io_set(&dialler->writable, result->fd, EV_WRITE);
+        ev_io_start(dialler->request.loop, &dialler->writable);
     }
-    dialler->done(dialler->arg, &result);
+    set_deadline(dialler, error_number == 0 ? dialler->request.timeout_ns : 0);
+}
+
+static void give_up_address(struct dialler *dialler)
+{
+    stop_connecting(dialler);
+    if (dialler->tried < dialler->address_count)
+        dial_next_address(dialler);
+    else
+        report_result(dialler);
 }
 
 /* To connect to a port of this machine, the kernel may choose that very port as the local one. If nothing listens
@@ -86,79 +125,86 @@ static bool is_connected_to_itself(int fd)
 static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
 {
     struct dialler *dialler = watcher->data;
+    struct dialler_result *result = &dialler->result;
     int error_number = 0;
     socklen_t len = sizeof error_number;
 
     (void)loop;
     (void)events;
-    if (getsockopt(dialler->fd, SOL_SOCKET, SO_ERROR, &error_number, &len) != 0)
+    if (getsockopt(result->fd, SOL_SOCKET, SO_ERROR, &error_number, &len) != 0)
         error_number = errno;
-    if (error_number == 0 && is_connected_to_itself(dialler->fd))
+    if (error_number == 0 && is_connected_to_itself(result->fd))
         error_number = ECONNREFUSED;
-    report_result(dialler, error_number);
+    if (error_number == 0) {
+        tcp_socket_disable_delay(result->fd);
+        report_result(dialler);
+    } else {
+        explain_connect_error(&result->error, &result->peer, error_number);
+        give_up_address(dialler);
+    }
 }
 
 static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)
 {
-    struct dialler *dialler = watcher->data;
-
     (void)loop;
     (void)events;
-    report_result(dialler, dialler->error != 0 ? dialler->error : ETIMEDOUT);
+    give_up_address(watcher->data);
 }
 
-/* Returns 0 if the connection is being established, or an errno. */
-static int start_connecting(struct dialler *dialler)
+static void on_resolved(void *arg, const char *const *addresses, size_t count,
+                        const struct net_error *error)
+{
+    struct dialler *dialler = arg;
+
+    dialler->resolving = NULL;
+    if (count == 0) {
+        dialler->result.error = *error;
+        report_result(dialler);
+        return;
+    }
+    for (size_t i = 0; i < count && i < DIALLER_ADDRESSES_MAX; i++)
+        snprintf(dialler->addresses[dialler->address_count++], ADDRESS_IP_SIZE, "%s",
+                 addresses[(dialler->request.first % count + i) % count]);
+    dial_next_address(dialler);
+}
+
+void dialler_start(struct dialler *dialler, const struct dialler_request *request)
 {
     struct sockaddr_storage address;
-    socklen_t len = address_to_socket(dialler->peer.ip, dialler->peer.port, &address);
 
-    if (len == 0 || dialler->peer.port == 0)
-        return EINVAL;
-    dialler->fd = socket(address.ss_family, SOCK_STREAM | TCP_SOCKET_FLAGS, 0);
-    if (dialler->fd < 0)
-        return errno;
-    if (connect(dialler->fd, (struct sockaddr *)&address, len) != 0 && errno != EINPROGRESS)
-        return errno;
-    return 0;
-}
-
-void dialler_start(struct dialler *dialler, struct ev_loop *loop, const struct address_ip *peer,
-                   double timeout_seconds, dialler_done_fn *done, void *arg)
-{
-    double wait_seconds = timeout_seconds;
-
-    assert(!dialler_is_active(dialler));
-    assert(timeout_seconds > 0);
-    *dialler = (struct dialler){.loop = loop, .fd = -1, .peer = *peer, .done = done, .arg = arg};
+    assert(!dialler_is_active(dialler) && request->timeout_ns > 0);
+    *dialler =
+        (struct dialler){.request = *request, .result = {.fd = -1, .peer.port = request->port}};
+    dialler->request.host = NULL;
     ev_init(&dialler->writable, on_writable);
-    dialler->writable.data = dialler;
-    dialler->error = start_connecting(dialler);
-    if (dialler->error == 0) {
-        ev_io_set(&dialler->writable, dialler->fd, EV_WRITE);
-        /* After a slow turn of the loop, both events can be due. Then the peer was not late: look at the socket
-         * first. */
-        ev_set_priority(&dialler->writable, EV_MAXPRI);
-        ev_io_start(loop, &dialler->writable);
-    } else {
-        close_socket(dialler);
-        wait_seconds = 0;
+    ev_init(&dialler->deadline, on_deadline);
+    dialler->writable.data = dialler->deadline.data = dialler;
+    /* After a slow turn of the loop, both events can be due. Then the peer was not late: look at the socket first. */
+    ev_set_priority(&dialler->writable, EV_MAXPRI);
+    if (address_to_socket(request->host, request->port, &address) != 0) {
+        struct address_ip canonical;
+
+        address_of_socket((struct sockaddr *)&address, &canonical);
+        on_resolved(dialler, &(const char *){canonical.ip}, 1, NULL);
+        return;
     }
-    ev_now_update(loop); /* the loop's time may be old */
-    ev_timer_init(&dialler->deadline, on_deadline, wait_seconds, 0);
-    dialler->deadline.data = dialler;
-    ev_timer_start(loop, &dialler->deadline);
+    dialler->resolving = resolver_ask(request->resolver, request->host, on_resolved, dialler,
+                                      &dialler->result.error);
+    if (dialler->resolving == NULL)
+        set_deadline(dialler, 0);
 }
 
 bool dialler_is_active(const struct dialler *dialler)
 {
-    return dialler->loop != NULL;
+    return dialler->request.loop != NULL;
 }
 
 void dialler_cancel(struct dialler *dialler)
 {
     if (!dialler_is_active(dialler))
         return;
-    stop_watchers(dialler);
-    close_socket(dialler);
+    if (dialler->resolving != NULL)
+        resolver_cancel(dialler->resolving);
+    stop_connecting(dialler);
+    dialler->request.loop = NULL;
 }

@@ -1,29 +1,35 @@
-/* dialler: one attempt to open a TCP connection, without blocking the event loop.
+/* dialler: one attempt to open a TCP connection to a host, without blocking the event loop.
  *
- *     struct route { struct dialler dialler; ... };
+ *     resolve the name --> connect to an address --> the socket, or the error of the last address
+ *                               ^-- the next one, after a failure
  *
- *     dialler_start(&route->dialler, loop, &peer, 2.0, on_dialled, route);   // calls on_dialled() once
+ * Routes, leaf nodes and the lookup daemon all dial through it. They decide whom to dial, and when to try again.
  *
  * The connected socket is set up like those of listener_accept(): non-blocking, closed on exec, without Nagle's
  * delay. If nothing listens on a local port, TCP may connect a socket to itself; the dialler reports that as
  * "connection refused".
  *
  * Ownership  The dialler is part of the caller's struct and owns its socket until it passes it on. The caller closes
- *            it.
+ *            it. Cancel the dialler before you free its resolver.
  * Threads    The loop's thread.
- * Memory     Allocates nothing. Does not resolve names: see resolver.h. */
+ * Limits     DIALLER_ADDRESSES_MAX, and a timeout for each address. The system limits the time to resolve a name.
+ * Memory     Allocates only to resolve a name. */
 #ifndef NATTER_LIB_NET_DIALLER_H
 #define NATTER_LIB_NET_DIALLER_H
 
 #include "lib/net/address.h"
 #include "lib/net/net_error.h"
+#include "lib/net/resolver.h"
 
 #include <ev.h>
 #include <stdbool.h>
 
+#define DIALLER_ADDRESSES_MAX 16 /* of one name, in one attempt; the next attempt may try others */
+
 struct dialler_result {
-    int fd;                 /* the connected socket, owned by the callee; -1 after a failure */
-    struct address_ip peer; /* the address that was dialled */
+    int fd; /* the connected socket, owned by the callee; -1 after a failure */
+    struct address_ip
+        peer; /* the address that was dialled last; without an IP if the name has none */
     struct net_error error; /* after a failure: why */
 };
 
@@ -31,24 +37,36 @@ struct dialler_result {
  * contains it. */
 typedef void dialler_done_fn(void *arg, const struct dialler_result *result);
 
-/* A zeroed dialler is idle. */
-struct dialler {
-    struct ev_loop *loop; /* NULL while idle */
-    ev_io writable;
-    ev_timer deadline;
-    int fd;    /* -1 if connecting failed at once */
-    int error; /* the errno of that failure, reported in the next turn of the loop */
-    struct address_ip peer;
+struct dialler_request {
+    struct ev_loop *loop;
+    struct resolver *resolver; /* of the same loop */
+    const char *host;          /* a name, or an IP address without brackets */
+    uint16_t port;
+    uint64_t timeout_ns; /* for each address; more than 0 */
+    /* Chooses the first address of a name. With a random number, the servers behind one name share the load. With 0,
+     * the system's order applies. */
+    uint64_t first;
     dialler_done_fn *done;
     void *arg;
 };
 
-/* Starts to connect to <peer>, an IP address with a port other than 0. The dialler must be idle.
+/* A zeroed dialler is idle. */
+struct dialler {
+    struct dialler_request request;     /* without <host>; without <loop> while idle */
+    struct resolver_request *resolving; /* NULL: it is not */
+    char addresses[DIALLER_ADDRESSES_MAX][ADDRESS_IP_SIZE];
+    size_t address_count;
+    size_t tried;
+    ev_io writable;
+    ev_timer deadline; /* also reports a failure that was known at once, in the next turn */
+    struct dialler_result result; /* so far */
+};
+
+/* Starts to connect. The dialler must be idle. <request> and its host need not outlive the call.
  *
- * The loop calls <done> exactly once, within <timeout_seconds>, for success and for every failure. It never calls
- * <done> from within this function. */
-void dialler_start(struct dialler *dialler, struct ev_loop *loop, const struct address_ip *peer,
-                   double timeout_seconds, dialler_done_fn *done, void *arg);
+ * The loop calls <done> exactly once, for success and for every failure. It never calls <done> from within this
+ * function. */
+void dialler_start(struct dialler *dialler, const struct dialler_request *request);
 
 bool dialler_is_active(const struct dialler *dialler);
 

@@ -1,5 +1,6 @@
 #include "lookupd/visit/visits.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/net/dialler.h"
 #include "lookupd/api/json_put.h"
@@ -27,7 +28,6 @@ struct visitor {
     struct address addresses[ADDRESSES_MAX];
     uint32_t address_count;
     uint32_t tried;
-    struct resolver_request *resolving;
     struct dialler dialler;
     struct channel *channel;
     struct http_wait *wait;     /* until the answer */
@@ -55,9 +55,6 @@ static void free_visitor(struct visitor *visitor)
 /* Ends the connection to the node, or the attempt to open one. */
 static void leave_node(struct visitor *visitor)
 {
-    if (visitor->resolving != NULL)
-        resolver_cancel(visitor->resolving);
-    visitor->resolving = NULL;
     dialler_cancel(&visitor->dialler);
     if (visitor->channel != NULL)
         channel_close(visitor->channel);
@@ -308,39 +305,20 @@ static void on_dialled(void *arg, const struct dialler_result *result)
         channel_set_deadline(visitor->channel, VISITS_GREET_SECONDS);
 }
 
-static void dial(struct visitor *visitor, const char *ip)
-{
-    struct address_ip peer = {.port = (uint16_t)visitor->addresses[visitor->tried - 1].port};
-
-    snprintf(peer.ip, sizeof peer.ip, "%s", ip);
-    dialler_start(&visitor->dialler, visitor->visits->loop, &peer, VISITS_DIAL_SECONDS, on_dialled,
-                  visitor);
-}
-
-static void on_resolved(void *arg, const char *const *addresses, size_t count,
-                        const struct net_error *error)
-{
-    struct visitor *visitor = arg;
-
-    (void)error;
-    visitor->resolving = NULL;
-    if (count > 0)
-        dial(visitor, addresses[0]);
-    else
-        try_next_address(visitor);
-}
-
 static void try_next_address(struct visitor *visitor)
 {
-    struct net_error error;
+    if (visitor->tried < visitor->address_count) {
+        const struct address *address = &visitor->addresses[visitor->tried++];
 
-    while (visitor->tried < visitor->address_count) {
-        const char *host = visitor->addresses[visitor->tried++].host;
-
-        visitor->resolving =
-            resolver_ask(visitor->visits->resolver, host, on_resolved, visitor, &error);
-        if (visitor->resolving != NULL)
-            return;
+        dialler_start(&visitor->dialler, &(struct dialler_request){
+                                             .loop = visitor->visits->loop,
+                                             .resolver = visitor->visits->resolver,
+                                             .host = address->host,
+                                             .port = (uint16_t)address->port,
+                                             .timeout_ns = VISITS_DIAL_SECONDS * CLOCK_NS_A_SECOND,
+                                             .done = on_dialled,
+                                             .arg = visitor});
+        return;
     }
     visit_fail(&visitor->visit, "NODE_UNREACHABLE",
                bytes_of_str("the daemon cannot connect to the node's port for clients"));

@@ -1,6 +1,6 @@
 /* visits: answers POST /publish, /request and /listen, by connecting to a node (visit.h).
  *
- *     http request --> [resolve] --> dial --> visit --> answer, or event stream
+ *     http request --> dial --> visit --> answer, or event stream
  *
  * Ownership  Owns its connections to nodes and a reference to the TLS context.
  * Threads    The loop's thread, which is also the registry's.
@@ -18,7 +18,7 @@
 
 #define VISITS_MAX 64
 #define VISITS_LISTENERS_MAX 32
-#define VISITS_DIAL_SECONDS 2.0
+#define VISITS_DIAL_SECONDS 2
 #define VISITS_GREET_SECONDS 5.0
 #define VISITS_LISTEN_SECONDS 3600.0
 

@@ -1,6 +1,7 @@
 #include "node/runtime/cluster_io.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/net/dialler.h"
 #include "node/auth/auth.h"
@@ -16,75 +17,56 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DIAL_SECONDS 2.0      /* for each address */
-#define DIAL_ADDRESSES_MAX 16 /* of one name, in one attempt; the next attempt may try others */
+#define DIAL_NS (2 * CLOCK_NS_A_SECOND) /* for each address */
 
-/* A name lookup for a seed, or for a node to dial; in the second case the dial follows. */
-struct lookup {
-    struct lookup *next;
+/* A seed that is being resolved, or a dial target that is being dialled. */
+struct attempt {
+    struct attempt *next;
+    struct attempt **back; /* see list.h */
     struct cluster_io *cluster_io;
-    struct seed *seed; /* NULL: dial <dial_target> after the lookup */
+    struct seed *seed;
+    char host[ADDRESS_HOST_MAX + 1];  /* of <seed>; a copy, since a reload may free its name */
+    struct resolver_request *request; /* for <seed>; NULL: it has ended */
     struct dial_target *dial_target;
-    char host[ADDRESS_HOST_MAX + 1];  /* a copy: a reload may free the seed's name */
-    struct resolver_request *request; /* NULL: it could not be started, or has ended */
-    bool has_failed;                  /* report_failed_lookups() will report it */
     struct dialler dialler;
-    char addresses[DIAL_ADDRESSES_MAX][ADDRESS_IP_SIZE]; /* still to dial */
-    size_t address_count;
 };
 
-/* --- lookups ----------------------------------------------------------------------------------- */
+/* --- attempts ---------------------------------------------------------------------------------- */
 
-static void end_lookup(struct lookup *lookup)
+/* Returns NULL if the node has left the cluster, or if memory is out. fail_unstarted() reports the latter. */
+static struct attempt *begin_attempt(struct cluster_io *cluster_io)
 {
-    struct lookup **at = &lookup->cluster_io->lookups;
+    struct attempt *attempt;
 
-    dialler_cancel(&lookup->dialler);
-    if (lookup->request != NULL)
-        resolver_cancel(lookup->request);
-    while (*at != lookup)
-        at = &(*at)->next;
-    *at = lookup->next;
-    free(lookup);
-}
-
-/* Ends the lookup or dial and reports the failure to the cluster. */
-static void fail_lookup(struct lookup *lookup, const struct net_error *error)
-{
-    struct cluster *cluster = &lookup->cluster_io->cluster;
-    struct dial_target *dial_target = lookup->dial_target;
-    struct seed *seed = lookup->seed;
-
-    if (seed != NULL)
-        log_event(seed_has_new_failure(seed, error->text) ? LOG_WARN : LOG_DEBUG, "seed.unknown",
-                  "host=%s reason=\"%s\"", lookup->host, error->text);
-    end_lookup(lookup);
-    if (seed != NULL) {
-        seed->is_unknown = error->is_absent;
-        membership_resolved(cluster, seed, NULL, 0, clock_now_ns());
-    } else {
-        membership_dial_failed(cluster, dial_target,
-                               error->is_absent ? DIAL_TARGET_ABSENT : DIAL_TARGET_SILENT,
-                               error->text, clock_now_ns());
+    if (!cluster_io_is_on(cluster_io))
+        return NULL;
+    attempt = calloc(1, sizeof *attempt);
+    if (attempt == NULL) {
+        ev_timer_start(cluster_io->home->loop, &cluster_io->failing);
+        return NULL;
     }
+    attempt->cluster_io = cluster_io;
+    LIST_ADD(&cluster_io->attempts, attempt);
+    return attempt;
 }
 
-static void fail_lookup_here(struct lookup *lookup, const char *reason)
+static void end_attempt(struct attempt *attempt)
 {
-    struct net_error error;
-
-    net_error_set(&error, "%s", reason);
-    fail_lookup(lookup, &error);
+    dialler_cancel(&attempt->dialler);
+    if (attempt->request != NULL)
+        resolver_cancel(attempt->request);
+    LIST_REMOVE(attempt);
+    free(attempt);
 }
 
-static bool has_lookup(const struct cluster_io *cluster_io, const struct seed *seed,
-                       const struct dial_target *dial_target)
+static bool has_attempt(const struct cluster_io *cluster_io, const struct seed *seed,
+                        const struct dial_target *dial_target)
 {
-    const struct lookup *lookup = cluster_io->lookups;
+    const struct attempt *attempt = cluster_io->attempts;
 
-    while (lookup != NULL && (lookup->seed != seed || lookup->dial_target != dial_target))
-        lookup = lookup->next;
-    return lookup != NULL;
+    while (attempt != NULL && (attempt->seed != seed || attempt->dial_target != dial_target))
+        attempt = attempt->next;
+    return attempt != NULL;
 }
 
 static bool has_route(const struct cluster_io *cluster_io, const struct dial_target *dial_target)
@@ -96,90 +78,69 @@ static bool has_route(const struct cluster_io *cluster_io, const struct dial_tar
     return route != NULL;
 }
 
-/* Reports a failure for every seed and dial target without a lookup: there was no memory to start one. */
-static void fail_unstarted(struct cluster_io *cluster_io)
+/* Reports a failure for every seed and dial target whose attempt could not be started. The cluster must not learn of
+ * that within its own call. */
+static void fail_unstarted(struct ev_loop *loop, ev_timer *timer, int events)
 {
+    struct cluster_io *cluster_io = timer->data;
     struct dial_targets *dial_targets = &cluster_io->cluster.dial_targets;
     uint64_t now_ns = clock_now_ns();
 
+    (void)loop;
+    (void)events;
     for (struct seed *seed = dial_targets->seeds, *next; seed != NULL; seed = next) {
         next = seed->next;
-        if (seed->is_resolving && !has_lookup(cluster_io, seed, NULL))
+        if (seed->is_resolving && !has_attempt(cluster_io, seed, NULL))
             membership_resolved(&cluster_io->cluster, seed, NULL, 0, now_ns);
     }
     for (struct dial_target *c = dial_targets->first; c != NULL; c = c->next) {
-        if (c->state == DIAL_TARGET_DIALLING && !has_lookup(cluster_io, NULL, c) &&
+        if (c->state == DIAL_TARGET_DIALLING && !has_attempt(cluster_io, NULL, c) &&
             !has_route(cluster_io, c))
             membership_dial_failed(&cluster_io->cluster, c, DIAL_TARGET_SILENT, "out of memory",
                                    now_ns);
     }
 }
 
-static void report_failed_lookups(struct ev_loop *loop, ev_timer *timer, int events)
-{
-    struct cluster_io *cluster_io = timer->data;
-    struct lookup *next;
-
-    (void)loop;
-    (void)events;
-    for (struct lookup *lookup = cluster_io->lookups; lookup != NULL; lookup = next) {
-        next = lookup->next;
-        if (lookup->has_failed)
-            fail_lookup_here(lookup, "too many lookups in progress");
-    }
-    fail_unstarted(cluster_io);
-}
-
-/* Looks up <host>, for a seed or for a dial target. The result arrives through <done>. If the lookup cannot be started,
- * report_failed_lookups() reports it later, never before this function returns. */
-static void start_lookup(struct cluster_io *cluster_io, const struct lookup *target,
-                         const char *host, resolver_done_fn *done)
-{
-    struct lookup *lookup;
-    struct net_error error;
-
-    if (!cluster_io_is_on(cluster_io))
-        return; /* the node has already left the cluster */
-    lookup = calloc(1, sizeof *lookup);
-    if (lookup == NULL) {
-        ev_timer_start(cluster_io->home->loop, &cluster_io->failing);
-        return;
-    }
-    *lookup = *target;
-    lookup->cluster_io = cluster_io;
-    snprintf(lookup->host, sizeof lookup->host, "%s", host);
-    lookup->next = cluster_io->lookups;
-    cluster_io->lookups = lookup;
-    lookup->request =
-        resolver_ask(target->seed != NULL ? cluster_io->seeds_resolver : cluster_io->resolver, host,
-                     done, lookup, &error);
-    if (lookup->request != NULL)
-        return;
-    lookup->has_failed = true;
-    ev_timer_start(cluster_io->home->loop, &cluster_io->failing);
-}
-
 /* --- seeds ------------------------------------------------------------------------------------- */
+
+static void note_unknown_seed(const struct attempt *attempt, const struct net_error *error)
+{
+    log_event(seed_has_new_failure(attempt->seed, error->text) ? LOG_WARN : LOG_DEBUG,
+              "seed.unknown", "host=%s reason=\"%s\"", attempt->host, error->text);
+    attempt->seed->is_unknown = error->is_absent;
+}
 
 static void on_seed_resolved(void *arg, const char *const *addresses, size_t count,
                              const struct net_error *error)
 {
-    struct lookup *lookup = arg;
-    struct cluster *cluster = &lookup->cluster_io->cluster;
-    struct seed *seed = lookup->seed;
+    struct attempt *attempt = arg;
+    struct cluster *cluster = &attempt->cluster_io->cluster;
+    struct seed *seed = attempt->seed;
 
-    lookup->request = NULL;
-    if (count == 0) {
-        fail_lookup(lookup, error);
-        return;
-    }
-    end_lookup(lookup);
+    attempt->request = NULL;
+    if (count == 0)
+        note_unknown_seed(attempt, error);
+    end_attempt(attempt);
     membership_resolved(cluster, seed, addresses, count, clock_now_ns());
 }
 
 static void resolve_seed(void *arg, struct seed *seed)
 {
-    start_lookup(arg, &(struct lookup){.seed = seed}, seed->url.host, on_seed_resolved);
+    struct cluster_io *cluster_io = arg;
+    struct attempt *attempt = begin_attempt(cluster_io);
+    struct net_error error;
+
+    if (attempt == NULL)
+        return;
+    attempt->seed = seed;
+    snprintf(attempt->host, sizeof attempt->host, "%s", seed->url.host);
+    attempt->request =
+        resolver_ask(cluster_io->seeds_resolver, attempt->host, on_seed_resolved, attempt, &error);
+    if (attempt->request != NULL)
+        return;
+    note_unknown_seed(attempt, &error);
+    end_attempt(attempt);
+    ev_timer_start(cluster_io->home->loop, &cluster_io->failing);
 }
 
 /* --- TLS --------------------------------------------------------------------------------------- */
@@ -201,75 +162,58 @@ bool cluster_io_load_tls(struct cluster_io *cluster_io, const struct tls_setting
 
 static struct peer *make_dialled_route(void *arg, const struct peer_setup *setup)
 {
-    struct lookup *lookup = arg;
+    struct attempt *attempt = arg;
     struct route *route =
-        route_session_open(&lookup->cluster_io->cluster, setup, lookup->dial_target);
+        route_session_open(&attempt->cluster_io->cluster, setup, attempt->dial_target);
 
     return route == NULL ? NULL : &route->peer;
 }
 
-static void dial_next_address(struct lookup *lookup);
-
 static void on_dialled(void *arg, const struct dialler_result *result)
 {
-    struct lookup *lookup = arg;
-    struct cluster_io *cluster_io = lookup->cluster_io;
+    struct attempt *attempt = arg;
+    struct cluster_io *cluster_io = attempt->cluster_io;
     struct dial_target_names names =
-        dial_targets_names_of(&cluster_io->cluster.dial_targets, lookup->dial_target);
+        dial_targets_names_of(&cluster_io->cluster.dial_targets, attempt->dial_target);
     struct handshake_terms terms = route_handshake_terms(cluster_io, TLS_CLIENT);
     struct connection_setup setup = {.fd = result->fd,
                                      .address = &result->peer,
                                      .make = make_dialled_route,
-                                     .arg = lookup,
+                                     .arg = attempt,
                                      .terms = &terms};
 
     terms.server_name = names.name;
     terms.server_other_name = names.other_name;
     terms.server_address = names.address;
 
-    if (result->fd < 0 && lookup->address_count > 0)
-        dial_next_address(lookup);
-    else if (result->fd < 0)
-        fail_lookup(lookup, &result->error);
-    else if (!connection_open(cluster_io->home, &setup))
-        fail_lookup_here(lookup, "out of memory");
-    else
-        end_lookup(lookup);
-}
+    if (result->fd < 0 || !connection_open(cluster_io->home, &setup)) {
+        bool is_absent = result->fd < 0 && result->error.is_absent;
 
-static void dial_next_address(struct lookup *lookup)
-{
-    struct address_ip address = {.port = lookup->dial_target->port};
-
-    memcpy(address.ip, lookup->addresses[--lookup->address_count], sizeof address.ip);
-    dialler_start(&lookup->dialler, lookup->cluster_io->home->loop, &address, DIAL_SECONDS,
-                  on_dialled, lookup);
-}
-
-/* Dials the addresses of the name one after another until one accepts. It starts at a random one, so that nodes behind
- * one name share the load. */
-static void on_name_resolved(void *arg, const char *const *addresses, size_t count,
-                             const struct net_error *error)
-{
-    struct lookup *lookup = arg;
-    size_t first;
-
-    lookup->request = NULL;
-    if (count == 0) {
-        fail_lookup(lookup, error);
-        return;
+        membership_dial_failed(&cluster_io->cluster, attempt->dial_target,
+                               is_absent ? DIAL_TARGET_ABSENT : DIAL_TARGET_SILENT,
+                               result->fd < 0 ? result->error.text : "out of memory",
+                               clock_now_ns());
     }
-    first = random_below(&lookup->cluster_io->home->shard.random, (uint32_t)count);
-    for (size_t i = 0; i < count && i < DIAL_ADDRESSES_MAX; i++)
-        snprintf(lookup->addresses[lookup->address_count++], ADDRESS_IP_SIZE, "%s",
-                 addresses[(first + i) % count]);
-    dial_next_address(lookup);
+    end_attempt(attempt);
 }
 
-static void dial_by_name(void *arg, struct dial_target *dial_target)
+static void dial_node(void *arg, struct dial_target *dial_target)
 {
-    start_lookup(arg, &(struct lookup){.dial_target = dial_target}, dial_target->host,
-                 on_name_resolved);
+    struct cluster_io *cluster_io = arg;
+    struct attempt *attempt = begin_attempt(cluster_io);
+
+    if (attempt == NULL)
+        return;
+    attempt->dial_target = dial_target;
+    dialler_start(&attempt->dialler,
+                  &(struct dialler_request){.loop = cluster_io->home->loop,
+                                            .resolver = cluster_io->resolver,
+                                            .host = dial_target->host,
+                                            .port = dial_target->port,
+                                            .timeout_ns = DIAL_NS,
+                                            .first = random_next(&cluster_io->home->shard.random),
+                                            .done = on_dialled,
+                                            .arg = attempt});
 }
 
 /* --- accepting --------------------------------------------------------------------------------- */
@@ -322,7 +266,7 @@ bool cluster_io_init(struct cluster_io *cluster_io, struct worker *home,
 {
     struct cluster_callbacks of_cluster = {.arg = cluster_io,
                                            .resolve = resolve_seed,
-                                           .dial = dial_by_name,
+                                           .dial = dial_node,
                                            .info_changed = forward_info_changed};
     uint64_t seed;
 
@@ -331,7 +275,7 @@ bool cluster_io_init(struct cluster_io *cluster_io, struct worker *home,
         set_name_without_cluster(cluster_io);
         return true;
     }
-    ev_timer_init(&cluster_io->failing, report_failed_lookups, 0, 0);
+    ev_timer_init(&cluster_io->failing, fail_unstarted, 0, 0);
     cluster_io->failing.data = cluster_io;
     cluster_io->resolver = resolver_new(home->loop);
     cluster_io->seeds_resolver = resolver_new(home->loop);
@@ -381,9 +325,9 @@ void cluster_io_stop(struct cluster_io *cluster_io)
         return;
     acceptor_close(&cluster_io->acceptor);
     ev_timer_stop(cluster_io->home->loop, &cluster_io->failing);
-    for (struct lookup *lookup = cluster_io->lookups, *next; lookup != NULL; lookup = next) {
-        next = lookup->next;
-        end_lookup(lookup);
+    for (struct attempt *attempt = cluster_io->attempts, *next; attempt != NULL; attempt = next) {
+        next = attempt->next;
+        end_attempt(attempt);
     }
     resolver_free(cluster_io->resolver);
     resolver_free(cluster_io->seeds_resolver);

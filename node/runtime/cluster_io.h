@@ -15,7 +15,7 @@
 
 #include <stdbool.h>
 
-struct lookup;
+struct attempt;
 struct worker;
 
 /* Functions that the node provides. */
@@ -31,8 +31,8 @@ struct cluster_io {
     struct tls_context *tls[2];      /* for new routes, by enum tls_side; NULL: no TLS */
     struct resolver *resolver;       /* NULL: the node has no cluster */
     struct resolver *seeds_resolver; /* separate, so that gossiped names cannot delay seeds */
-    struct lookup *lookups;          /* name lookups and dials in progress */
-    ev_timer failing;                /* reports lookups that could not be started */
+    struct attempt *attempts;        /* name lookups and dials in progress */
+    ev_timer failing;                /* reports attempts that could not be started */
     struct cluster_io_callbacks callbacks;
 };
 

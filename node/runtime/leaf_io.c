@@ -19,12 +19,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DIAL_SECONDS 1.0
+#define DIAL_NS CLOCK_NS_A_SECOND
 /* After a failed attempt; and up to as much again, at random. */
 #define RETRY_NS_MIN CLOCK_NS_A_SECOND
 #define FAILURES_KEPT 8
 #define LEARNED_MAX 64
-#define ADDRESSES_MAX 4 /* of one name, in one attempt; the next attempt may try others */
 
 /* A hub, and the attempt to connect to it. */
 struct leaf_dial {
@@ -39,10 +38,7 @@ struct leaf_dial {
     struct address *learned;          /* from the hub; NULL: none */
     size_t learned_count;
     ev_timer timer; /* starts the next attempt */
-    struct resolver_request *request;
     struct dialler dialler;
-    char addresses[ADDRESSES_MAX][ADDRESS_IP_SIZE]; /* still to dial */
-    size_t address_count;
     struct user_key key;              /* of the current connection */
     struct tls_context *tls;          /* NULL: not needed so far */
     uint64_t failures[FAILURES_KEPT]; /* digests of those in the log since the last connection */
@@ -233,8 +229,6 @@ static struct peer *make_dialled_leaf(void *arg, const struct peer_setup *setup)
     return leaf == NULL ? NULL : &leaf->peer;
 }
 
-static void dial_next_address(struct leaf_dial *dial);
-
 static void on_dialled(void *arg, const struct dialler_result *result)
 {
     struct leaf_dial *dial = arg;
@@ -246,40 +240,10 @@ static void on_dialled(void *arg, const struct dialler_result *result)
                                      .arg = dial,
                                      .terms = begins_with_handshake ? &terms : NULL};
 
-    if (result->fd < 0 && dial->address_count > 0)
-        dial_next_address(dial);
-    else if (result->fd < 0)
+    if (result->fd < 0)
         fail(dial, result->error.text);
     else if (!connection_open(dial->leaf_io->home, &setup))
         fail(dial, "out of memory");
-}
-
-static void dial_next_address(struct leaf_dial *dial)
-{
-    struct address_ip address = {.port = dial->url.port};
-
-    memcpy(address.ip, dial->addresses[--dial->address_count], sizeof address.ip);
-    dialler_start(&dial->dialler, dial->leaf_io->home->loop, &address, DIAL_SECONDS, on_dialled,
-                  dial);
-}
-
-/* Dials the addresses of the name, from a random one on, until one accepts. */
-static void on_resolved(void *arg, const char *const *addresses, size_t count,
-                        const struct net_error *error)
-{
-    struct leaf_dial *dial = arg;
-    size_t first;
-
-    dial->request = NULL;
-    if (count == 0) {
-        fail(dial, error->text);
-        return;
-    }
-    first = random_below(&dial->leaf_io->home->shard.random, (uint32_t)count);
-    dial->address_count = count < ADDRESSES_MAX ? count : ADDRESSES_MAX;
-    for (size_t i = 0; i < dial->address_count; i++)
-        snprintf(dial->addresses[i], ADDRESS_IP_SIZE, "%s", addresses[(first + i) % count]);
-    dial_next_address(dial);
 }
 
 static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
@@ -287,17 +251,24 @@ static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
     struct leaf_dial *dial = timer->data;
     struct net_error error;
 
-    (void)loop;
     (void)events;
     choose_url(dial, leaf_io_next_url(dial->order_seed, dial->url_index,
                                       (size_t)dial->remote->urls.count + dial->learned_count));
     user_key_fini(&dial->key);
-    if ((dial->tls != NULL || !dial->remote->needs_tls || load_dial_tls(dial, &error)) &&
-        leaf_key_load(&dial->key, dial->remote, &error))
-        dial->request =
-            resolver_ask(dial->leaf_io->resolver, dial->url.host, on_resolved, dial, &error);
-    if (dial->request == NULL)
+    if ((dial->tls == NULL && dial->remote->needs_tls && !load_dial_tls(dial, &error)) ||
+        !leaf_key_load(&dial->key, dial->remote, &error)) {
         fail(dial, error.text);
+        return;
+    }
+    dialler_start(&dial->dialler, &(struct dialler_request){
+                                      .loop = loop,
+                                      .resolver = dial->leaf_io->resolver,
+                                      .host = dial->url.host,
+                                      .port = dial->url.port,
+                                      .timeout_ns = DIAL_NS,
+                                      .first = random_next(&dial->leaf_io->home->shard.random),
+                                      .done = on_dialled,
+                                      .arg = dial});
 }
 
 /* Starts with any of the URLs. False when out of memory. */
@@ -321,9 +292,6 @@ static void stop_dial(struct leaf_dial *dial)
 {
     ev_timer_stop(dial->leaf_io->home->loop, &dial->timer);
     dialler_cancel(&dial->dialler);
-    if (dial->request != NULL)
-        resolver_cancel(dial->request);
-    dial->request = NULL;
 }
 
 static void free_dial(struct leaf_dial *dial)

@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <dirent.h>
 #include <fcntl.h>
+#include <netdb.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -15,15 +16,43 @@
 #define TIMEOUT_SECONDS 10.0 /* a limit that the test should not reach */
 
 static struct ev_loop *loop;
+static struct resolver *resolver;
+
+int __real_getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
+                       struct addrinfo **out);
+int __wrap_getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
+                       struct addrinfo **out);
+
+/* The name "three" has the addresses 127.0.0.1 to 127.0.0.3. No other name exists. */
+int __wrap_getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
+                       struct addrinfo **out)
+{
+    static const char *const ips[] = {"127.0.0.1", "127.0.0.2", "127.0.0.3"};
+    struct addrinfo numeric = *hints;
+
+    numeric.ai_flags |= AI_NUMERICHOST;
+    if (strcmp(host, "three") != 0)
+        return __real_getaddrinfo(host, service, &numeric, out);
+    for (size_t i = 0; i < 3; i++, out = &(*out)->ai_next) {
+        if (__real_getaddrinfo(ips[i], service, &numeric, out) != 0)
+            abort();
+    }
+    return 0;
+}
 
 static void set_up(void)
 {
     loop = ev_loop_new(EVFLAG_AUTO);
     cr_assert_not_null(loop);
+    resolver = resolver_new(loop);
+    cr_assert_not_null(resolver);
+    ev_unref(loop); /* ev_run() returns when no dialler is connecting */
 }
 
 static void tear_down(void)
 {
+    ev_ref(loop);
+    resolver_free(resolver);
     ev_loop_destroy(loop);
 }
 
@@ -52,18 +81,47 @@ static struct address_ip address_of(const char *ip, unsigned port)
     return address;
 }
 
-static struct dialler_result dial(const struct address_ip *peer, double timeout_seconds)
+static struct dialler_request request_for(const struct address_ip *peer, double timeout_seconds)
+{
+    return (struct dialler_request){.loop = loop,
+                                    .resolver = resolver,
+                                    .host = peer->ip,
+                                    .port = peer->port,
+                                    .timeout_ns = (uint64_t)(timeout_seconds * 1e9)};
+}
+
+static void start(struct dialler *dialler, const struct address_ip *peer, double timeout_seconds,
+                  dialler_done_fn *done, void *arg)
+{
+    struct dialler_request request = request_for(peer, timeout_seconds);
+
+    request.done = done;
+    request.arg = arg;
+    dialler_start(dialler, &request);
+}
+
+static struct dialler_result dial_with(struct dialler_request request)
 {
     struct dialler dialler = {0};
     struct outcome outcome = {0};
 
-    dialler_start(&dialler, loop, peer, timeout_seconds, record_result, &outcome);
+    request.done = record_result;
+    request.arg = &outcome;
+    dialler_start(&dialler, &request);
     cr_expect_eq(outcome.calls, 0, "dialler_start() called back");
     cr_expect(dialler_is_active(&dialler));
-    ev_run(loop, 0);
+    ev_ref(loop);
+    while (dialler_is_active(&dialler))
+        ev_run(loop, EVRUN_ONCE);
+    ev_unref(loop);
+    ev_run(loop, 0); /* returns at once: no watcher is left */
     cr_assert_eq(outcome.calls, 1);
-    cr_expect(!dialler_is_active(&dialler));
     return outcome.result;
+}
+
+static struct dialler_result dial(const struct address_ip *peer, double timeout_seconds)
+{
+    return dial_with(request_for(peer, timeout_seconds));
 }
 
 static struct listener *listen_on(const char *host)
@@ -247,7 +305,7 @@ Test(dialler, slow_loop_does_not_count_as_a_timeout)
     struct outcome outcome = {0};
     double begin;
 
-    dialler_start(&dialler, loop, &target, 0.001, record_result, &outcome);
+    start(&dialler, &target, 0.001, record_result, &outcome);
     close(accept_soon(listener).fd);
     begin = ev_time();
     while (ev_time() < begin + 0.005)
@@ -266,12 +324,70 @@ Test(dialler, reports_invalid_addresses)
 
     for (size_t i = 0; i < sizeof peers / sizeof *peers; i++) {
         struct dialler_result result = dial(&peers[i], TIMEOUT_SECONDS);
+        bool is_unknown = peers[i].port != 0;
 
         cr_expect_eq(result.fd, -1);
-        cr_expect_not_null(strstr(result.error.text, "expected an IP address and a port"), "%s",
-                           result.error.text);
-        cr_expect_str_eq(result.peer.ip, peers[i].ip);
+        cr_expect_not_null(strstr(result.error.text, is_unknown
+                                                         ? "cannot find the address of"
+                                                         : "expected an IP address and a port"),
+                           "%s", result.error.text);
+        cr_expect_eq(result.error.is_absent, is_unknown);
     }
+}
+
+Test(dialler, name_that_the_resolver_refuses_is_reported_by_the_loop)
+{
+    struct address_ip peer = address_of("", 4222);
+    struct dialler_request request = request_for(&peer, TIMEOUT_SECONDS);
+    char host[ADDRESS_HOST_MAX + 2] = "";
+    struct dialler_result result;
+
+    request.host = memset(host, 'a', sizeof host - 1);
+    result = dial_with(request);
+    cr_expect_eq(result.fd, -1);
+    cr_expect_not_null(strstr(result.error.text, "256 bytes long"), "%s", result.error.text);
+}
+
+Test(dialler, tries_the_addresses_of_a_name_until_one_accepts)
+{
+    struct listener *listener = listen_on("127.0.0.2");
+    struct address_ip name = address_of("three", listener_port(listener));
+    struct dialler_request request = request_for(&name, TIMEOUT_SECONDS);
+
+    for (request.first = 0; request.first < 3; request.first++) {
+        struct dialler_result result = dial_with(request);
+
+        cr_assert_geq(result.fd, 0, "%s", result.error.text);
+        close(result.fd); /* another program may have this port at another address */
+    }
+    listener_close(listener);
+}
+
+Test(dialler, caller_chooses_the_first_address_of_a_name)
+{
+    struct listener *listener = listen_on("0.0.0.0");
+    struct address_ip name = address_of("three", listener_port(listener));
+    struct dialler_request request = request_for(&name, TIMEOUT_SECONDS);
+    struct dialler_result result;
+
+    request.first = 5;
+    result = dial_with(request);
+    cr_assert_geq(result.fd, 0, "%s", result.error.text);
+    cr_expect_str_eq(result.peer.ip, "127.0.0.3");
+    close(result.fd);
+    listener_close(listener);
+}
+
+Test(dialler, cancel_works_while_the_name_is_resolved)
+{
+    struct address_ip name = address_of("three", 1);
+    struct dialler dialler = {0};
+    struct outcome outcome = {0};
+
+    start(&dialler, &name, TIMEOUT_SECONDS, record_result, &outcome);
+    dialler_cancel(&dialler);
+    cr_expect_eq(dial(&name, TIMEOUT_SECONDS).fd, -1);
+    cr_expect_eq(outcome.calls, 0);
 }
 
 Test(dialler, reports_that_no_descriptor_is_free)
@@ -303,7 +419,7 @@ Test(dialler, cancelled_dialler_does_not_call_back)
 
     make_silent(&peer);
     before = open_descriptors();
-    dialler_start(&dialler, loop, &peer.address, TIMEOUT_SECONDS, record_result, &outcome);
+    start(&dialler, &peer.address, TIMEOUT_SECONDS, record_result, &outcome);
     ev_run(loop, EVRUN_NOWAIT);
     dialler_cancel(&dialler);
     cr_expect(!dialler_is_active(&dialler));
@@ -324,7 +440,7 @@ Test(dialler, cancel_closes_an_established_connection)
     struct pollfd end = {.events = POLLIN};
     char byte;
 
-    dialler_start(&dialler, loop, &target, TIMEOUT_SECONDS, record_result, &outcome);
+    start(&dialler, &target, TIMEOUT_SECONDS, record_result, &outcome);
     accepted = accept_soon(listener);
     dialler_cancel(&dialler);
     ev_run(loop, 0);
@@ -338,11 +454,11 @@ Test(dialler, cancel_closes_an_established_connection)
 
 Test(dialler, cancel_works_after_an_early_failure)
 {
-    struct address_ip nowhere = address_of("nowhere", 1);
+    struct address_ip nowhere = address_of("127.0.0.1", 0);
     struct dialler dialler = {0};
     struct outcome outcome = {0};
 
-    dialler_start(&dialler, loop, &nowhere, TIMEOUT_SECONDS, record_result, &outcome);
+    start(&dialler, &nowhere, TIMEOUT_SECONDS, record_result, &outcome);
     dialler_cancel(&dialler);
     ev_run(loop, 0);
     cr_expect_eq(outcome.calls, 0);
@@ -374,7 +490,7 @@ static void retry(void *arg, const struct dialler_result *result)
     if (retrier->attempts == 3)
         cr_assert_eq(listen(retrier->listening, 1), 0);
     if (result->fd < 0)
-        dialler_start(&retrier->dialler, loop, &retrier->target, TIMEOUT_SECONDS, retry, retrier);
+        start(&retrier->dialler, &retrier->target, TIMEOUT_SECONDS, retry, retrier);
 }
 
 Test(dialler, callback_can_restart_the_dialler)
@@ -384,7 +500,7 @@ Test(dialler, callback_can_restart_the_dialler)
 
     retrier.listening = bind_only(&in);
     address_of_socket((struct sockaddr *)&in, &retrier.target);
-    dialler_start(&retrier.dialler, loop, &retrier.target, TIMEOUT_SECONDS, retry, &retrier);
+    start(&retrier.dialler, &retrier.target, TIMEOUT_SECONDS, retry, &retrier);
     ev_run(loop, 0);
     cr_expect_eq(retrier.attempts, 4);
     cr_expect_geq(retrier.fd, 0);
@@ -403,12 +519,12 @@ Test(dialler, callback_can_free_the_dialler)
 {
     struct listener *listener = listen_on("127.0.0.1");
     struct address_ip target = address_of("127.0.0.1", listener_port(listener));
-    struct address_ip nowhere = address_of("nowhere", 1);
+    struct address_ip nowhere = address_of("127.0.0.1", 0);
     struct dialler *connects = calloc(1, sizeof *connects);
     struct dialler *fails = calloc(1, sizeof *fails);
 
-    dialler_start(connects, loop, &target, TIMEOUT_SECONDS, free_dialler, connects);
-    dialler_start(fails, loop, &nowhere, TIMEOUT_SECONDS, free_dialler, fails);
+    start(connects, &target, TIMEOUT_SECONDS, free_dialler, connects);
+    start(fails, &nowhere, TIMEOUT_SECONDS, free_dialler, fails);
     ev_run(loop, 0);
     listener_close(listener);
 }
