@@ -51,13 +51,13 @@ static void begin_leaf(struct page *page, const struct leaf *leaf)
     page_flag(page, "is_spoke", leaf->is_hub); /* this node is the leaf node */
     page_str(page, "account", leaf->account->name);
     page_duration(page, "rtt", leaf->peer.rtt_ns);
-    page_number(page, "subscriptions", table_count(&leaf->subs));
+    page_number(page, "subscriptions", link_interest_count(&leaf->link));
     page_str(page, "compression", "off");
     /* only in natter */
     page_str(page, "remote_account", leaf->remote_account);
     page_time_at(page, "start", &leaf->peer.started_ns);
     page_number(page, "pending_size", leaf->peer.outbox.pending);
-    page_number(page, "dropped_msgs", leaf->dropped);
+    page_number(page, "dropped_msgs", leaf->link.dropped);
 }
 
 /* Returns false if the step has to end. */
@@ -73,8 +73,8 @@ static bool put_leaf(struct request *request, const struct leaf *leaf)
         begin_leaf(page, leaf);
         request_add_work(request, REQUEST_WORK_A_ROW);
     }
-    if (!put_subscriptions(request, page, &leafz->list, leaf->peer.cid, &leaf->subs, 1,
-                           leafz->detail))
+    if (!put_subscriptions(request, page, &leafz->list, leaf->peer.cid, leaf->link.interest,
+                           leaf->link.interest_cap, leafz->detail))
         return false;
     page_close(page, '}');
     leafz->done = leafz->open;

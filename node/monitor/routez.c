@@ -41,7 +41,7 @@ static void begin_route(struct page *page, const struct route *route)
     page_fields(page, fields, sizeof fields / sizeof fields[0], peer);
     page_str(page, "remote_id", route->info.server_id);
     page_str(page, "remote_name", route->info.server_name);
-    page_flag(page, "did_solicit", route->is_dialled);
+    page_flag(page, "did_solicit", route->link.is_dialled);
     page_flag(page, "is_configured", is_configured(route));
     page_duration(page, "rtt", peer->rtt_ns);
     page_str(page, "compression", "off");
@@ -49,8 +49,8 @@ static void begin_route(struct page *page, const struct route *route)
     page_uptime(page, "idle", page_age(page->now_ns, peer->active_ns));
     page_number(page, "pending_size",
                 peer->outbox.pending + route->queue.pending + route->queue.lines_pending);
-    page_number(page, "subscriptions", route_interest_count(route));
-    page_number(page, "dropped_msgs", route->dropped); /* only in natter */
+    page_number(page, "subscriptions", link_interest_count(&route->link));
+    page_number(page, "dropped_msgs", route->link.dropped); /* only in natter */
 }
 
 /* --- routes that are missing: only in natter ---------------------------------------------------- */
@@ -140,8 +140,8 @@ static bool put_route(struct request *request, const struct route *route)
         begin_route(page, route);
         request_add_work(request, REQUEST_WORK_A_ROW);
     }
-    if (!put_subscriptions(request, page, &routez->list, route->peer.cid, route->interest,
-                           route->interest_cap, routez->detail))
+    if (!put_subscriptions(request, page, &routez->list, route->peer.cid, route->link.interest,
+                           route->link.interest_cap, routez->detail))
         return false;
     page_close(page, '}');
     routez->done = routez->open;

@@ -38,7 +38,7 @@ static struct client *clients[2];
 static void check_heard(struct bytes text)
 {
     const struct parser_limits limits = {
-        .control_line_max = ROUTE_LINE_MAX, .payload_max = 64 << 20, .headers_allowed = true};
+        .control_line_max = LINK_LINE_MAX, .payload_max = 64 << 20, .headers_allowed = true};
     struct route_event event;
 
     while (text.len > 0) {

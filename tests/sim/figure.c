@@ -40,7 +40,7 @@ static uint64_t known_subject_count(const struct sim *sim)
         if (!sim_node_runs(node))
             continue;
         for (const struct route *r = node->cluster.routes; r != NULL; r = r->next)
-            sum += table_count(route_interest(r, &node->broker.global));
+            sum += table_count(link_interest(&r->link, &node->broker.global));
     }
     return sum;
 }

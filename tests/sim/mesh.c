@@ -47,7 +47,7 @@ static const char *routes_flaw(const struct sim_node *node, unsigned due)
         bool is_of_mesh = sim_route_host(r)->index < sim->node_count;
 
         count += is_of_mesh;
-        registered += is_of_mesh && r->is_registered;
+        registered += is_of_mesh && r->link.is_registered;
     }
     if (count == due && registered == due)
         return NULL;
@@ -97,7 +97,7 @@ static const char *route_interest_flaw(struct sim_node *a, struct sim_node *b, u
     uint32_t count;
 
     assert(route != NULL);
-    wants = account == NULL ? &nothing : route_interest(route, account);
+    wants = account == NULL ? &nothing : link_interest(&route->link, account);
     count = table_count(wants);
     if (count != wishes_count(wishes))
         return sim_flaw("%s knows %u subjects of %s in %s, expected %u", a->host.name, count,
@@ -126,7 +126,7 @@ static const char *table_flaw(struct sim_node *node, unsigned number, const stru
     uint64_t due = wishes->subs;
 
     for (const struct route *r = node->cluster.routes; r != NULL && account != NULL; r = r->next)
-        due += table_count(route_interest(r, account));
+        due += table_count(link_interest(&r->link, account));
     if (count != due)
         return sim_flaw("%s has %llu entries in its table of %s, expected %llu", node->host.name,
                         (unsigned long long)count, sim_accounts[number], (unsigned long long)due);
@@ -308,8 +308,8 @@ static const char *node_residue_flaw(struct sim_node *node)
         return wrong;
     for (const struct route *r = node->cluster.routes; r != NULL; r = r->next) {
         bool is_of_mesh = sim_route_host(r)->index < node->host.sim->node_count;
-        uint64_t count =
-            route_interest_count(r) - table_count(route_interest(r, &node->broker.system));
+        uint64_t count = link_interest_count(&r->link) -
+                         table_count(link_interest(&r->link, &node->broker.system));
 
         if (!is_of_mesh && r->peer.outbox.pending != 0 &&
             node->host.sim->node_count > SIM_SMALL_MAX)

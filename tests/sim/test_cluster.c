@@ -52,7 +52,7 @@ static bool knows_interest(struct sim *sim, sim_hosts one, sim_hosts other)
     struct route *route = sim_node_route(sim_node_of(sim, one), sim_node_of(sim, other));
 
     return route != NULL &&
-           table_count(route_interest(route, &sim_node_of(sim, one)->broker.global)) > 0;
+           table_count(link_interest(&route->link, &sim_node_of(sim, one)->broker.global)) > 0;
 }
 
 /* Changes when any of the node's routes is replaced. */
@@ -578,13 +578,14 @@ Test(cluster, slow_route_drops_messages_without_delaying_others)
     cr_expect_eq(delivered_count(sim, NODE_C), 1000);
     slow = sim_node_route(sim_node_of(sim, NODE_A), sim_node_of(sim, NODE_B));
     cr_assert(slow != NULL, "a slow route stays open");
-    cr_expect(slow->dropped > 300, "dropped messages are counted: %u", (unsigned)slow->dropped);
+    cr_expect(slow->link.dropped > 300, "dropped messages are counted: %u",
+              (unsigned)slow->link.dropped);
 
     sim->network.bytes_a_second[0][1] = 0;
     sim_run_seconds(sim, 60);
     got = delivered_count(sim, NODE_B);
     cr_assert(slow == sim_node_route(sim_node_of(sim, NODE_A), sim_node_of(sim, NODE_B)));
-    cr_expect_eq(got + slow->dropped, 1000, "%u and %u", got, (unsigned)slow->dropped);
+    cr_expect_eq(got + slow->link.dropped, 1000, "%u and %u", got, (unsigned)slow->link.dropped);
     expect_exact_within(sim, 1);
     sim_free(sim);
 }

@@ -125,8 +125,8 @@ void leaf_view_tell_configured(struct leaf_view *view, const struct account *acc
     }
 }
 
-void account_tell_leafs(struct account *account, const struct subscription *sub,
-                        const struct interest_source *source, bool is_added)
+static void tell_leafs(struct account *account, const struct subscription *sub,
+                       const struct interest_source *source, bool is_added)
 {
     struct interest_change what = {.pattern = subscription_pattern(sub),
                                    .queue = subscription_queue(sub),
@@ -141,7 +141,7 @@ void account_tell_leafs(struct account *account, const struct subscription *sub,
 /* Whether other nodes of the cluster learn of it. Each of them has its own connection to the hub. */
 static bool is_for_nodes(const struct account *account, const struct interest_source *source)
 {
-    return account->has_cluster && !source->is_hub;
+    return account->has_cluster && !source->is_hub && !source->is_node;
 }
 
 /* What other nodes learn of it. */
@@ -160,7 +160,7 @@ static void remove_interest(struct account *account, struct subscription *sub,
     struct interest_change what = announcement_of(sub, source);
 
     interest_remove(&account->interest, &sub->entry);
-    account_tell_leafs(account, sub, source, false);
+    tell_leafs(account, sub, source, false);
     if (is_for_nodes(account, source))
         local_interest_remove(&account->local_interest, &what);
 }
@@ -177,7 +177,7 @@ enum status account_add_from(struct account *account, struct subscription *sub,
         interest_remove(&account->interest, &sub->entry);
         return STATUS_OUT_OF_MEMORY;
     }
-    account_tell_leafs(account, sub, source, true);
+    tell_leafs(account, sub, source, true);
     list_if_changed(account);
     return STATUS_OK;
 }
@@ -186,6 +186,24 @@ void account_remove_from(struct account *account, struct subscription *sub,
                          const struct interest_source *source)
 {
     remove_interest(account, sub, source);
+    list_if_changed(account);
+}
+
+void account_change_weight(struct account *account, struct subscription *sub,
+                           const struct interest_source *source, uint32_t weight)
+{
+    struct interest_change before = announcement_of(sub, source);
+    struct interest_change after = before;
+    struct interest_source changed = *source;
+
+    sub->weight = weight;
+    after.weight = changed.members = subscription_members(sub);
+    interest_touch(&account->interest, &sub->entry);
+    /* Adding comes first. So the entries stay, and no memory is needed. */
+    tell_leafs(account, sub, &changed, true);
+    tell_leafs(account, sub, source, false);
+    if (is_for_nodes(account, source) && local_interest_add(&account->local_interest, &after))
+        local_interest_remove(&account->local_interest, &before);
     list_if_changed(account);
 }
 

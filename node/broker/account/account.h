@@ -201,16 +201,15 @@ void account_leave(struct account *account);
 enum status account_subscribe(struct account *account, struct subscription *sub);
 void account_unsubscribe(struct account *account, struct subscription *sub);
 
-/* Adds and removes the interest of a leaf node or hub. The caller holds the lock for writing. */
+/* Add and remove the interest of a link, and tell those that learn of it. The caller holds the lock for writing. */
 enum status account_add_from(struct account *account, struct subscription *sub,
                              const struct interest_source *source);
 void account_remove_from(struct account *account, struct subscription *sub,
                          const struct interest_source *source);
 
-/* Tells the account's leaf connections that there is interest, or none any more. The caller holds the lock for
- * writing. Does not add the subscription itself: use it for those of other nodes. */
-void account_tell_leafs(struct account *account, const struct subscription *sub,
-                        const struct interest_source *source, bool is_added);
+/* Changes the number of members that such interest stands for. <source> is as before the change. */
+void account_change_weight(struct account *account, struct subscription *sub,
+                           const struct interest_source *source, uint32_t weight);
 
 /* Whether a leaf connection learns of interest in <pattern> from this source. */
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,

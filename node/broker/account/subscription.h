@@ -2,7 +2,7 @@
  *
  * Ownership  Owns its text: subject pattern, sid and queue group follow the struct in the same allocation.
  * Threads    Its client's shard changes it. While the account's interest is locked, any shard may read
- *            <entry>, <peer>, the queue group and a route's <weight>, which never change.
+ *            <entry>, <peer>, the queue group and a link's <weight>, which changes only under the lock.
  * Cost       44 bytes and its text. A node holds millions of them. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_SUBSCRIPTION_H
 #define NATTER_NODE_BROKER_ACCOUNT_SUBSCRIPTION_H

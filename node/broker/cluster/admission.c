@@ -119,7 +119,7 @@ static void count_seed(struct tally *tally, const struct seed *seed)
 
 static void count_route(struct tally *tally, const struct route *route)
 {
-    if (!route->is_registered)
+    if (!route->link.is_registered)
         return;
     tally->is_pending |= !route->is_accepted;
     if (route->is_accepted && route->is_lookupd)
@@ -251,7 +251,7 @@ static void set_state(struct admission *admission, enum admission_state state, u
 static void accept_old_routes(struct cluster *cluster, uint64_t now_ns)
 {
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->is_registered && !r->is_accepted &&
+        if (r->link.is_registered && !r->is_accepted &&
             now_ns >= r->registered_ns + DIAL_TARGET_SHORT_ROUTE_NS)
             admission_accept(r);
     }
@@ -313,7 +313,7 @@ uint64_t admission_due_ns(const struct cluster *cluster)
     if (is_alone(admission))
         due = min_u64(due, admission->log_due_ns);
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->is_registered && !r->is_accepted)
+        if (r->link.is_registered && !r->is_accepted)
             due = min_u64(due, r->registered_ns + DIAL_TARGET_SHORT_ROUTE_NS);
     }
     return min_u64(due, next_silent_ns(&cluster->dial_targets, cluster->home->now_ns));

@@ -42,7 +42,7 @@ struct route *cluster_next_route(const struct cluster *cluster, enum route_key k
 {
     struct route *r = previous == NULL ? cluster->by[key][bucket_of(text)] : previous->next_by[key];
 
-    while (r != NULL && (!r->is_registered || strcmp(key_of(r, key), text) != 0))
+    while (r != NULL && (!r->link.is_registered || strcmp(key_of(r, key), text) != 0))
         r = r->next_by[key];
     return r;
 }
@@ -90,12 +90,12 @@ void cluster_check(const struct cluster *cluster)
 
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
         assert(*r->back == r && r->cluster == cluster);
-        assert(!r->is_registered || (r->info.server_id != NULL && !r->peer.is_closing));
-        assert(!r->is_registered || r->dial_target == NULL);
-        assert(!r->is_registered || cluster_find(cluster, r->info.server_id) != NULL);
+        assert(!r->link.is_registered || (r->info.server_id != NULL && !r->peer.is_closing));
+        assert(!r->link.is_registered || r->dial_target == NULL);
+        assert(!r->link.is_registered || cluster_find(cluster, r->info.server_id) != NULL);
         count++;
         registered_count += cluster_has_node(r);
-        lookupd_count += r->is_registered && r->is_lookupd;
+        lookupd_count += r->link.is_registered && r->is_lookupd;
     }
     assert(count == cluster->route_count);
     assert(registered_count == cluster->registered_count);

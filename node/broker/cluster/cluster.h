@@ -46,6 +46,7 @@ struct cluster {
     bool is_named; /* the name is configured, so it never changes */
     uint16_t port; /* where it accepts routes; 0: it does not */
     struct route *routes;
+    struct unauthenticated_links unauthenticated;
     struct route *by[ROUTE_KEYS][CLUSTER_BUCKETS]; /* registered ones, by the hash of each key */
     struct route *introducer;                      /* see gossip.h; NULL: this node */
     uint32_t route_count;
@@ -71,7 +72,7 @@ struct cluster {
 /* Whether the route leads to a node of the cluster, and not to a lookup daemon. */
 static inline bool cluster_has_node(const struct route *route)
 {
-    return route->is_registered && !route->is_lookupd;
+    return route->link.is_registered && !route->is_lookupd;
 }
 
 /* Adds a route to <by> when it is registered, and removes it. */

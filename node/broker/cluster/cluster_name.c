@@ -44,8 +44,8 @@ bool cluster_name_choose(struct cluster *cluster)
 /* Whether the name that the node at <route> has sent is configured there. */
 static bool has_configured_name(const struct route *route)
 {
-    return route->is_registered && !route->info.cluster_dynamic && !route->info.cluster_adopted &&
-           route->info.cluster != NULL;
+    return route->link.is_registered && !route->info.cluster_dynamic &&
+           !route->info.cluster_adopted && route->info.cluster != NULL;
 }
 
 bool cluster_name_is_dynamic(const struct cluster *cluster)

@@ -149,7 +149,7 @@ void gossip_send_changed_info(struct cluster *cluster)
         return;
     cluster->sent_info_number = cluster->info_number;
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->is_registered && r->info_number != cluster->info_number)
+        if (r->link.is_registered && r->info_number != cluster->info_number)
             gossip_send_info(cluster, r);
     }
 }
@@ -430,8 +430,8 @@ static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool
                                                        known->count, urls.items[0]);
             int its_pass = is_known ? 0 : at >= begin ? 1 : 2;
 
-            if (r->is_registered && r->is_lookupd == of_gates && !r->info.ldm && !r->info.unready &&
-                its_pass == pass && choice->nodes < GOSSIP_CLIENT_NODES_MAX)
+            if (r->link.is_registered && r->is_lookupd == of_gates && !r->info.ldm &&
+                !r->info.unready && its_pass == pass && choice->nodes < GOSSIP_CLIENT_NODES_MAX)
                 add_urls(choice, &urls);
         }
     }

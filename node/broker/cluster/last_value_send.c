@@ -339,7 +339,7 @@ void last_value_send_refill(struct route *route)
     size_t quarter = (size_t)p->shard->options->cluster_max_pending / 4 + 1;
     size_t bytes = quarter < ROUTE_QUANTUM_BYTES ? quarter : ROUTE_QUANTUM_BYTES;
 
-    if (transfers->count == 0 || p->outbox.pending >= ROUTE_READY_BYTES)
+    if (transfers->count == 0 || p->outbox.pending >= LINK_READY_BYTES)
         return;
     if (p->outbox.pending >= bytes && (route->queue.pending == 0 || transfers->has_had_turn)) {
         transfers->has_had_turn = false;

@@ -82,7 +82,7 @@ struct exchange {
     uint64_t time_ns; /* when TIME was sent; then the time of NOW: ages count from there */
 
     uint64_t told_now_ns; /* when this node last sent NOW */
-    uint64_t dropped;     /* route->dropped at the last round */
+    uint64_t dropped;     /* route->link.dropped at the last round */
     uint64_t lost;        /* the same for the account, on all routes */
 };
 
@@ -230,7 +230,7 @@ static enum status send_request(struct exchange *exchange)
     interest_sync_changes(route->cluster);
     if (route->peer.is_closing || !route_queue_write_interest(&route->queue, &route->peer))
         return STATUS_OUT_OF_MEMORY;
-    buffer_init(&line, ROUTE_SENT_LINE_MAX);
+    buffer_init(&line, LINK_SENT_LINE_MAX);
     write_request(&line, exchange);
     copy = line.has_failed ? NULL : writer_reserve(writer, line.len);
     if (copy != NULL)
@@ -354,9 +354,9 @@ static void report_losses(struct synced_account *synced)
 
         if (route->queue.pending > 0)
             continue;
-        if (exchange->dropped != route->dropped && exchange->lost != lost && can_ask(route))
+        if (exchange->dropped != route->link.dropped && exchange->lost != lost && can_ask(route))
             last_value_send_line(route, account_name(synced->account), "LOST");
-        exchange->dropped = route->last_values.dropped = route->dropped;
+        exchange->dropped = route->last_values.dropped = route->link.dropped;
         exchange->lost = lost;
     }
 }
@@ -393,7 +393,7 @@ void last_value_sync_pong(struct route *route)
 
 void last_value_sync_written(struct route *route)
 {
-    if (route->last_values.dropped != route->dropped && route->queue.pending == 0 &&
+    if (route->last_values.dropped != route->link.dropped && route->queue.pending == 0 &&
         table_count(&route->last_values.exchanges) > 0)
         plan_round(route->cluster);
     last_value_send_refill(route);
@@ -696,7 +696,7 @@ static bool add_exchange(struct route *route, struct account *account)
     exchange->synced = synced;
     exchange->route = route;
     exchange->complete_ns = now_of(exchange);
-    exchange->dropped = route->last_values.dropped = route->dropped;
+    exchange->dropped = route->last_values.dropped = route->link.dropped;
     exchange->lost = atomic_load(&account->losses.by_reason[LOSS_ROUTE_FULL]);
     LIST_ADD(&synced->exchanges, exchange);
     synced->origin = 0;

@@ -50,7 +50,7 @@ struct route_last_values {
     uint64_t clock_arrived_ns;
     uint64_t pinged_ns; /* the next <settled_ns> */
     uint32_t pongs_due; /* until that PING is answered */
-    uint64_t dropped;   /* route->dropped at the last round */
+    uint64_t dropped;   /* route->link.dropped at the last round */
 };
 
 /* Call this when a route has been registered and has received all interest. */

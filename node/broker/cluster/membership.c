@@ -192,7 +192,7 @@ static void notify_info_changed(const struct cluster *cluster)
 static void mark_seeds(struct cluster *cluster)
 {
     for (struct route *r = cluster->routes; r != NULL; r = r->next)
-        r->was_in_seeds = r->is_registered && r->is_lookupd &&
+        r->was_in_seeds = r->link.is_registered && r->is_lookupd &&
                           dial_targets_has_seed_for(&cluster->dial_targets, r->info.server_id);
 }
 
@@ -327,7 +327,7 @@ void membership_resolved(struct cluster *cluster, struct seed *seed, const char 
 void membership_login_refused(struct route *route)
 {
     dial_targets_login_refused(&route->cluster->dial_targets, route->dial_target,
-                               route->is_registered ? route->info.server_id : "");
+                               route->link.is_registered ? route->info.server_id : "");
 }
 
 /* Sends CONNECT with the credentials in the seed's URL, or else those of this cluster: the first password that the
@@ -361,27 +361,11 @@ static void send_connect(struct cluster *cluster, struct route *route)
     explicit_bzero(password, sizeof password);
 }
 
-static void limit_unauthenticated(const struct cluster *cluster)
-{
-    struct peer *peers[CLUSTER_UNAUTHENTICATED_MAX];
-    size_t count = 0;
-
-    if (cluster->route_count - cluster->registered_count < CLUSTER_UNAUTHENTICATED_MAX)
-        return;
-    for (struct route *r = cluster->routes; r != NULL && count < CLUSTER_UNAUTHENTICATED_MAX;
-         r = r->next) {
-        if (!r->peer.is_closing && r->peer.kind->is_unauthenticated(&r->peer))
-            peers[count++] = &r->peer;
-    }
-    if (count == CLUSTER_UNAUTHENTICATED_MAX)
-        peer_close(peer_choose_excess(peers, count), STATUS_TOO_MANY_CONNECTIONS);
-}
-
 static uint64_t greeting_timeout_ns(const struct route *route)
 {
     uint64_t timeout_ns = (uint64_t)options_of(route->cluster)->cluster_auth_timeout_ns;
 
-    return route->is_dialled ? CLUSTER_PATIENCE * timeout_ns : timeout_ns;
+    return route->link.is_dialled ? CLUSTER_PATIENCE * timeout_ns : timeout_ns;
 }
 
 void membership_await_greeting(struct route *route)
@@ -392,13 +376,14 @@ void membership_await_greeting(struct route *route)
 
 void membership_begin_handshake(struct cluster *cluster, struct route *route)
 {
-    limit_unauthenticated(cluster);
+    link_limit_unauthenticated(&route->link, &cluster->unauthenticated,
+                               CLUSTER_UNAUTHENTICATED_MAX);
     LIST_ADD(&cluster->routes, route);
     cluster->route_count++;
     keepalive_expect(&route->peer, route->peer.is_in_handshake
                                        ? KEEPALIVE_LATER
                                        : route->peer.started_ns + greeting_timeout_ns(route));
-    if (route->is_dialled)
+    if (route->link.is_dialled)
         send_connect(cluster, route);
     gossip_send_info(cluster, route);
     cluster->has_changed = true;
@@ -540,7 +525,7 @@ static void log_joined(struct cluster *cluster, const struct route *route)
               "peer=\"%s\" id=%s ip=%s port=%u version=%s dialled=%s routes=%u", route_name(route),
               route->info.server_id, route->peer.ip, route->peer.port,
               route->info.version == NULL ? "" : route->info.version,
-              route->is_dialled ? "yes" : "no", *registered_count(cluster, route));
+              route->link.is_dialled ? "yes" : "no", *registered_count(cluster, route));
 }
 
 /* Stores the address where the node at <route> can be dialled. */
@@ -558,7 +543,7 @@ static void register_route(struct cluster *cluster, struct route *route)
     const struct server_info *info = &route->info;
     const char *zone = options_of(cluster)->zone;
 
-    route->is_registered = true;
+    link_register(&route->link, NULL, &(struct interest_source){.is_node = true});
     peer_set_flow(&route->peer, FLOW_ROUTES);
     keepalive_expect(&route->peer, 0);
     keepalive_begin_pings(&route->peer, now_of(cluster));
@@ -623,7 +608,7 @@ static void unregister_route(struct cluster *cluster, struct route *route)
 {
     const char *id = route->info.server_id;
 
-    route->is_registered = false;
+    route->link.is_registered = false;
     cluster->client_urls_are_old = true;
     (*registered_count(cluster, route))--;
     atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
@@ -634,7 +619,7 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     log_event(LOG_INFO, route->is_lookupd ? "lookupd.left" : "cluster.left",
               "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",
               route_name(route), id, route->peer.ip, route->peer.port,
-              status_reason(route->peer.status), (unsigned long long)route->dropped,
+              status_reason(route->peer.status), (unsigned long long)route->link.dropped,
               *registered_count(cluster, route));
     if (cluster_find(cluster, id) == NULL) {
         dial_targets_route_closed(&cluster->dial_targets, id, now_of(cluster));
@@ -665,7 +650,7 @@ static const char *close_reason(const struct route *route)
 
 void membership_route_closed(struct cluster *cluster, struct route *route)
 {
-    if (route->is_registered)
+    if (route->link.is_registered)
         unregister_route(cluster, route);
     membership_end_dial(route, close_reason(route));
     cluster->has_changed = true;

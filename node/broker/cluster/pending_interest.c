@@ -22,10 +22,7 @@ struct pending_change {
 void interest_line_write(struct buffer *text, const struct account *account,
                          const struct interest_change *change)
 {
-    size_t len = account_name(account).len + change->pattern.len + change->queue.len +
-                 change->origin.len + sizeof "    4294967295";
-
-    if (len > ROUTE_SENT_LINE_MAX)
+    if (!link_interest_fits(change, account_name(account).len + change->origin.len))
         return;
     buffer_put_str(text, change->origin.len > 0 ? "L" : "R");
     buffer_put_str(text, change->weight > 0 ? "S+ " : "S- ");

@@ -2,12 +2,8 @@
  *
  *     OPENING --CONNECT, INFO--> REGISTERED --> closed; the other node's interest is removed
  *
- * Either side may dial; after the handshake there is no difference. The other node's interest is in the table
- * of each account, like the subscriptions of clients. membership.h, interest_sync.h and forward.h decide what
- * to send.
- *
- * If the other side is too slow, we drop and count messages, but never protocol lines. So a slow route loses
- * messages (delivery is at most once), but stays in the cluster.
+ * Either side may dial; after the handshake there is no difference. link/link.h has the rules that routes share with
+ * leaf connections. membership.h, interest_sync.h and forward.h decide what to send.
  *
  * A lookup daemon gets the same lines as a node. Of its interest only that in the system account counts, and an
  * inbox for the statistics of micro-services, so it never gets other messages of clients.
@@ -25,18 +21,11 @@
 #include "node/broker/account/local_interest.h"
 #include "node/broker/cluster/last_value_sync.h"
 #include "node/broker/cluster/route_queue.h"
-#include "node/broker/shard/peer.h"
+#include "node/broker/link/link_interest.h"
 
 struct account;
 struct cluster;
 struct dial_target;
-
-/* Maximum length of a line that we read: INFO with many URLs, messages with many queue groups. */
-#define ROUTE_LINE_MAX (100u << 10)
-
-/* Maximum length of a line that we send, without its operation: recent nats-servers close the route after a longer
- * one. */
-#define ROUTE_SENT_LINE_MAX 65536
 
 /* Maximum payload, or max_payload if that is more: other nodes may allow more than this one. */
 #define ROUTE_PAYLOAD_MAX ((size_t)64 << 20)
@@ -44,25 +33,8 @@ struct dial_target;
 /* A request to a service in another account grows by its Nats-Request-Info, after its size was checked. */
 #define ROUTE_PAYLOAD_GROWTH_MAX ((size_t)1 << 20)
 
-/* Maximum length of lines and payloads until the other side is authenticated. */
-#define ROUTE_UNAUTHENTICATED_BYTES_MAX 4096
-
-/* INFO, PING and PONG may use this much of the outbox in addition to cluster_max_pending. Beyond that
- * the route is closed. */
-#define ROUTE_PROTOCOL_PENDING_MAX ((size_t)16 << 20)
-
 /* Lines about interest that may wait for one route. Further changes are noted instead: see pending_interest.h. */
 #define ROUTE_INTEREST_LINES_MAX ((size_t)16 << 20)
-
-/* A message or a line of interest that is longer than we accept. We discard it as it arrives: otherwise one account
- * could close the route of all. */
-#define ROUTE_SKIPPED_BYTES_MAX ((size_t)1 << 30)
-
-struct skipped_operation {
-    bool is_in_line;
-    bool has_payload;
-    size_t bytes; /* within the line: its last number so far; then what is left of the payload */
-};
 
 /* How a route learns of changes of this node's interest. */
 enum interest_form {
@@ -76,7 +48,10 @@ enum interest_form {
 enum route_key { ROUTE_BY_ID, ROUTE_BY_NAME, ROUTE_KEYS };
 
 struct route {
-    struct peer peer; /* first */
+    union { /* first */
+        struct link link;
+        struct peer peer; /* short for link.peer */
+    };
     struct cluster *cluster;
     struct route *next;
     struct route **back; /* see list.h */
@@ -84,23 +59,17 @@ struct route {
     uint32_t buckets[ROUTE_KEYS];
     /* the address that was dialled; NULL: accepted, or the result was reported */
     struct dial_target *dial_target;
-    bool is_dialled;            /* by this node */
     bool is_cert_authenticated; /* see route_cert_auth.h */
-    bool has_connected;         /* CONNECT was accepted; routes that we have dialled need none */
-    bool is_registered;
-    bool is_accepted; /* by the other side: see admission_accept() */
+    bool is_accepted;           /* by the other side: see admission_accept() */
     /* there was another route to the same node when this one was registered */
     bool is_duplicate;
-    bool is_near;             /* in this node's zone; constant while it has interest */
-    bool was_in_seeds;        /* used by membership_options_changed() */
-    bool is_restricted;       /* see route_permissions.h */
-    bool is_lookupd;          /* a lookup daemon, not a node */
-    struct route_queue queue; /* messages that do not fit into the outbox yet */
-    struct server_info info;  /* of the other node; its strings are NULL until INFO arrives */
-    /* by account index: tables of struct subscription by pattern and queue group */
-    struct table *interest;
-    uint32_t interest_cap;           /* accounts with a table; there is no interest in the others */
-    struct account *last_account;    /* the account in the last line; NULL: none yet */
+    bool is_near;                 /* in this node's zone; constant while it has interest */
+    bool was_in_seeds;            /* used by membership_options_changed() */
+    bool is_restricted;           /* see route_permissions.h */
+    bool is_lookupd;              /* a lookup daemon, not a node */
+    struct route_queue queue;     /* messages that do not fit into the outbox yet */
+    struct server_info info;      /* of the other node; its strings are NULL until INFO arrives */
+    struct account *last_account; /* the account in the last line; NULL: none yet */
     bool has_logged_excess_interest; /* in the system account; logged once */
     /* too much interest in the system account: see route_has_room_again() */
     bool has_refused_interest;
@@ -110,13 +79,9 @@ struct route {
     uint32_t *connections;
     uint32_t connections_cap;
     bool has_left; /* the other node has announced that it stops, so its clients do not count */
-    struct skipped_operation skipped;
     uint32_t info_number; /* cluster->info_number when it received this node's INFO */
     uint64_t registered_ns;
-    uint64_t dropped;                 /* messages */
     enum interest_form interest_form; /* while interest_sync.c sends something */
-    /* interest that has moved to the outbox at once, since this node stops */
-    size_t interest_bytes;
     struct route_last_values last_values;
     struct value_transfers value_transfers;
 };
@@ -141,15 +106,6 @@ static inline bool route_knows_origins(const struct route *route)
     return route->info.lnoc && route->info.lnocu;
 }
 
-/* Removes all interest of the other node in one step. */
-void route_remove_interest(struct route *route);
-
-/* Returns the other node's interest in an account; the table may be empty. */
-const struct table *route_interest(const struct route *route, const struct account *account);
-
-/* Counts its interest in all accounts. */
-uint64_t route_interest_count(const struct route *route);
-
 /* Returns the account with this name, or NULL. Takes no lock if it is the same account as
  * before. */
 struct account *route_account(struct route *route, struct bytes name);
@@ -171,22 +127,6 @@ bool route_set_interest(struct route *route, struct account *account,
 /* Whether interest in the system account was ignored because of the limit, and a quarter of the room is free
  * now. The other node must then announce it again. Returns true once for each time. */
 bool route_has_room_again(struct route *route);
-
-/* Counts a message or a line of interest that has arrived, and is ignored because it exceeds the limits. <account> may
- * be NULL. */
-void route_count_oversized(struct route *route, enum status why, bool is_message,
-                           struct account *account);
-
-/* Begins to discard the operation at the start of <in>. False if it is not one that an account has caused. */
-bool route_begin_skipping(struct route *route, struct bytes in);
-
-/* Removes the next bytes of that operation from *in. False if its size is invalid. */
-bool route_skip(struct route *route, struct bytes *in);
-
-static inline bool route_is_skipping(const struct route *route)
-{
-    return route->skipped.is_in_line || route->skipped.bytes > 0;
-}
 
 /* Whether messages of <bytes> may be appended to <outbox>, which route_queue_outbox() has returned. Accounts that
  * use more than others may lose messages for them; these are counted. */

@@ -86,7 +86,7 @@ static struct account_queue *begin_waiting(struct route_queue *queue, const stru
 
 static bool is_ready(const struct route_queue *queue, const struct peer *peer)
 {
-    return queue->oldest == NULL && peer->outbox.pending < ROUTE_READY_BYTES;
+    return queue->oldest == NULL && peer->outbox.pending < LINK_READY_BYTES;
 }
 
 /* Returns the account's queue, or NULL. */
@@ -251,8 +251,6 @@ bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
     size_t sending = peer->outbox.pending;
     size_t room = min_size(ROUTE_SHARE_BYTES, max / 8);
 
-    if (outbox == &peer->outbox)
-        return sending + bytes <= max || (bytes > max && sending < ROUTE_READY_BYTES);
     if (sending + room < max)
         room = max - sending;
     while (queue->pending + bytes > room) {
@@ -341,7 +339,7 @@ void route_queue_refill(struct route_queue *queue, struct peer *peer, enum refil
     if (how == REFILL_LAST)
         discard_interest(queue, peer);
     while (has_memory && queue->oldest != NULL &&
-           (how != REFILL_SOME || peer->outbox.pending < ROUTE_READY_BYTES)) {
+           (how != REFILL_SOME || peer->outbox.pending < LINK_READY_BYTES)) {
         struct account_queue *waiting = queue->oldest;
 
         has_memory = move_quantum(queue, peer, waiting);

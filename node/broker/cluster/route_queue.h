@@ -1,7 +1,7 @@
 /* route_queue: shares the connection to another node fairly between accounts.
  *
  * All messages to another node travel over one connection, with the lines about interest. While its outbox holds less
- * than ROUTE_READY_BYTES, they are appended there. Beyond that they wait in a queue for each account, and the accounts
+ * than LINK_READY_BYTES, they are appended there. Beyond that they wait in a queue for each account, and the accounts
  * take turns. So an account that sends more than the connection can carry delays its own messages, but hardly those of
  * others.
  *
@@ -29,12 +29,11 @@
 
 #include "lib/base/bytes.h"
 #include "lib/base/table.h"
-#include "node/broker/shard/peer.h"
+#include "node/broker/link/link.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#define ROUTE_READY_BYTES ((size_t)64 << 10)
 #define ROUTE_QUANTUM_BYTES ((size_t)32 << 10)
 
 struct account;
@@ -73,8 +72,8 @@ bool route_queue_has_mark(const struct route_queue *queue, const struct account 
 void route_queue_added(struct route_queue *queue, const struct peer *peer, struct outbox *outbox,
                        size_t bytes);
 
-/* Whether <bytes> more may be appended to <outbox>, if all messages together may have <max> bytes. Moves the oldest
- * messages of other accounts to <dropped> if they use more. A single message may be larger than <max> if little waits.
+/* Whether <bytes> more fit into <outbox>, an account's queue, if all messages together may have <max> bytes.
+ * Moves the oldest messages of other accounts to <dropped> if they use more.
  *
  * Messages that wait have at least ROUTE_SHARE_BYTES, or an eighth of <max> if that is less, even if one large message
  * fills the outbox. */
@@ -99,7 +98,7 @@ bool route_queue_note_interest(struct route_queue *queue, const struct account *
 /* Turns all changes noted so far into lines. False when out of memory. */
 bool route_queue_write_interest(struct route_queue *queue, const struct peer *peer);
 
-/* Moves messages and interest to the peer's outbox: until it has ROUTE_READY_BYTES, or all. REFILL_LAST discards the
+/* Moves messages and interest to the peer's outbox: until it has LINK_READY_BYTES, or all. REFILL_LAST discards the
  * interest. Closes the peer when out of memory. */
 void route_queue_refill(struct route_queue *queue, struct peer *peer, enum refill how);
 

@@ -74,7 +74,7 @@ static void append_to_route(struct shard *shard, struct route *route, const stru
             return; /* out of memory: its queue is empty now */
         route_queue_added(&route->queue, &route->peer, outbox, bytes);
     } else {
-        route->dropped += what->count;
+        route->link.dropped += what->count;
         delivery_lose(shard, LOSS_ROUTE_FULL, what->count, &route->peer);
     }
 }
@@ -85,10 +85,10 @@ static void append_to_leaf(struct shard *shard, struct leaf *leaf, const struct 
     struct peer *to = &leaf->peer;
 
     delivery_note_pending(shard->delivery, to->outbox.pending);
-    if (leaf_has_room(leaf, bytes)) {
+    if (link_has_room(&leaf->link, bytes)) {
         deliver_pieces(shard, to, &to->outbox, what);
     } else {
-        leaf->dropped += what->count;
+        leaf->link.dropped += what->count;
         delivery_lose(shard, LOSS_LEAFNODE_FULL, what->count, to);
     }
 }
@@ -216,7 +216,7 @@ static void drop_long_lines(struct shard *shard, const struct route_targets *tar
         struct peer *to = shard_find(shard, targets->cids[i]);
 
         if (to != NULL && to->type == PEER_ROUTE) {
-            route_of(to)->dropped += count;
+            route_of(to)->link.dropped += count;
             delivery_lose(shard, LOSS_TOO_LARGE, count, to);
         }
     }
@@ -232,7 +232,7 @@ static void append_short_lines(struct shard *shard, const struct route_targets *
     uint32_t last = 0;
 
     for (uint32_t n = 0, at = chain->at; n < chain->count; n++) {
-        if (others + messages[at].reply_len <= ROUTE_SENT_LINE_MAX) {
+        if (others + messages[at].reply_len <= LINK_SENT_LINE_MAX) {
             if (fitting.count++ == 0)
                 fitting.at = at;
             else
@@ -261,7 +261,7 @@ static void append_to_servers(struct shard *shard, const struct route_targets *t
     if (shard->broker->cluster == NULL)
         return;
     interest_sync_changes(shard->broker->cluster);
-    if (others + (size_t)shard->options->max_control_line > ROUTE_SENT_LINE_MAX)
+    if (others + (size_t)shard->options->max_control_line > LINK_SENT_LINE_MAX)
         append_short_lines(shard, targets, chain, others);
     else
         append_to_nodes(shard, targets, chain);
@@ -374,7 +374,7 @@ static bool is_same_queue_set(const struct queue_set *a, const struct queue_set 
     return true;
 }
 
-/* Returns how long the names may be so that each line of the batch stays below ROUTE_SENT_LINE_MAX. */
+/* Returns how long the names may be so that each line of the batch stays below LINK_SENT_LINE_MAX. */
 static size_t queue_names_max(const struct delivery *d)
 {
     size_t others = d->plan->route_prefix_len + d->origins.len + d->leaf_cluster.len + LINE_SLACK;
@@ -385,9 +385,9 @@ static size_t queue_names_max(const struct delivery *d)
             reply_len = d->batch.messages[i].reply_len;
     }
     others += reply_len;
-    if (others + DELIVERY_QUEUES_MAX <= ROUTE_SENT_LINE_MAX)
+    if (others + DELIVERY_QUEUES_MAX <= LINK_SENT_LINE_MAX)
         return DELIVERY_QUEUES_MAX;
-    return others < ROUTE_SENT_LINE_MAX ? ROUTE_SENT_LINE_MAX - others : 0;
+    return others < LINK_SENT_LINE_MAX ? LINK_SENT_LINE_MAX - others : 0;
 }
 
 /* Writes the names of as many groups as fit into one message, and removes these groups from

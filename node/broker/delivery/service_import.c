@@ -127,7 +127,7 @@ static void describe_client(const struct client *c, bool is_shared, struct reque
 
 static void describe_leaf(const struct leaf *leaf, bool is_shared, struct request_info *info)
 {
-    info->account = leaf->last_account->name; /* it may have just closed */
+    info->account = leaf->link.account->name; /* it may have just closed */
     if (!is_shared)
         return;
     info->name = leaf->name;
@@ -323,7 +323,7 @@ static bool is_denied_to_client(const struct publisher *from, const struct servi
     const struct leaf *leaf = from->peer == NULL ? NULL : leaf_of(from->peer);
 
     if (leaf != NULL)
-        return leaf->last_account == target->account && is_denied_to_leaf(leaf, target->subject);
+        return leaf->link.account == target->account && is_denied_to_leaf(leaf, target->subject);
     return c != NULL && c->account == target->account && c->permissions != NULL &&
            permissions_deny_by_name(c->permissions, target->subject);
 }

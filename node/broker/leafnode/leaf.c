@@ -18,93 +18,19 @@
 
 /* --- the other side's interest ---------------------------------------------------------------- */
 
-static struct interest_source source_of(const struct leaf *leaf, const struct subscription *sub)
-{
-    return (struct interest_source){.origin = leaf->told.origin,
-                                    .cluster = leaf_cluster_name(leaf),
-                                    .is_hub = leaf->is_hub,
-                                    .members = subscription_members(sub),
-                                    .hub_cid = leaf->is_hub ? leaf->peer.cid : 0};
-}
-
-static bool is_interest(const void *item, const void *key)
-{
-    const struct interest_change *change = key;
-
-    return bytes_equal(subscription_pattern(item), change->pattern) &&
-           bytes_equal(subscription_queue(item), change->queue);
-}
-
-static void count_bytes(struct leaf *leaf, int64_t bytes)
-{
-    leaf->subscription_bytes += (uint64_t)bytes;
-    atomic_fetch_add_explicit(&leaf->account->subscription_bytes, (uint64_t)bytes,
-                              memory_order_relaxed);
-}
-
 static bool is_at_limit(const struct leaf *leaf)
 {
-    int64_t count = table_count(&leaf->subs);
+    int64_t count = (int64_t)link_interest_count(&leaf->link);
     int64_t max = leaf->peer.shard->options->max_subscriptions;
     int64_t of_account = atomic_load(&leaf->account->max_subscriptions);
 
     return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account);
 }
 
-static enum status add_interest(struct leaf *leaf, const struct interest_change *change)
-{
-    struct subscription_request request = {.pattern = change->pattern, .queue = change->queue};
-    struct subscription *sub = subscription_new(&leaf->peer, &request);
-    uint32_t hash = interest_change_hash(change->pattern, change->queue);
-    struct interest_source source;
-    enum status st;
-
-    if (sub == NULL)
-        return STATUS_OUT_OF_MEMORY;
-    sub->weight = change->weight;
-    if (!table_add(&leaf->subs, hash, sub)) {
-        subscription_free(sub);
-        return STATUS_OUT_OF_MEMORY;
-    }
-    source = source_of(leaf, sub);
-    account_write(leaf->account);
-    st = account_add_from(leaf->account, sub, &source);
-    account_write_end(leaf->account);
-    if (st == STATUS_OK) {
-        count_bytes(leaf, (int64_t)subscription_bytes(sub));
-        return STATUS_OK;
-    }
-    table_remove(&leaf->subs, hash, sub);
-    subscription_free(sub);
-    return st;
-}
-
-static void remove_interest(struct leaf *leaf, struct subscription *sub)
-{
-    struct interest_source source = source_of(leaf, sub);
-
-    table_remove(&leaf->subs,
-                 interest_change_hash(subscription_pattern(sub), subscription_queue(sub)), sub);
-    count_bytes(leaf, -(int64_t)subscription_bytes(sub));
-    account_write(leaf->account);
-    account_remove_from(leaf->account, sub, &source);
-    account_write_end(leaf->account);
-    subscription_free(sub);
-}
-
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change)
 {
-    struct subscription *sub = table_find(
-        &leaf->subs, interest_change_hash(change->pattern, change->queue), is_interest, change);
-
     leaf->peer.shard->has_new_interest = true;
-    if (sub != NULL && change->weight > 0 && sub->weight == change->weight)
-        return STATUS_OK;
-    if (sub != NULL)
-        remove_interest(leaf, sub);
-    if (change->weight == 0)
-        return STATUS_OK;
-    return is_at_limit(leaf) ? STATUS_TOO_MANY_SUBSCRIPTIONS : add_interest(leaf, change);
+    return link_set_interest(&leaf->link, leaf->account, change, is_at_limit(leaf));
 }
 
 /* --- rings ------------------------------------------------------------------------------------ */
@@ -187,13 +113,8 @@ bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster)
 
 static struct interest_source source_of_subscription(const struct subscription *sub)
 {
-    struct leaf *leaf = leaf_of(sub->peer);
-
-    if (leaf != NULL)
-        return source_of(leaf, sub);
-    if (route_of(sub->peer) != NULL)
-        return (struct interest_source){
-            .origin = sub->origin, .is_node = true, .members = subscription_members(sub)};
+    if (link_of(sub->peer) != NULL)
+        return link_interest_source(sub);
     return (struct interest_source){.members = 1};
 }
 
@@ -214,7 +135,11 @@ static bool tell_existing(struct interest_entry *entry, void *arg)
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster)
 {
     leaf->account = account;
-    leaf->last_account = account;
+    link_register(&leaf->link, account,
+                  &(struct interest_source){.origin = interest_origin(cluster),
+                                            .cluster = leaf_cluster_name(leaf),
+                                            .is_hub = leaf->is_hub,
+                                            .hub_cid = leaf->is_hub ? leaf->peer.cid : 0});
     atomic_fetch_add(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
     leaf->told.origin = interest_origin(cluster);
@@ -238,7 +163,6 @@ void leaf_unregister(struct leaf *leaf)
 {
     struct account *account = leaf->account;
     struct leaf_view **at;
-    struct subscription *sub;
     struct shard_stats traffic;
 
     if (account == NULL)
@@ -252,15 +176,9 @@ void leaf_unregister(struct leaf *leaf)
     for (at = &account->leaf_views; *at != &leaf->told;)
         at = &(*at)->next;
     *at = leaf->told.next;
-    for (uint32_t i = 0; (sub = table_next(&leaf->subs, &i)) != NULL;) {
-        struct interest_source source = source_of(leaf, sub);
-
-        account_remove_from(account, sub, &source);
-        subscription_free(sub);
-    }
     account_write_end(account);
-    count_bytes(leaf, -(int64_t)leaf->subscription_bytes);
-    table_fini(&leaf->subs);
+    link_remove_interest(&leaf->link);
+    leaf->link.is_registered = false;
     local_interest_fini(&leaf->told.interest);
     leaf->account = NULL;
     leaf->peer.shard->has_new_interest = true;
@@ -268,6 +186,8 @@ void leaf_unregister(struct leaf *leaf)
 
 static void write_change(struct buffer *text, const struct interest_change *change)
 {
+    if (!link_interest_fits(change, 0))
+        return;
     buffer_put_str(text, change->weight > 0 ? "LS+ " : "LS- ");
     interest_change_write(text, change);
 }
@@ -275,7 +195,7 @@ static void write_change(struct buffer *text, const struct interest_change *chan
 static void send_text(struct leaf *leaf, struct bytes text)
 {
     if (!leaf->has_learned)
-        leaf->interest_bytes = text.len;
+        leaf->link.interest_bytes = text.len;
     leaf->has_learned = true;
     while (text.len > 0) {
         size_t len = text.len < SENT_TOGETHER_BYTES ? text.len : SENT_TOGETHER_BYTES;
@@ -410,15 +330,6 @@ bool leaf_may_receive(const struct leaf *leaf, const struct peer *from, uint64_t
            (origin == 0 || origin != leaf->told.origin);
 }
 
-bool leaf_has_room(struct leaf *leaf, size_t bytes)
-{
-    size_t max = (size_t)leaf->peer.shard->options->max_pending;
-
-    if (leaf->peer.outbox.pending == 0)
-        leaf->interest_bytes = 0;
-    return leaf->peer.outbox.pending + bytes <= max + leaf->interest_bytes;
-}
-
 struct account *leaf_or_client_account(struct peer *p)
 {
     const struct leaf *leaf = leaf_of(p);
@@ -514,12 +425,8 @@ const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
 void leaf_check(const struct peer *p)
 {
     const struct leaf *leaf = (const struct leaf *)p;
-    const struct subscription *sub;
 
-    table_check(&leaf->subs);
-    for (uint32_t at = 0; (sub = table_next(&leaf->subs, &at)) != NULL;)
-        assert(sub->peer == p && sub->weight > 0);
-    assert(table_count(&leaf->subs) == 0 || (leaf->account != NULL && !p->is_closing));
+    link_interest_check(p);
     assert(p->shard == leaf->leafnodes->home);
     if (leaf->account != NULL && !leaf->told.has_failed)
         local_interest_check(&leaf->told.interest);

@@ -20,7 +20,7 @@
  * Ownership  A leaf owns the other side's subscriptions.
  * Threads    The home shard's. <told> is changed by all shards, with the accounts locked for writing.
  * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
- *            ROUTE_PROTOCOL_PENDING_MAX of changes the connection closes. */
+ *            LINK_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_H
 
@@ -28,7 +28,7 @@
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/server_info.h"
 #include "node/broker/account/accounts.h"
-#include "node/broker/shard/peer.h"
+#include "node/broker/link/link_interest.h"
 
 struct auth;
 struct broker;
@@ -44,18 +44,16 @@ struct verification;
 #define LEAF_LOOP_SUBJECT_LEN 27
 
 struct leaf {
-    struct peer peer; /* first */
+    union { /* first */
+        struct link link;
+        struct peer peer; /* short for link.peer */
+    };
     struct leafnodes *leafnodes;
     struct leaf *next; /* in <leafnodes> */
     struct leaf **back;
-    struct account *account;      /* NULL until it is registered, and when it closes */
-    struct account *last_account; /* the same, but kept when it closes */
-    struct leaf_view told;        /* what the other side knows of the account's interest */
-    struct table subs;            /* the other side's interest, by subject and queue group */
-    uint64_t subscription_bytes;
-    /* Length of the first LS+, which may exceed the limits of the outbox. 0 again once it was empty. */
-    size_t interest_bytes;
-    bool has_learned; /* those were sent */
+    struct account *account; /* link.account, but NULL again when it closes */
+    struct leaf_view told;   /* what the other side knows of the account's interest */
+    bool has_learned;        /* the first LS+ were sent */
     /* if this node has connected to a hub; otherwise NULL */
     const struct leaf_remote *remote;
     const struct seed_url *url;
@@ -63,11 +61,9 @@ struct leaf {
     void *dial;                 /* for leaf_callbacks */
     bool needs_tls;             /* whatever the first INFO says, which is not encrypted */
     uint64_t pause_ns;          /* at least, before it connects again */
-    uint64_t paused_until_ns;   /* by the rate limit of its account */
     bool is_hub;                /* the other side is the hub */
     bool is_natter;             /* the other side is natter, by its version */
     int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
-    bool has_connected;         /* CONNECT was sent, or accepted */
     char name[SERVER_INFO_NAME_MAX + 1];
     char cluster[SERVER_INFO_NAME_MAX +
                  1]; /* of a leaf node, as other nodes know it; "" for a hub */
@@ -76,7 +72,6 @@ struct leaf {
      * locked. */
     struct leaf_permissions accepts;
     struct leaf_permissions sends;
-    uint64_t dropped; /* messages */
     char nonce[16];
     struct tls_offer tls;
     bool by_websocket;
@@ -112,6 +107,7 @@ struct leaf_callbacks {
 struct leafnodes {
     struct shard *home;
     struct leaf *first;
+    struct unauthenticated_links unauthenticated;
     struct leaf_callbacks callbacks;
     struct shard_stats past;  /* traffic of closed connections */
     uint16_t port;            /* that leaf nodes connect to; 0: none */
@@ -164,9 +160,6 @@ void leaf_set_sent(struct leaf *leaf, struct leaf_permissions *sends);
 /* Whether the leaf may receive a message that came from <from>, or NULL, and from the cluster of leaf nodes <origin>,
  * or 0. Its permissions are checked by the plan. */
 bool leaf_may_receive(const struct leaf *leaf, const struct peer *from, uint64_t origin);
-
-/* Whether there is room for <bytes> of messages. If not, the caller drops them. */
-bool leaf_has_room(struct leaf *leaf, size_t bytes);
 
 /* Returns the account whose messages the peer sends. NULL: a route, or it has not logged in. */
 struct account *leaf_or_client_account(struct peer *p);

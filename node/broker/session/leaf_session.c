@@ -17,11 +17,10 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/session/leaf_login.h"
+#include "node/broker/session/link_session.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
-#include "node/broker/shard/trace.h"
 #include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/leaf_events.h"
 
@@ -29,28 +28,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define UNAUTHENTICATED_BYTES_MAX 4096
 #define CONNECT_BYTES_MAX (32 << 10) /* most of it may be a JWT */
 #define LOOP_PAUSE_NS (30 * CLOCK_NS_A_SECOND)
 #define VERSION_PAUSE_NS (5 * CLOCK_NS_A_SECOND)
 
-typedef enum status leaf_handler(struct leaf *leaf, const struct route_event *e,
-                                 struct block *holder);
-
-static struct parser_limits parser_limits_for(const struct leaf *leaf)
+/* Messages from a hub are not subject to the account's limit: the hub has its own. */
+static uint32_t payload_max_of(const struct leaf *leaf)
 {
-    const struct options *options = leaf->peer.shard->options;
-    bool is_trusted = leaf->dial != NULL || leaf->account != NULL;
-    uint32_t payload_max = UNAUTHENTICATED_BYTES_MAX;
+    int64_t max = leaf->peer.shard->options->max_payload;
 
-    if (leaf->account != NULL && leaf->dial != NULL)
-        payload_max = (uint32_t)options->max_payload; /* the hub has its own limits */
-    else if (leaf->account != NULL)
-        payload_max = account_payload_max(leaf->account, options->max_payload);
-    return (struct parser_limits){.control_line_max =
-                                      is_trusted ? ROUTE_LINE_MAX : UNAUTHENTICATED_BYTES_MAX,
-                                  .payload_max = payload_max,
-                                  .headers_allowed = true};
+    return leaf->account == NULL || leaf->link.is_dialled ? (uint32_t)max
+                                                          : account_payload_max(leaf->account, max);
 }
 
 /* --- the handshake ---------------------------------------------------------------------------- */
@@ -170,7 +158,7 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
         !leaf_register(leaf, account, bytes_of_str(leaf->is_hub ? hub : leaf->cluster)))
         return STATUS_OUT_OF_MEMORY;
     charge_login(leaf);
-    p->limits = parser_limits_for(leaf);
+    link_set_limits(&leaf->link, payload_max_of(leaf));
     keepalive_expect(p, 0);
     keepalive_begin_pings(p, p->shard->now_ns);
     log_event(LOG_INFO, "leafnode.connected",
@@ -242,7 +230,7 @@ static enum status accept_leaf(struct leaf *leaf)
     if (!leaf_login_set_permissions(leaf))
         return STATUS_OUT_OF_MEMORY;
     leaf->peer.headers = connect->common.headers && !shard->options->no_header_support;
-    leaf->has_connected = true;
+    leaf->link.has_connected = true;
     leaf->is_natter = strstr(text_or_empty(connect->common.version), "natter") != NULL;
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
@@ -258,13 +246,12 @@ static enum status accept_leaf(struct leaf *leaf)
     return STATUS_OK;
 }
 
-static enum status on_connect(struct leaf *leaf, const struct route_event *e, struct block *holder)
+static enum status on_connect(struct leaf *leaf, const struct route_event *e)
 {
     struct leaf_connect *connect;
     enum status st;
 
-    (void)holder;
-    if (leaf->dial != NULL || leaf->has_connected || leaf->connect != NULL)
+    if (leaf->dial != NULL || leaf->link.has_connected || leaf->connect != NULL)
         return STATUS_PROTOCOL_ORDER;
     connect = calloc(1, sizeof *connect);
     st = connect == NULL ? STATUS_OUT_OF_MEMORY : leaf_connect_read(e->message.args, connect);
@@ -347,7 +334,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     leaf->is_natter = strstr(text_or_empty(info->version), "natter") != NULL;
     leaf->proto = info->proto;
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
-    leaf->has_connected = true;
+    leaf->link.has_connected = true;
     return STATUS_OK;
 }
 
@@ -413,7 +400,7 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
     enum status st = STATUS_OK;
 
-    if (!leaf->has_connected) {
+    if (!leaf->link.has_connected) {
         st = send_connect(leaf, info);
         if (st != STATUS_OK || info->info_on_connect)
             return st;
@@ -430,13 +417,12 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
     return st;
 }
 
-static enum status on_info(struct leaf *leaf, const struct route_event *e, struct block *holder)
+static enum status on_info(struct leaf *leaf, const struct route_event *e)
 {
     bool is_known = leaf->account != NULL;
     struct server_info info;
     enum status st;
 
-    (void)holder;
     if (leaf->dial == NULL)
         return STATUS_OK; /* leaf nodes send it to ask for compression */
     st = server_info_read(e->message.args, &info);
@@ -451,14 +437,13 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e, struc
 
 /* --- interest and messages -------------------------------------------------------------------- */
 
-static enum status set_interest(struct leaf *leaf, const struct route_event *e, uint32_t weight)
+static enum status set_interest(struct link *link, const struct route_event *e, uint32_t weight)
 {
+    struct leaf *leaf = (struct leaf *)link;
     struct interest_change change = {
         .pattern = e->message.subject, .queue = e->message.queue, .weight = weight};
     const struct cluster *cluster = leaf->peer.shard->broker->cluster;
 
-    leaf->peer.active_ns = leaf->peer.shard->now_ns;
-    leaf->peer.shard->delivery->work_ns += WORK_NS_AN_INTEREST_CHANGE;
     if (cluster != NULL && interest_is_for_rings(e->message.subject))
         leaf->peer.shard->delivery->work_ns += cluster->route_count * WORK_NS_A_NODE;
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
@@ -471,19 +456,6 @@ static enum status set_interest(struct leaf *leaf, const struct route_event *e, 
     if (bytes_start_with(e->message.queue, bytes_of_str(SERVICE_ORIGIN_PREFIX)))
         return STATUS_BAD_SUBJECT;
     return leaf_set_interest(leaf, &change);
-}
-
-static enum status on_interest(struct leaf *leaf, const struct route_event *e, struct block *holder)
-{
-    (void)holder;
-    return set_interest(leaf, e, e->weight > 0 ? e->weight : 1);
-}
-
-static enum status on_no_interest(struct leaf *leaf, const struct route_event *e,
-                                  struct block *holder)
-{
-    (void)holder;
-    return set_interest(leaf, e, 0);
 }
 
 /* Counts a message in the rate limit of the account. One that would have to wait passes at once, and the connection
@@ -510,14 +482,14 @@ static bool spend_rate_limit(struct leaf *leaf, size_t bytes)
     if (limit->drops)
         return false;
     shard->stats.held++;
-    leaf->paused_until_ns = shard->now_ns + wait_ns;
+    leaf->link.paused_until_ns = shard->now_ns + wait_ns;
     return true;
 }
 
-static enum status on_message(struct leaf *leaf, const struct route_event *e, struct block *holder)
+static enum status on_message(struct link *link, const struct route_event *e, struct block *holder)
 {
-    leaf->peer.in_msgs++;
-    leaf->peer.in_bytes += e->message.payload.len;
+    struct leaf *leaf = (struct leaf *)link;
+
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,
                                                             .user = "",
@@ -538,33 +510,16 @@ static enum status on_message(struct leaf *leaf, const struct route_event *e, st
 
 /* --- the other operations --------------------------------------------------------------------- */
 
-static enum status on_ping(struct leaf *leaf, const struct route_event *e, struct block *holder)
-{
-    (void)e;
-    (void)holder;
-    peer_send(&leaf->peer, bytes_of_str("PONG\r\n"));
-    return STATUS_OK;
-}
-
-static enum status on_pong(struct leaf *leaf, const struct route_event *e, struct block *holder)
-{
-    (void)e;
-    (void)holder;
-    keepalive_pong(&leaf->peer, leaf->peer.shard->now_ns);
-    return STATUS_OK;
-}
-
 static bool contains(struct bytes text, const char *part)
 {
     return memmem(text.data, text.len, part, strlen(part)) != NULL;
 }
 
 /* The other side closes the connection itself if it wants to. */
-static enum status on_error(struct leaf *leaf, const struct route_event *e, struct block *holder)
+static enum status on_error(struct leaf *leaf, const struct route_event *e)
 {
     struct bytes text = e->message.args;
 
-    (void)holder;
     if (leaf->dial != NULL && leaf->account == NULL)
         snprintf(leaf->failure, sizeof leaf->failure, "%.*s", BYTES_ARG(text));
     else
@@ -577,49 +532,23 @@ static enum status on_error(struct leaf *leaf, const struct route_event *e, stru
     return STATUS_OK;
 }
 
-static enum status on_ignored(struct leaf *leaf, const struct route_event *e, struct block *holder)
+static enum status on_other(struct link *link, const struct route_event *e)
 {
-    (void)leaf;
-    (void)e;
-    (void)holder;
-    return STATUS_OK;
+    struct leaf *leaf = (struct leaf *)link;
+
+    switch (e->kind) {
+    case ROUTE_CONNECT:
+        return on_connect(leaf, e);
+    case ROUTE_INFO:
+        return on_info(leaf, e);
+    case ROUTE_ERROR:
+        return on_error(leaf, e);
+    default:
+        return STATUS_OK;
+    }
 }
 
-static leaf_handler *const handlers[] = {
-    [ROUTE_CONNECT] = on_connect,   [ROUTE_INFO] = on_info,   [ROUTE_MESSAGE] = on_message,
-    [ROUTE_INTEREST] = on_interest, [ROUTE_PING] = on_ping,   [ROUTE_NO_INTEREST] = on_no_interest,
-    [ROUTE_PONG] = on_pong,         [ROUTE_ERROR] = on_error, [ROUTE_THROTTLE] = on_ignored,
-    [ROUTE_IGNORED] = on_ignored,
-};
-
-/* --- input and the other functions of a peer -------------------------------------------------- */
-
-/* The broker stores the lengths of words in 16 bits. */
-static bool has_long_word(const struct event *m)
-{
-    return m->subject.len > CONTROL_LINE_BYTES_MAX || m->reply.len > CONTROL_LINE_BYTES_MAX ||
-           m->queue.len > CONTROL_LINE_BYTES_MAX;
-}
-
-static bool needs_account(enum route_event_kind kind)
-{
-    return kind == ROUTE_MESSAGE || kind == ROUTE_INTEREST || kind == ROUTE_NO_INTEREST;
-}
-
-static enum status handle_event(struct leaf *leaf, const struct route_event *e,
-                                struct block *holder)
-{
-    if (e->kind != ROUTE_MESSAGE)
-        delivery_flush(leaf->peer.shard);
-    if (!leaf->has_connected && leaf->dial == NULL && e->kind != ROUTE_CONNECT &&
-        e->kind != ROUTE_INFO)
-        return STATUS_NOT_AUTHORIZED;
-    if (needs_account(e->kind) && leaf->account == NULL)
-        return STATUS_PROTOCOL_ORDER;
-    if (has_long_word(&e->message))
-        return STATUS_LINE_TOO_LONG;
-    return handlers[e->kind](leaf, e, holder);
-}
+/* --- the functions of a peer ------------------------------------------------------------------ */
 
 static void leaf_session_resumed(struct peer *p)
 {
@@ -633,63 +562,6 @@ static void leaf_session_resumed(struct peer *p)
         peer_refuse(&leaf->peer, st);
 }
 
-/* The rest of the input waits until others have had their turn, and until the account is neither throttled nor above
- * its rate limit: see work_budget.h. */
-static bool suspend_if_over_budget(struct leaf *leaf)
-{
-    struct shard *shard = leaf->peer.shard;
-    uint64_t wait_ns =
-        leaf->account == NULL ? 0 : work_budget_wait_ns(&leaf->account->work_budget, shard->now_ns);
-
-    if (leaf->paused_until_ns > shard->now_ns + wait_ns)
-        wait_ns = leaf->paused_until_ns - shard->now_ns;
-    if (wait_ns == 0 && !delivery_is_over_budget(shard->delivery))
-        return false;
-    return peer_suspend_until(&leaf->peer, shard->now_ns + wait_ns);
-}
-
-static size_t refuse_plaintext(struct leaf *leaf, size_t len)
-{
-    peer_refuse(&leaf->peer, STATUS_PROTOCOL_ORDER);
-    return len;
-}
-
-static size_t leaf_session_input(struct peer *p, struct bytes in, struct block *holder)
-{
-    struct leaf *leaf = leaf_of(p);
-    size_t given_len = in.len;
-    struct route_event event = {.kind = ROUTE_IGNORED};
-    bool traces = trace_is_on();
-    enum status st;
-
-    if (p->is_suspended || suspend_if_over_budget(leaf))
-        return 0;
-    while (!p->is_closing && (st = leaf_parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
-        if (st == STATUS_OK && traces)
-            trace_route_event(p, &event);
-        if (st == STATUS_OK)
-            st = handle_event(leaf, &event, holder);
-        /* Anybody on the way can have added text behind INFO, which is not encrypted. */
-        if (st == STATUS_OK && p->is_in_handshake)
-            return in.len == 0 ? given_len : refuse_plaintext(leaf, given_len);
-        if (st != STATUS_OK) {
-            delivery_flush(p->shard);
-            if (st == STATUS_PAYLOAD_TOO_LARGE && leaf->account != NULL)
-                lost_count_one(p, LOSS_TOO_LARGE, leaf->account, bytes_of("", 0));
-            peer_refuse(p, st);
-        }
-        if (p->is_suspended)
-            break; /* until it has logged in */
-        if (!p->is_closing && (delivery_is_over_budget(p->shard->delivery) ||
-                               leaf->paused_until_ns > p->shard->now_ns)) {
-            delivery_flush(p->shard);
-            if (suspend_if_over_budget(leaf))
-                break;
-        }
-    }
-    return given_len - in.len;
-}
-
 static size_t leaf_session_need(const struct peer *p, struct bytes rest)
 {
     return leaf_parser_need(&p->limits, rest);
@@ -700,7 +572,7 @@ static void leaf_session_options_changed(struct peer *p)
     struct leaf *leaf = leaf_of(p);
     enum status st = leaf->dial == NULL ? leaf_login_options_changed(leaf) : STATUS_OK;
 
-    p->limits = parser_limits_for(leaf);
+    link_set_limits(&leaf->link, payload_max_of(leaf));
     if (st != STATUS_OK)
         peer_close(p, st);
 }
@@ -708,39 +580,6 @@ static void leaf_session_options_changed(struct peer *p)
 static const char *leaf_session_name(const struct peer *p)
 {
     return ((const struct leaf *)p)->name;
-}
-
-static struct account *leaf_session_account(const struct peer *p)
-{
-    return ((const struct leaf *)p)->last_account;
-}
-
-/* We have dialled the other side ourselves, so we trust the address. */
-static bool leaf_session_is_unauthenticated(const struct peer *p)
-{
-    const struct leaf *leaf = (const struct leaf *)p;
-
-    return leaf->dial == NULL && leaf->account == NULL;
-}
-
-static size_t leaf_session_pending_max(const struct peer *p)
-{
-    if (leaf_session_is_unauthenticated(p))
-        return 2 * (size_t)SERVER_INFO_LINE_MAX;
-    return (size_t)p->shard->options->max_pending + ROUTE_PROTOCOL_PENDING_MAX +
-           ((const struct leaf *)p)->interest_bytes;
-}
-
-static bool leaf_session_has_interest(const struct peer *p)
-{
-    return ((const struct leaf *)p)->account != NULL;
-}
-
-/* Leafs never change their shard. */
-static void leaf_session_regroup(struct peer *p)
-{
-    (void)p;
-    assert(false);
 }
 
 static struct ping_rules leaf_session_ping_rules(const struct peer *p)
@@ -789,44 +628,21 @@ static void leaf_session_free(struct peer *p)
     leaf_login_end(leaf);
     leaf_permissions_fini(&leaf->accepts);
     leaf_permissions_fini(&leaf->sends);
-    peer_fini(p);
+    link_fini(&leaf->link);
     free(leaf);
 }
 
-static const struct peer_kind leaf_kind = {
-    .type = PEER_LEAF,
-    .name = "leafnode",
-    .input = leaf_session_input,
-    .need = leaf_session_need,
-    .options_changed = leaf_session_options_changed,
-    .ping_rules = leaf_session_ping_rules,
-    .name_of = leaf_session_name,
-    .account_of = leaf_session_account,
-    .is_unauthenticated = leaf_session_is_unauthenticated,
-    .pending_max = leaf_session_pending_max,
-    .has_interest = leaf_session_has_interest,
-    .regroup = leaf_session_regroup,
-    .resumed = leaf_session_resumed,
-    .closed = leaf_session_closed,
-    .free = leaf_session_free,
-    .check = leaf_check,
+static const struct link_kind leaf_kind = {
+    .peer = {LINK_PEER_KIND, .type = PEER_LEAF, .name = "leafnode", .need = leaf_session_need,
+             .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
+             .name_of = leaf_session_name, .resumed = leaf_session_resumed,
+             .closed = leaf_session_closed, .free = leaf_session_free, .check = leaf_check},
+    .needs_connect_first = true,
+    .parse = leaf_parser_next,
+    .on_message = on_message,
+    .on_interest = set_interest,
+    .on_other = on_other,
 };
-
-/* Those that wait for a password check do not count: the checks have a limit of their own. */
-static void limit_unauthenticated(const struct leafnodes *leafnodes)
-{
-    struct peer *peers[LEAF_UNAUTHENTICATED_MAX];
-    size_t count = 0;
-
-    for (struct leaf *l = leafnodes->first; l != NULL && count < LEAF_UNAUTHENTICATED_MAX;
-         l = l->next) {
-        if (!l->peer.is_closing && l->verification == NULL &&
-            leaf_session_is_unauthenticated(&l->peer))
-            peers[count++] = &l->peer;
-    }
-    if (count == LEAF_UNAUTHENTICATED_MAX)
-        peer_close(peer_choose_excess(peers, count), STATUS_TOO_MANY_CONNECTIONS);
-}
 
 static void expect_greeting(struct leaf *leaf)
 {
@@ -843,14 +659,13 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
 
     if (leaf == NULL)
         return NULL;
-    of_leaf.kind = &leaf_kind;
+    of_leaf.kind = &leaf_kind.peer;
     of_leaf.shard = leafnodes->home;
-    if (!nonce_make(leaf->nonce) || !peer_init(&leaf->peer, &of_leaf)) {
+    if (!nonce_make(leaf->nonce) || !link_init(&leaf->link, &of_leaf, dialled != NULL)) {
         free(leaf);
         return NULL;
     }
-    leafnodes->home->now_ns = setup->now_ns;
-    limit_unauthenticated(leafnodes);
+    link_limit_unauthenticated(&leaf->link, &leafnodes->unauthenticated, LEAF_UNAUTHENTICATED_MAX);
     leaf->leafnodes = leafnodes;
     if (dialled != NULL) {
         leaf->remote = dialled->remote;
@@ -861,8 +676,6 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
         leaf->is_hub = !dialled->remote->is_leaf;
     }
     LIST_ADD(&leafnodes->first, leaf);
-    leaf->peer.limits = parser_limits_for(leaf);
-    keepalive_start(&leaf->peer, setup->now_ns);
     leaf->tls = setup->tls;
     leaf->by_websocket = setup->transport == TRANSPORT_WEBSOCKET;
     if (setup->has_handshake)

@@ -71,7 +71,7 @@ struct peer_kind {
     struct ping_rules (*ping_rules)(const struct peer *p);
     /* Name for the log, or "". */
     const char *(*name_of)(const struct peer *p);
-    /* The account of its messages, also while it closes; may return NULL. NULL: a route. */
+    /* The account of its messages, also while it closes. Returns NULL for a route. May be NULL. */
     struct account *(*account_of)(const struct peer *p);
     /* Whether it has yet to authenticate. */
     bool (*is_unauthenticated)(const struct peer *p);
@@ -79,7 +79,7 @@ struct peer_kind {
     size_t (*pending_max)(const struct peer *p);
     /* Whether other shards may send messages to it. */
     bool (*has_interest)(const struct peer *p);
-    /* Invalidates the plans that contain its subscriptions. */
+    /* Invalidates the plans that contain its subscriptions, for peer_move(). NULL: it never moves. */
     void (*regroup)(struct peer *p);
     /* For peer_refill(). NULL: nothing waits elsewhere. */
     void (*refill)(struct peer *p, enum refill how);

@@ -21,7 +21,7 @@ static char *write_event(struct leaf *leaf, const char *reason)
                                         .started_wall_ns = source.wall_ns - age_ns,
                                         .host = p->ip,
                                         .cid = p->cid,
-                                        .account = leaf->last_account->name,
+                                        .account = leaf->link.account->name,
                                         .name = leaf->name,
                                         .rtt_ns = p->rtt_ns,
                                         .sent = {p->in_msgs, p->in_bytes},
@@ -35,9 +35,9 @@ static void publish(struct leaf *leaf, const char *what, const char *reason)
     char room[SYSTEM_SUBJECT_SIZE];
     struct bytes subject;
 
-    if (shard->broker->system_hooks.arg == NULL || leaf->last_account == NULL)
+    if (shard->broker->system_hooks.arg == NULL || leaf->link.account == NULL)
         return;
-    subject = system_event_subject("$SYS.ACCOUNT.", leaf->last_account->name, what, room);
+    subject = system_event_subject("$SYS.ACCOUNT.", leaf->link.account->name, what, room);
     if (system_event_has_subscribers(shard, subject))
         system_event_publish(shard, subject, write_event(leaf, reason));
 }

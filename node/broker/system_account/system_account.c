@@ -26,7 +26,7 @@ uint64_t system_count_subscriptions(const struct broker *broker)
         account_read_end(a);
     }
     for (const struct route *r = routes; r != NULL; r = r->next)
-        count -= route_interest_count(r);
+        count -= link_interest_count(&r->link);
     return count;
 }
 

@@ -483,7 +483,8 @@ static void receive_event(struct system_account *system, struct bytes id, struct
         account_connections_receive(system, payload);
         return;
     }
-    while (route != NULL && (!route->is_registered || !bytes_equal_str(id, route->info.server_id)))
+    while (route != NULL &&
+           (!route->link.is_registered || !bytes_equal_str(id, route->info.server_id)))
         route = route->next;
     if (route == NULL)
         return;

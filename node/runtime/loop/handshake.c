@@ -60,7 +60,7 @@ static bool fail_handshake(struct connection *conn, const char *reason)
 
     if (p->type == PEER_LEAF) {
         leaf_session_handshake_failed(leaf_of(conn->peer), reason);
-    } else if (p->type == PEER_ROUTE && route_of(conn->peer)->is_dialled) {
+    } else if (p->type == PEER_ROUTE && route_of(conn->peer)->link.is_dialled) {
         membership_end_dial(route_of(conn->peer), reason);
     } else if (p->type == PEER_CLIENT) {
         log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",

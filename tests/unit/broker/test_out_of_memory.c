@@ -456,7 +456,7 @@ static void change_interest_on_slow_routes(void)
     node_dials_in(1, "c");
     node_sends(0, "RS+ $G foo.bar\r\n");
     node_sends(1, "RS+ $G foo.bar\r\n");
-    for (size_t sent = 0; sent < ROUTE_READY_BYTES; sent += 30000)
+    for (size_t sent = 0; sent < LINK_READY_BYTES; sent += 30000)
         client_sends(0, large_publish);
     client_sends(0, "SUB early.one 7\r\n");
     client_sends(0, "SUB new.one 3\r\nSUB in.* q 4\r\nUNSUB 1\r\n");
@@ -518,7 +518,7 @@ static void expect_remaining_nodes_work(void)
     struct client *a = join(0);
 
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        if (!is_open(i) || !nodes[i].fake_route->route->is_registered)
+        if (!is_open(i) || !nodes[i].fake_route->route->link.is_registered)
             continue;
         expect_interest_is_known(i);
         fake_route_say(nodes[i].fake_route, "RS+ $G still.here\r\n");

@@ -53,7 +53,7 @@ static struct fake_route *send_info_of_cluster(const char *name, const char *clu
 
 Test(cluster_name, nodes_with_the_same_name_connect)
 {
-    cr_expect(connect_from_cluster("b", "east", false)->route->is_registered);
+    cr_expect(connect_from_cluster("b", "east", false)->route->link.is_registered);
 }
 
 Test(cluster_name, other_name_in_connect_is_rejected)
@@ -77,7 +77,7 @@ Test(cluster_name, connect_without_a_name_is_accepted)
 
     fake_route_say(b, "CONNECT {\"verbose\":false,\"name\":\"id-b\"}\r\n");
     fake_route_say(b, info_of(b));
-    cr_expect(b->route->is_registered);
+    cr_expect(b->route->link.is_registered);
 }
 
 Test(cluster_name, configured_name_wins_over_generated_one)

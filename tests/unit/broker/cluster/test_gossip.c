@@ -207,7 +207,7 @@ Test(gossip, node_without_a_route_port_is_not_announced)
     fake_route_say(c, connect_of(c));
     fake_route_say(c,
                    "INFO {\"server_id\":\"id-c\",\"server_name\":\"c\",\"cluster\":\"east\"}\r\n");
-    cr_expect(c->route->is_registered);
+    cr_expect(c->route->link.is_registered);
     cr_expect_str_eq(fake_route_heard(b), "");
     fake_route_leaves(c);
     pass(1);
@@ -227,7 +227,7 @@ Test(gossip, unknown_node_is_dialled_once)
     pass(0.5);
     cr_expect_str_eq(asked_to_dial(), "10.0.0.3:6222");
     c = fake_route_answers("c");
-    cr_expect(c->route->is_registered);
+    cr_expect(c->route->link.is_registered);
     fake_route_say(b, gossip_about("c"));
     pass(0.5);
     cr_expect_str_eq(asked_to_dial(), "");
@@ -398,7 +398,7 @@ Test(gossip, node_with_very_many_urls_does_not_affect_others)
                                 i > 0 ? "," : "", i);
     c->more = text_of(",\"ws_connect_urls\":[%s]", urls);
     fake_route_introduces_itself(c);
-    cr_expect(c->route->is_registered);
+    cr_expect(c->route->link.is_registered);
     cr_expect_eq(fake_route_status(b), STATUS_OK);
     text = fake_route_heard(b);
     cr_expect_eq(count_of(text, "INFO {\"server_id\":\"id-c\""), 1);

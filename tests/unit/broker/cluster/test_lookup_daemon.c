@@ -66,7 +66,7 @@ Test(lookup_daemon, receives_info_and_all_interest)
     cr_expect_eq(count_of(text, "RS+"), 0);
     introduce_as_daemon(l);
     text = fake_route_heard(l);
-    cr_expect(l->route->is_registered);
+    cr_expect(l->route->link.is_registered);
     cr_expect_eq(count_of(text, "RS+ $G foo\r\n"), 1);
     cr_expect_eq(count_of(text, "RS+ $G bar q 1\r\n"), 1);
     cr_expect_eq(count_of(text, "RS+ $SYS "), 4);
@@ -289,7 +289,7 @@ Test(lookup_daemon, nodes_that_it_announces_are_dialled)
     pass(0.2);
     cr_expect_str_eq(asked_to_dial(), "10.0.0.2:6222");
     b = fake_route_answers("b");
-    cr_expect(b->route->is_registered);
+    cr_expect(b->route->link.is_registered);
     cr_expect_eq(test_cluster.registered_count, 1);
 }
 
@@ -335,9 +335,9 @@ Test(lookup_daemon, may_have_the_name_of_a_node)
     k->server_name = "b";
     introduce_as_daemon(k);
     fake_route_introduces_itself(b);
-    cr_expect(l->route->is_registered);
-    cr_expect(k->route->is_registered);
-    cr_expect(b->route->is_registered);
+    cr_expect(l->route->link.is_registered);
+    cr_expect(k->route->link.is_registered);
+    cr_expect(b->route->link.is_registered);
 }
 
 Test(lookup_daemon, daemon_of_another_cluster_is_rejected)
@@ -358,11 +358,11 @@ Test(lookup_daemon_names, generated_name_is_replaced_by_the_daemons)
     b->cluster = test_cluster.name;
     b->more = b->connect = ",\"cluster_dynamic\":true";
     fake_route_introduces_itself(b);
-    cr_assert(b->route->is_registered);
+    cr_assert(b->route->link.is_registered);
     introduce_as_daemon(l); /* of cluster "east" */
     cr_expect_str_eq(test_cluster.name, "east");
-    cr_expect(l->route->is_registered);
-    cr_expect(b->route->is_registered);
+    cr_expect(l->route->link.is_registered);
+    cr_expect(b->route->link.is_registered);
 }
 
 Test(lookup_daemon_names, daemon_that_repeats_our_name_changes_nothing)
@@ -373,7 +373,7 @@ Test(lookup_daemon_names, daemon_that_repeats_our_name_changes_nothing)
     l->cluster = made_up;
     l->more = ",\"cluster_dynamic\":true" LOOKUPD;
     fake_route_introduces_itself(l);
-    cr_expect(l->route->is_registered);
+    cr_expect(l->route->link.is_registered);
     cr_expect_str_eq(test_cluster.name, made_up);
     cr_expect(cluster_name_is_dynamic(&test_cluster));
 }

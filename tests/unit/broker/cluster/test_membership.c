@@ -410,7 +410,7 @@ Test(membership, node_with_a_name_in_use_is_rejected_until_the_other_is_gone)
     anew = fake_route_connects("c");
     anew->server_name = "b";
     fake_route_introduces_itself(anew);
-    cr_expect(anew->route->is_registered);
+    cr_expect(anew->route->link.is_registered);
 }
 
 Test(membership, nodes_without_names_are_told_apart_by_id)

@@ -14,7 +14,7 @@ static void beside_slow_b(void)
     one_shard();
     test_cluster.interest_lines_max = 0;
     fake_route_say(b, "RS+ $G foo\r\n");
-    say_large(join(0), "foo", 'x', ROUTE_READY_BYTES);
+    say_large(join(0), "foo", 'x', LINK_READY_BYTES);
 }
 
 TestSuite(pending_interest, .init = beside_slow_b, .fini = fixture_close);
@@ -67,7 +67,7 @@ Test(pending_interest, renewed_interest_is_not_announced_again)
     fake_route_heard(b);
     say(a, "SUB bar 1\r\nSUB baz 2\r\n");
     fake_route_heard(b);
-    say_large(a, "foo", 'x', ROUTE_READY_BYTES);
+    say_large(a, "foo", 'x', LINK_READY_BYTES);
     say(a, "UNSUB 1\r\nUNSUB 2\r\n");
     say(a, "SUB baz 3\r\n");
     cr_expect_str_eq(heard_after_messages(), "RS- $G bar\r\n");
@@ -86,7 +86,7 @@ Test(pending_interest, changing_subscriptions_do_not_fill_a_route)
         say(a, "UNSUB 7\r\n");
     }
     cr_expect_eq(fake_route_status(b), STATUS_OK);
-    cr_expect_lt(b->route->peer.outbox.pending, 2 * ROUTE_READY_BYTES);
+    cr_expect_lt(b->route->peer.outbox.pending, 2 * LINK_READY_BYTES);
     cr_expect_lt(b->route->queue.lines_pending, ROUTE_INTEREST_LINES_MAX + 1000);
     cr_expect_lt(count_of(fake_route_heard(b), "RS+ "), 15000 * 3 / 4);
 }
@@ -137,7 +137,7 @@ Test(pending_interest, stopping_node_withdraws_it_before_its_ping)
 
     say(a, "SUB bar 1\r\n");
     fake_route_heard(b);
-    say_large(a, "foo", 'x', ROUTE_READY_BYTES);
+    say_large(a, "foo", 'x', LINK_READY_BYTES);
     leave(a);
     cluster_flush(&test_cluster);
     cr_expect_eq(fake_route_status(b), STATUS_OK);
@@ -158,7 +158,7 @@ Test(pending_interest, later_interest_does_not_delay_the_pong)
     fake_route_say(c, "RS+ $G foo\r\n");
     fake_route_heard(c);
     for (int i = 0; i < 3; i++)
-        say_large(join(0), "foo", 'x', ROUTE_READY_BYTES);
+        say_large(join(0), "foo", 'x', LINK_READY_BYTES);
     say(a, "SUB before 1\r\nPUB foo 2\r\nhi\r\n");
     fake_route_say(c, "PING\r\n");
     for (int i = 0; i < 2000; i++)
@@ -168,7 +168,7 @@ Test(pending_interest, later_interest_does_not_delay_the_pong)
     cr_assert_not_null(pong);
     cr_expect_lt(strstr(text, "RS+ $G before\r\n"), strstr(text, "RMSG $G foo 2\r\nhi\r\n"));
     cr_expect_lt(strstr(text, "RMSG $G foo 2\r\nhi\r\n"), pong);
-    cr_expect_lt((size_t)(pong - text), 6 * ROUTE_READY_BYTES);
+    cr_expect_lt((size_t)(pong - text), 6 * LINK_READY_BYTES);
     cr_expect_eq(count_of(text, "RS+ $G yyy"), 2000);
 }
 
@@ -191,7 +191,7 @@ static void subscribe_to_much(struct client *a, size_t count)
     free(lines);
 }
 
-#define MUCH (ROUTE_PROTOCOL_PENDING_MAX / 4000 + 10)
+#define MUCH (LINK_PROTOCOL_PENDING_MAX / 4000 + 10)
 
 Test(pending_interest, much_of_it_does_not_make_a_route_slow)
 {
@@ -223,7 +223,7 @@ Test(pending_interest, new_route_learns_the_interest_of_all_accounts_in_turns)
     text = fake_route_heard(c);
     at = strstr(text, "RS+ OTHER bar\r\n");
     cr_assert_not_null(at);
-    cr_expect_lt((size_t)(at - text), 2 * ROUTE_READY_BYTES);
+    cr_expect_lt((size_t)(at - text), 2 * LINK_READY_BYTES);
     cr_expect_eq(count_of(text, "RS+ $G yyy"), MUCH);
 }
 
@@ -248,7 +248,7 @@ Test(pending_interest, changes_stay_in_order_when_everything_is_announced_again)
     fake_route_heard(b);
     say(a, "SUB bar 1\r\nSUB baz 2\r\nSUB gone 3\r\n");
     fake_route_heard(b);
-    say_large(a, "foo", 'x', ROUTE_READY_BYTES);
+    say_large(a, "foo", 'x', LINK_READY_BYTES);
     say(a, "UNSUB 1\r\nUNSUB 3\r\nSUB new 4\r\nSUB late 5\r\n");
     b->more = ",\"export\":{\"deny\":[\"nothing\"]}";
     fake_route_say(b, info_of(b));

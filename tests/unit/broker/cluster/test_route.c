@@ -49,7 +49,7 @@ Test(route, several_matching_patterns_make_one_message)
 Test(route, repeated_interest_counts_once)
 {
     fake_route_say(b, "RS+ $G foo\r\nRS+ $G foo\r\n");
-    cr_expect_eq(table_count(route_interest(b->route, &fixture.broker.global)), 1);
+    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.global)), 1);
     fake_route_say(b, "RS- $G foo\r\n");
     cr_expect_str_eq(rmsg_for("foo"), "");
 }
@@ -67,8 +67,8 @@ Test(route, new_weight_replaces_the_old_one)
     uint32_t at = 0;
 
     fake_route_say(b, "RS+ $G foo q 5\r\nRS+ $G foo q 2\r\n");
-    cr_expect_eq(table_count(route_interest(b->route, &fixture.broker.global)), 1);
-    sub = table_next(route_interest(b->route, &fixture.broker.global), &at);
+    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.global)), 1);
+    sub = table_next(link_interest(&b->route->link, &fixture.broker.global), &at);
     cr_expect_eq(sub->weight, 2);
     fake_route_say(b, "RS- $G foo q\r\n");
     cr_expect_str_eq(rmsg_for("foo"), "");
@@ -87,7 +87,7 @@ Test(route, interest_in_other_accounts_is_separate)
     fake_route_say(b, "RS+ $SYS foo\r\nRS+ other foo q 3\r\nRS- other foo q\r\n"
                       "RS+ other foo\r\nRMSG other foo 2\r\nhi\r\n");
     cr_expect_eq(fake_route_status(b), STATUS_OK);
-    cr_expect_eq(table_count(route_interest(b->route, &fixture.broker.global)), 0);
+    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.global)), 0);
     cr_expect_str_eq(rmsg_for("foo"), "");
 }
 
@@ -95,7 +95,7 @@ Test(route, gateway_operations_are_ignored)
 {
     fake_route_say(b, "RS+ shop foo\r\nA- shop\r\nA+ mill\r\n");
     cr_expect_eq(fake_route_status(b), STATUS_OK);
-    cr_expect_eq(route_interest_count(b->route), 1);
+    cr_expect_eq(link_interest_count(&b->route->link), 1);
     cr_expect_null(accounts_find(&fixture.broker.accounts, bytes_of_str("mill")));
 }
 

@@ -168,7 +168,7 @@ static void fill_route(struct client *c)
 {
     test_cluster.interest_lines_max = 0;
     fake_route_say(b, "RS+ $G orders.2\r\n");
-    say_large(c, "orders.2", 'x', ROUTE_READY_BYTES);
+    say_large(c, "orders.2", 'x', LINK_READY_BYTES);
 }
 
 Test(route_permissions, slow_route_learns_only_importable_interest)

@@ -502,7 +502,7 @@ Test(forward_over_shards, messages_are_counted_if_no_group_name_fits)
         fake_route_heard(b);
         sayf(join(shard), "PUB %s 2\r\nhi\r\n", subject);
         cr_expect_eq(count_of(fake_route_heard(b), " | q 2\r\nhi\r\n"), 1);
-        cr_expect_eq(b->route->dropped, shard + 1);
+        cr_expect_eq(b->route->link.dropped, shard + 1);
     }
 }
 
@@ -521,7 +521,7 @@ Test(forward_over_shards, too_long_lines_are_not_sent)
     sayf(a, "PUB foo 1\r\n1\r\nPUB foo %.65500s 1\r\n2\r\nPUB foo r 1\r\n3\r\nPUB %s 1\r\n4\r\n",
          word, word);
     cr_expect_str_eq(fake_route_heard(b), "RMSG $G foo 1\r\n1\r\nRMSG $G foo r 1\r\n3\r\n");
-    cr_expect_eq(b->route->dropped, 2);
+    cr_expect_eq(b->route->link.dropped, 2);
     sayf(home, "SUB %s 1\r\nSUB bar 2\r\n", word);
     cr_expect_str_eq(fake_route_heard(b), "RS+ $G bar\r\n");
     sayf(home, "UNSUB 1\r\nUNSUB 2\r\n");

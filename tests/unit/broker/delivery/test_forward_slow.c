@@ -33,10 +33,10 @@ Test(forward_to_slow, slow_route_loses_messages_and_counts_them)
     cr_expect_leq(b->route->peer.outbox.pending, 10000);
     got = count_of(fake_route_heard(b), "RMSG $G foo 1000\r\n");
     cr_expect_eq(got, 9);
-    cr_expect_eq(b->route->dropped, 21);
+    cr_expect_eq(b->route->link.dropped, 21);
     cr_expect_eq(fake_route_status(b), STATUS_OK);
     publish_more_than_fits(join(1));
-    cr_expect_eq(b->route->dropped, 42, "from another shard as well");
+    cr_expect_eq(b->route->link.dropped, 42, "from another shard as well");
 }
 
 Test(forward_to_slow, closed_route_counts_the_messages_in_its_outbox)
@@ -86,8 +86,8 @@ Test(forward_to_slow, slow_route_does_not_affect_other_routes)
         cr_assert_eq(count_of(fake_route_heard(c), "RMSG $G foo 1000\r\n"), 1);
         cr_assert_eq(count_of(heard(a), "MSG foo 1 1000\r\n"), 1);
     }
-    cr_expect_gt(b->route->dropped, 0);
-    cr_expect_eq(c->route->dropped, 0);
+    cr_expect_gt(b->route->link.dropped, 0);
+    cr_expect_eq(c->route->link.dropped, 0);
 }
 
 Test(forward_to_slow, endless_pings_do_not_fill_memory)
@@ -140,7 +140,7 @@ Test(forward_paced, full_route_pauses_its_publisher)
         release(a);
         say_large(a, "foo", 'x', 1000000);
     }
-    cr_expect_gt(b->route->dropped, 0);
+    cr_expect_gt(b->route->link.dropped, 0);
     cr_expect(a->peer.is_paused);
 }
 
@@ -192,7 +192,7 @@ Test(forward_paced, account_that_floods_a_route_hardly_delays_others)
     say(other, "PUB bar 5\r\nfirst\r\n");
     say(other, "PUB bar 6\r\nsecond\r\n");
     cr_expect_lt(bytes_before("RMSG OTHER bar 5\r\nfirst\r\nRMSG OTHER bar 6\r\nsecond\r\n"),
-                 ROUTE_READY_BYTES + 2 * ROUTE_QUANTUM_BYTES);
+                 LINK_READY_BYTES + 2 * ROUTE_QUANTUM_BYTES);
 }
 
 Test(forward_paced, full_route_has_room_for_other_accounts)
@@ -208,7 +208,7 @@ Test(forward_paced, full_route_has_room_for_other_accounts)
         say_large(flood, "foo", 'x', 1000);
         release(flood);
     }
-    cr_expect_gt(b->route->dropped, 0);
+    cr_expect_gt(b->route->link.dropped, 0);
     say(other, "PUB bar 5\r\nfirst\r\n");
     cr_expect_gt(bytes_before("RMSG OTHER bar 5\r\nfirst\r\n"), 0);
 }
@@ -236,7 +236,7 @@ static struct client *fill_with_two_accounts(struct client *publishers[3])
             say_large(publishers[i], "foo", 'x', 30000);
         }
     }
-    cr_expect_gt(b->route->dropped, 0);
+    cr_expect_gt(b->route->link.dropped, 0);
     return publishers[2];
 }
 
@@ -244,7 +244,7 @@ Test(forward_paced, two_busy_accounts_leave_room_for_a_third)
 {
     struct client *publishers[3];
     struct client *quiet = fill_with_two_accounts(publishers);
-    uint64_t dropped = b->route->dropped;
+    uint64_t dropped = b->route->link.dropped;
     const char *all;
     unsigned of_first;
 
@@ -257,9 +257,9 @@ Test(forward_paced, two_busy_accounts_leave_room_for_a_third)
     of_first = count_of(all, "RMSG A0 foo 30000\r\n");
     cr_expect_gt(of_first, 70, "the first account keeps its share");
     cr_expect_gt(count_of(all, "RMSG A1 foo 30000\r\n"), 70);
-    cr_expect_eq(of_first + count_of(all, "RMSG A1 foo 30000\r\n"), 800 - b->route->dropped,
+    cr_expect_eq(of_first + count_of(all, "RMSG A1 foo 30000\r\n"), 800 - b->route->link.dropped,
                  "each lost message is counted");
-    cr_expect_geq(b->route->dropped, dropped);
+    cr_expect_geq(b->route->link.dropped, dropped);
 }
 
 Test(forward_paced, ping_does_not_cancel_the_shares)
@@ -271,7 +271,7 @@ Test(forward_paced, ping_does_not_cancel_the_shares)
     quiet = fill_with_two_accounts(publishers);
     fake_route_say(b, "PING\r\n");
     say(quiet, "PUB small 1\r\n1\r\n");
-    cr_expect_lt(bytes_before("RMSG A2 small 1\r\n"), ROUTE_READY_BYTES + 6 * ROUTE_QUANTUM_BYTES);
+    cr_expect_lt(bytes_before("RMSG A2 small 1\r\n"), LINK_READY_BYTES + 6 * ROUTE_QUANTUM_BYTES);
 }
 
 /* One message may be as large as all messages that may wait. */

@@ -118,7 +118,7 @@ Test(leaf_session, leaf_node_has_the_permissions_of_its_user)
     cr_expect(count_of(text, "\"export\":{\"allow\":[\"up.*\"]}") == 1, "%s", text);
     cr_expect(count_of(text, "\"import\":{\"deny\":[\"secret\"]}") == 1, "%s", text);
     fake_leaf_say(leaf, "LS+ secret\r\nLS+ open\r\n");
-    cr_expect_eq(table_count(&leaf->subs), 1);
+    cr_expect_eq(link_interest_count(&leaf->link), 1);
     configure(ALI("subscribe: { deny: secret }, publish: \"up.*\""));
     cr_expect(!leaf->peer.is_closing);
     configure(ALI("publish: \"up.*\""));
@@ -172,7 +172,8 @@ Test(leaf_session, max_payload_of_the_account_applies_to_leaf_nodes)
     fake_leaf_say(leaf, CONNECT_ALI "LMSG orders 4\r\nfour\r\n");
     cr_expect(!leaf->peer.is_closing);
     fake_leaf_say(leaf, "LMSG orders 5\r\nfive!\r\n");
-    cr_expect_eq(leaf->peer.status, STATUS_PAYLOAD_TOO_LARGE);
+    cr_expect(!leaf->peer.is_closing);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_TOO_LARGE], 1);
 }
 
 Test(leaf_session, address_with_failed_logins_has_to_wait)
@@ -223,7 +224,7 @@ Test(leaf_session, interest_waits_for_the_password_check)
 
     leaf_session_verified(leaf, STATUS_OK);
     fake_leaf_say(leaf, "");
-    cr_expect_eq(table_count(&leaf->subs), 1);
+    cr_expect_eq(link_interest_count(&leaf->link), 1);
     leaf = leaf_with_hashed_password();
     leaf_session_verified(leaf, STATUS_NOT_AUTHORIZED);
     cr_expect_eq(leaf->peer.status, STATUS_NOT_AUTHORIZED);
@@ -728,7 +729,7 @@ Test(leaf_session, slow_leaf_node_loses_messages_but_stays_connected)
     fake_leaf_say(leaf, "LS+ big\r\n");
     for (int i = 0; i < 5; i++)
         say_large(a, "big", 'x', 3000);
-    cr_expect_eq(leaf->dropped, 2);
+    cr_expect_eq(leaf->link.dropped, 2);
     cr_expect(!leaf->peer.is_closing);
     cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG big 3000\r\n"), 3);
     say_large(a, "big", 'x', 3000);
@@ -793,7 +794,7 @@ Test(leaf_session, subscriptions_are_limited)
     fixture.options.max_subscriptions = 2;
     fake_leaf_say(leaf, "LS+ a\r\nLS+ b\r\nLS+ c\r\nLS+ a\r\n");
     cr_expect_str_eq(fake_leaf_heard(leaf), "-ERR 'maximum subscriptions exceeded'\r\n");
-    cr_expect_eq(table_count(&leaf->subs), 2);
+    cr_expect_eq(link_interest_count(&leaf->link), 2);
 }
 
 Test(leaf_session, invalid_subject_leaves_the_connection_open)
@@ -891,8 +892,8 @@ Test(leaf_session, changed_interest_does_not_raise_the_limits_of_a_slow_leaf_nod
     fake_leaf_say(leaf, "LS+ big\r\n");
     subscribe_to_long_subjects(a, 5);
     say_large(a, "big", 'x', 1000);
-    cr_expect_eq(leaf->dropped, 1);
-    subscribe_to_long_subjects(a, (int)(ROUTE_PROTOCOL_PENDING_MAX / LONG_NAME) + 5);
+    cr_expect_eq(leaf->link.dropped, 1);
+    subscribe_to_long_subjects(a, (int)(LINK_PROTOCOL_PENDING_MAX / LONG_NAME) + 5);
     cr_expect_eq(leaf->peer.status, STATUS_SLOW_PENDING);
 }
 
@@ -912,7 +913,7 @@ Test(leaf_session, login_is_charged_to_the_account_and_waits_while_it_is_throttl
     cr_expect(leaf->account == NULL && !leaf->peer.is_closing);
     pass(1);
     fake_leaf_say(leaf, "");
-    cr_expect_eq(table_count(&leaf->subs), 1);
+    cr_expect_eq(link_interest_count(&leaf->link), 1);
     cr_expect_eq(count_of(fake_leaf_heard(leaf), "LS+ news\r\n"), 1);
 }
 

@@ -74,9 +74,9 @@ Test(route_session, connect_then_info_registers_the_route)
     struct fake_route *b = fake_route_connects("b");
 
     fake_route_say(b, connect_of(b));
-    cr_expect_not(b->route->is_registered);
+    cr_expect_not(b->route->link.is_registered);
     fake_route_say(b, info_of(b));
-    cr_expect(b->route->is_registered);
+    cr_expect(b->route->link.is_registered);
     cr_expect_eq(test_cluster.registered_count, 1);
 }
 
@@ -89,7 +89,7 @@ Test(route_session, connect_and_info_may_arrive_in_pieces)
 
         fixture.pieces = (enum fixture_pieces)pieces;
         fake_route_sayf(b, "%s%sRS+ $G foo\r\n", connect_of(b), info_of(b));
-        cr_expect(b->route->is_registered);
+        cr_expect(b->route->link.is_registered);
         cr_expect(wants("foo"));
         fake_route_leaves(b);
         cr_expect_not(wants("foo"));
@@ -277,7 +277,7 @@ Test(route_session, unknown_members_of_info_and_connect_are_ignored)
     b->more = ",\"route_pool_size\":3,\"compression\":\"accept\",\"gossip_mode\":1,\"proto\":3,"
               "\"whatever\":{\"a\":[1,2]}";
     fake_route_introduces_itself(b);
-    cr_expect(b->route->is_registered);
+    cr_expect(b->route->link.is_registered);
 }
 
 /* A route for a single account. nats-servers with route pools try to open one, and stop after
@@ -346,7 +346,7 @@ Test(route_dialled, sends_connect_first_and_needs_only_info, .init = with_a_seed
     cr_expect_eq(count_of(text, "\"cluster\":\"east\""), 2, "in both accounts");
     cr_expect_eq(count_of(text, "\"user\""), 0, "nobody asked for one");
     fake_route_say(b, info_of(b));
-    cr_expect(b->route->is_registered);
+    cr_expect(b->route->link.is_registered);
 }
 
 Test(route_dialled, rejects_connect, .init = with_a_seed, .fini = fixture_close)
@@ -377,7 +377,7 @@ Test(route_credentials, correct_ones_are_accepted)
 
     b->connect = ",\"user\":\"u\",\"pass\":\"secret\"";
     fake_route_introduces_itself(b);
-    cr_expect(b->route->is_registered);
+    cr_expect(b->route->link.is_registered);
 }
 
 Test(route_credentials, all_others_are_rejected)
@@ -436,7 +436,7 @@ Test(route_credentials, any_of_several_passwords_is_accepted)
 
         b->connect = right[i];
         fake_route_introduces_itself(b);
-        cr_expect(b->route->is_registered, "%s", right[i]);
+        cr_expect(b->route->link.is_registered, "%s", right[i]);
     }
 }
 
@@ -492,7 +492,7 @@ Test(route_dialled, refused_password_is_followed_by_the_next, .init = with_two_p
         cr_expect_str_eq(password_sent_to("b", &b), "old");
         fake_route_say(b, info_of(b));
         pass(2);
-        cr_expect(b->route->is_registered);
+        cr_expect(b->route->link.is_registered);
         fake_route_leaves(b);
         pass(1);
     }
@@ -610,9 +610,9 @@ static bool ignores(const char *text)
     say(a, "SUB foo 1\r\nSUB foo q 2\r\nSUB next 3\r\n");
     for (size_t at = 0, len = strlen(text); at < len; at += 50000)
         fake_route_sayf(b, "%.50000s", text + at);
-    is_right = b->route != NULL && b->route->dropped == 1;
+    is_right = b->route != NULL && b->route->link.dropped == 1;
     fake_route_sayf(b, "%sRMSG $G next 2\r\nhi\r\n", text);
-    is_right = is_right && b->route->dropped == 2;
+    is_right = is_right && b->route->link.dropped == 2;
     is_right = is_right && strcmp(heard(a), "MSG next 3 2\r\nhi\r\n") == 0;
     leave(a);
     fake_route_leaves(b);
@@ -621,7 +621,7 @@ static bool ignores(const char *text)
 
 Test(route_session, too_long_lines_do_not_close_the_route)
 {
-    const char *name = large('p', ROUTE_LINE_MAX + 100);
+    const char *name = large('p', LINK_LINE_MAX + 100);
 
     cr_expect(ignores(text_of("RMSG $G foo | q %s 12\r\nRMSG $G foo \r\n", name)));
     cr_expect(ignores(text_of("HMSG $G foo %s 12 14\r\nNATS/1.0\r\n\r\nhi\r\n", name)));
@@ -668,7 +668,7 @@ Test(route_session, too_large_message_does_not_close_the_route)
     cr_expect_leq(fixture.shards[0]->blocks.bytes_in_use, 4u << 20, "it is not kept");
     fake_route_say(b, "\r\nRMSG $G foo 2\r\nhi\r\n");
     cr_expect_str_eq(heard(a), "MSG foo 1 2\r\nhi\r\n");
-    cr_expect_eq(b->route->dropped, 1);
+    cr_expect_eq(b->route->link.dropped, 1);
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_TOO_LARGE], 1);
 }
 
@@ -739,8 +739,8 @@ Test(route_session, too_long_line_that_announces_an_absurd_size_closes_the_route
 {
     struct fake_route *b = fake_route_dials_in("b");
 
-    fake_route_sayf(b, "RMSG $G foo %s", large('p', ROUTE_LINE_MAX + 100));
+    fake_route_sayf(b, "RMSG $G foo %s", large('p', LINK_LINE_MAX + 100));
     cr_expect_eq(fake_route_status(b), STATUS_OK);
-    fake_route_sayf(b, " %zu\r\n", ROUTE_SKIPPED_BYTES_MAX);
+    fake_route_sayf(b, " %zu\r\n", LINK_SKIPPED_BYTES_MAX);
     cr_expect_eq(fake_route_status(b), STATUS_BAD_ARGUMENTS);
 }

@@ -268,13 +268,13 @@ Test(work_budget_of_routes, flood_of_interest_is_processed_in_several_turns)
     for (int i = 0; i < 5000; i++)
         add_line("RS+ $G flood.%d\r\n", i);
     taken = turn_input(&b->route->peer, bytes_of(lines, lines_len), NULL, fixture.now_ns);
-    cr_expect_leq(table_count(route_interest(b->route, account)),
+    cr_expect_leq(table_count(link_interest(&b->route->link, account)),
                   WORK_INPUT_MAX_NS / WORK_NS_AN_INTEREST_CHANGE);
     cr_expect(b->route->peer.is_suspended);
     turn_tick(fixture.shards[0], fixture.now_ns);
     cr_expect_not(b->route->peer.is_suspended, "it goes on in the next turn");
     fake_route_say_bytes(b, bytes_of(lines + taken, lines_len - taken));
-    cr_expect_eq(table_count(route_interest(b->route, account)), 5000);
+    cr_expect_eq(table_count(link_interest(&b->route->link, account)), 5000);
 }
 
 /* Otherwise the messages of other accounts would wait behind its changes on the route. */

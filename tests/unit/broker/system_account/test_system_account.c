@@ -169,7 +169,7 @@ Test(system_account, ignored_interest_is_requested_when_there_is_room_again)
 Test(system_account, interest_of_a_route_is_limited)
 {
     change_interest("+", 0, ROUTE_SYSTEM_INTEREST_MAX + 10);
-    cr_expect_eq(table_count(route_interest(b->route, &fixture.broker.system)),
+    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.system)),
                  ROUTE_SYSTEM_INTEREST_MAX);
     cr_expect_eq(fake_route_status(b), STATUS_OK);
     fake_route_sayf(b, "RS- $SYS foo.%d\r\nRS- $SYS foo.0\r\n", ROUTE_SYSTEM_INTEREST_MAX + 5);
@@ -181,9 +181,9 @@ Test(system_account, interest_of_a_route_is_limited)
 Test(system_account, too_long_interest_is_ignored)
 {
     fake_route_sayf(b, "RS+ $SYS %s\r\n", large('x', ROUTE_SYSTEM_INTEREST_BYTES_MAX + 1));
-    cr_expect_eq(table_count(route_interest(b->route, &fixture.broker.system)), 0);
+    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.system)), 0);
     fake_route_sayf(b, "RS+ $SYS %s\r\n", large('x', ROUTE_SYSTEM_INTEREST_BYTES_MAX));
-    cr_expect_eq(table_count(route_interest(b->route, &fixture.broker.system)), 1);
+    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.system)), 1);
 }
 
 /* --- STATSZ ----------------------------------------------------------------------------------- */

@@ -1,0 +1,180 @@
+#include "node/broker/link/link.h"
+
+#include "lib/base/list.h"
+#include "lib/base/log.h"
+#include "node/broker/output/outbox_reader.h"
+#include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/lost.h"
+#include "node/broker/shard/shard.h"
+
+#include <assert.h>
+
+/* --- beginning and end ------------------------------------------------------------------------ */
+
+bool link_init(struct link *link, const struct peer_setup *setup, bool is_dialled)
+{
+    if (!peer_init(&link->peer, setup))
+        return false;
+    setup->shard->now_ns = setup->now_ns;
+    link->is_dialled = is_dialled;
+    link->sent_payload_max = SIZE_MAX;
+    link_set_limits(link, 0);
+    keepalive_start(&link->peer, setup->now_ns);
+    return true;
+}
+
+static void leave_unauthenticated(struct link *link)
+{
+    if (link->back != NULL)
+        LIST_REMOVE(link);
+    link->back = NULL;
+}
+
+void link_fini(struct link *link)
+{
+    leave_unauthenticated(link);
+    peer_fini(&link->peer);
+}
+
+void link_limit_unauthenticated(struct link *link, struct unauthenticated_links *others, size_t max)
+{
+    struct peer *peers[LINK_UNAUTHENTICATED_MAX];
+    size_t count = 0;
+
+    assert(max > 0 && max <= LINK_UNAUTHENTICATED_MAX);
+    if (link->is_dialled)
+        return;
+    for (struct link *l = others->first; l != NULL && count < max; l = l->next) {
+        bool awaits_check = l->peer.is_suspended && l->peer.resume_due_ns == 0;
+
+        if (!l->peer.is_closing && !awaits_check)
+            peers[count++] = &l->peer;
+    }
+    if (count == max)
+        peer_close(peer_choose_excess(peers, count), STATUS_TOO_MANY_CONNECTIONS);
+    LIST_ADD(&others->first, link);
+}
+
+void link_register(struct link *link, struct account *account, const struct interest_source *source)
+{
+    leave_unauthenticated(link);
+    link->is_registered = true;
+    link->account = account;
+    link->source = *source;
+}
+
+bool link_is_unauthenticated(const struct peer *p)
+{
+    const struct link *link = (const struct link *)p;
+
+    return !link->is_dialled && !link->is_registered;
+}
+
+bool link_has_interest(const struct peer *p)
+{
+    return ((const struct link *)p)->is_registered;
+}
+
+struct account *link_account(const struct peer *p)
+{
+    return ((const struct link *)p)->account;
+}
+
+/* --- limits ----------------------------------------------------------------------------------- */
+
+/* Limits are small until the other side is authenticated, because incomplete operations are kept in memory. */
+void link_set_limits(struct link *link, uint32_t payload_max)
+{
+    bool is_trusted = link->is_dialled || link->has_connected;
+
+    link->peer.limits = (struct parser_limits){
+        .control_line_max = is_trusted ? LINK_LINE_MAX : LINK_UNAUTHENTICATED_BYTES_MAX,
+        .payload_max = link->is_registered ? payload_max : LINK_UNAUTHENTICATED_BYTES_MAX,
+        .headers_allowed = true};
+}
+
+size_t link_messages_max(const struct link *link)
+{
+    const struct options *options = link->peer.shard->options;
+
+    return (size_t)(link->peer.type == PEER_ROUTE ? options->cluster_max_pending
+                                                  : options->max_pending);
+}
+
+size_t link_pending_max(const struct peer *p)
+{
+    const struct link *link = (const struct link *)p;
+
+    if (link_is_unauthenticated(p))
+        return LINK_UNAUTHENTICATED_PENDING_MAX;
+    return link_messages_max(link) + LINK_PROTOCOL_PENDING_MAX + link->interest_bytes;
+}
+
+bool link_has_room(struct link *link, size_t bytes)
+{
+    size_t pending = link->peer.outbox.pending;
+    size_t max = link_messages_max(link);
+
+    if (pending == 0)
+        link->interest_bytes = 0;
+    return pending + bytes <= max + link->interest_bytes ||
+           (bytes > max && pending < LINK_READY_BYTES);
+}
+
+/* --- operations that are too large ------------------------------------------------------------ */
+
+void link_count_oversized(struct link *link, enum status why, bool is_message,
+                          struct account *account)
+{
+    struct peer *p = &link->peer;
+
+    link->dropped++;
+    if (is_message)
+        lost_count_one(p, LOSS_TOO_LARGE, account, bytes_of("", 0));
+    else
+        log_ratelimited(LOG_WARN, "peer.oversized",
+                        "kind=%s peer=\"%s\" ip=%s port=%u reason=\"%s\"", p->kind->name,
+                        p->kind->name_of(p), p->ip, p->port, status_reason(why));
+}
+
+bool link_begin_skipping(struct link *link, struct bytes in)
+{
+    struct bytes name = bytes_after(in, in.len > 0 ? 1 : 0); /* without R, H or L */
+    bool has_payload = outbox_reader_has_payload(in);
+
+    if (!has_payload && !bytes_start_with(name, bytes_of_str("S+ ")) &&
+        !bytes_start_with(name, bytes_of_str("S- ")))
+        return false;
+    link->skipped = (struct skipped_operation){.is_in_line = true, .has_payload = has_payload};
+    return true;
+}
+
+/* Skips the rest of the line, or what has arrived of it. The payload's size is its last number. */
+static bool skip_long_line(struct skipped_operation *skipped, struct bytes *in)
+{
+    const char *end = in->len == 0 ? NULL : memchr(in->data, '\n', in->len);
+    size_t len = end == NULL ? in->len : (size_t)(end - in->data) + 1;
+
+    skipped->bytes = outbox_reader_last_number(skipped->bytes, bytes_of(in->data, len));
+    *in = bytes_after(*in, len);
+    skipped->is_in_line = end == NULL;
+    if (skipped->is_in_line)
+        return true;
+    skipped->bytes = skipped->has_payload ? skipped->bytes + 2 : 0; /* and CR LF */
+    return skipped->bytes <= LINK_SKIPPED_BYTES_MAX;
+}
+
+bool link_skip(struct link *link, struct bytes *in)
+{
+    struct skipped_operation *skipped = &link->skipped;
+    size_t len;
+
+    if (skipped->is_in_line && !skip_long_line(skipped, in))
+        return false;
+    if (skipped->is_in_line)
+        return true;
+    len = skipped->bytes < in->len ? skipped->bytes : in->len;
+    skipped->bytes -= len;
+    *in = bytes_after(*in, len);
+    return true;
+}

@@ -1,0 +1,139 @@
+/* link: a connection to another server: a route (cluster/route.h), or one between a leaf node and its hub
+ * (leafnode/leaf.h).
+ *
+ *     link_init() --handshake--> link_register() --interest and messages--> closed
+ *
+ * A link carries the messages of many clients, so one message never closes it. If the other side is too slow, or a
+ * message is too large for one side, that message is dropped and counted. Protocol lines are never dropped.
+ *
+ * Ownership  Owns the other side's interest: see link_interest.h.
+ * Threads    Those of the shard that owns it, <peer.shard>, which never changes. Any shard may read <account> and
+ *            <source> while the link has interest in a locked account. */
+#ifndef NATTER_NODE_BROKER_LINK_LINK_H
+#define NATTER_NODE_BROKER_LINK_LINK_H
+
+#include "node/broker/account/account.h"
+#include "node/broker/shard/peer.h"
+
+/* Maximum length of a line that we read: INFO with many URLs, messages with many queue groups. */
+#define LINK_LINE_MAX (100u << 10)
+
+/* Maximum length of a line that we send, without its operation: recent nats-servers close the link after a longer
+ * one. */
+#define LINK_SENT_LINE_MAX 65536
+
+/* Maximum length of lines and payloads until the other side is authenticated, and of the output for it. */
+#define LINK_UNAUTHENTICATED_BYTES_MAX 4096
+#define LINK_UNAUTHENTICATED_PENDING_MAX ((size_t)64 << 10)
+
+/* The highest limit of unauthenticated connections that a port may have. */
+#define LINK_UNAUTHENTICATED_MAX 1024
+
+/* Protocol lines may use this much of the outbox in addition to the limit for messages. Beyond that the link is
+ * closed. */
+#define LINK_PROTOCOL_PENDING_MAX ((size_t)16 << 20)
+
+/* With less pending output, a link is not behind. */
+#define LINK_READY_BYTES ((size_t)64 << 10)
+
+/* Maximum size of an operation that is skipped because it exceeds the limits. */
+#define LINK_SKIPPED_BYTES_MAX ((size_t)1 << 30)
+
+struct skipped_operation {
+    bool is_in_line;
+    bool has_payload;
+    size_t bytes; /* within the line: its last number so far; then what is left of the payload */
+};
+
+/* The connections to one port that are not authenticated yet. */
+struct unauthenticated_links {
+    struct link *first;
+};
+
+struct link {
+    struct peer peer; /* first */
+    /* The only account of a leaf connection, from link_register() until it is freed. NULL: a route, which has all. */
+    struct account *account;
+    bool is_dialled;          /* by this node, which therefore trusts the address */
+    bool has_connected;       /* CONNECT was accepted; or sent, to a hub */
+    bool is_registered;       /* the handshake is complete, and it is not closed */
+    size_t sent_payload_max;  /* the other side's limit, as far as known; otherwise SIZE_MAX */
+    uint64_t paused_until_ns; /* by a rate limit */
+    uint64_t dropped;         /* messages, in either direction */
+    struct skipped_operation skipped;
+    /* Lines of interest that were sent at once, and may exceed the limits of the outbox. 0 again once it was empty. */
+    size_t interest_bytes;
+
+    /* the other side's interest: see link_interest.h */
+    struct interest_source source; /* what all of it has in common */
+    struct table *interest;        /* by account index; with <account>, only one table */
+    uint32_t interest_cap;         /* number of tables */
+    uint64_t subscription_bytes;   /* charged to <account> */
+
+    struct link *next;  /* in struct unauthenticated_links */
+    struct link **back; /* see list.h; NULL: it is not in that list */
+};
+
+/* Returns NULL if the peer is none. */
+static inline struct link *link_of(struct peer *p)
+{
+    return p->type == PEER_ROUTE || p->type == PEER_LEAF ? (struct link *)p : NULL;
+}
+
+/* Initializes <link>, which must be zeroed, gives it to setup->shard, and starts its timers. False when out of
+ * memory. */
+bool link_init(struct link *link, const struct peer_setup *setup, bool is_dialled);
+
+/* Call it after link_remove_interest(), from peer_kind.free(). */
+void link_fini(struct link *link);
+
+/* Adds a link that was not dialled to <others>. If there are <max> already, closes one of them: see
+ * peer_choose_excess(). Those that wait for a password check do not count, since the checks have a limit of their
+ * own. */
+void link_limit_unauthenticated(struct link *link, struct unauthenticated_links *others,
+                                size_t max);
+
+/* Ends the handshake. <account>: see struct link. */
+void link_register(struct link *link, struct account *account,
+                   const struct interest_source *source);
+
+/* Sets the limits for input. <payload_max> applies once the link is registered. */
+void link_set_limits(struct link *link, uint32_t payload_max);
+
+/* For struct peer_kind. */
+bool link_is_unauthenticated(const struct peer *p);
+size_t link_pending_max(const struct peer *p);
+bool link_has_interest(const struct peer *p);
+struct account *link_account(const struct peer *p);
+
+/* Returns how many bytes of messages may be pending: cluster.max_pending, or max_pending for a leaf connection. */
+size_t link_messages_max(const struct link *link);
+
+/* Whether the outbox has room for <bytes> of messages. If not, the caller drops them. A single message may exceed the
+ * limit if the link is not behind. */
+bool link_has_room(struct link *link, size_t bytes);
+
+/* Whether a line of interest may be sent. <prefix_len>: of the words before the subject. */
+static inline bool link_interest_fits(const struct interest_change *change, size_t prefix_len)
+{
+    return prefix_len + change->pattern.len + change->queue.len + sizeof "    4294967295" <=
+           LINK_SENT_LINE_MAX;
+}
+
+/* Counts a message or a line of interest that has arrived, and is ignored because it exceeds the limits. <account> may
+ * be NULL. */
+void link_count_oversized(struct link *link, enum status why, bool is_message,
+                          struct account *account);
+
+/* Begins to discard the operation at the start of <in>, as it arrives. False if no client can have caused it. */
+bool link_begin_skipping(struct link *link, struct bytes in);
+
+/* Removes the next bytes of that operation from *in. False if its size is invalid. */
+bool link_skip(struct link *link, struct bytes *in);
+
+static inline bool link_is_skipping(const struct link *link)
+{
+    return link->skipped.is_in_line || link->skipped.bytes > 0;
+}
+
+#endif

@@ -1,0 +1,174 @@
+#include "node/broker/link/link_interest.h"
+
+#include "node/broker/account/subscription.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/shard.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+/* --- tables ----------------------------------------------------------------------------------- */
+
+static bool is_interest(const void *item, const void *key)
+{
+    const struct subscription *sub = item;
+    const struct interest_change *change = key;
+
+    return bytes_equal(subscription_pattern(sub), change->pattern) &&
+           bytes_equal(subscription_queue(sub), change->queue) &&
+           sub->origin == interest_origin(change->origin);
+}
+
+static uint32_t table_index(const struct link *link, const struct account *account)
+{
+    return link->account != NULL ? 0 : account->index;
+}
+
+const struct table *link_interest(const struct link *link, const struct account *account)
+{
+    static const struct table none;
+    uint32_t index = table_index(link, account);
+
+    return index < link->interest_cap ? &link->interest[index] : &none;
+}
+
+uint64_t link_interest_count(const struct link *link)
+{
+    uint64_t count = 0;
+
+    for (uint32_t i = 0; i < link->interest_cap; i++)
+        count += table_count(&link->interest[i]);
+    return count;
+}
+
+/* Returns the table for this account, created if needed. NULL when out of memory. */
+static struct table *ensure_table(struct link *link, const struct account *account)
+{
+    uint32_t index = table_index(link, account);
+
+    if (index >= link->interest_cap) {
+        struct table *bigger = realloc(link->interest, ((size_t)index + 1) * sizeof *bigger);
+
+        if (bigger == NULL)
+            return NULL;
+        link->interest = bigger;
+        while (link->interest_cap <= index)
+            table_init(&bigger[link->interest_cap++]);
+    }
+    return &link->interest[index];
+}
+
+/* --- changes ---------------------------------------------------------------------------------- */
+
+struct interest_source link_interest_source(const struct subscription *sub)
+{
+    struct interest_source source = link_of(sub->peer)->source;
+
+    if (source.is_node)
+        source.origin = sub->origin;
+    source.members = subscription_members(sub);
+    return source;
+}
+
+/* The interest of other nodes is charged there, to their clients. */
+static void count_bytes(struct link *link, int64_t bytes)
+{
+    if (link->account == NULL)
+        return;
+    link->subscription_bytes += (uint64_t)bytes;
+    atomic_fetch_add_explicit(&link->account->subscription_bytes, (uint64_t)bytes,
+                              memory_order_relaxed);
+}
+
+static enum status add_interest(struct link *link, struct account *account,
+                                const struct interest_change *change, uint32_t hash)
+{
+    struct subscription_request request = {.pattern = change->pattern, .queue = change->queue};
+    struct table *table = ensure_table(link, account);
+    struct subscription *sub = table == NULL ? NULL : subscription_new(&link->peer, &request);
+    struct interest_source source;
+    enum status st;
+
+    if (sub == NULL || !table_add(table, hash, sub)) {
+        subscription_free(sub);
+        return STATUS_OUT_OF_MEMORY;
+    }
+    sub->weight = change->weight;
+    sub->origin = interest_origin(change->origin);
+    source = link_interest_source(sub);
+    account_write(account);
+    st = account_add_from(account, sub, &source);
+    account_write_end(account);
+    if (st == STATUS_OK) {
+        count_bytes(link, (int64_t)subscription_bytes(sub));
+        return STATUS_OK;
+    }
+    table_remove(table, hash, sub);
+    subscription_free(sub);
+    return st;
+}
+
+/* The caller holds the lock for writing, and takes <sub> out of its table. */
+static void remove_interest(struct link *link, struct account *account, struct subscription *sub)
+{
+    struct interest_source source = link_interest_source(sub);
+
+    count_bytes(link, -(int64_t)subscription_bytes(sub));
+    account_remove_from(account, sub, &source);
+    subscription_free(sub);
+}
+
+enum status link_set_interest(struct link *link, struct account *account,
+                              const struct interest_change *change, bool is_full)
+{
+    uint32_t hash = interest_change_hash_all(change);
+    struct subscription *sub = table_find(link_interest(link, account), hash, is_interest, change);
+
+    if (change->weight == (sub == NULL ? 0 : sub->weight))
+        return STATUS_OK;
+    if (sub == NULL)
+        return is_full ? STATUS_TOO_MANY_SUBSCRIPTIONS : add_interest(link, account, change, hash);
+    account_write(account);
+    if (change->weight > 0) {
+        struct interest_source source = link_interest_source(sub);
+
+        account_change_weight(account, sub, &source, change->weight);
+    } else {
+        table_remove(&link->interest[table_index(link, account)], hash, sub);
+        remove_interest(link, account, sub);
+    }
+    account_write_end(account);
+    return STATUS_OK;
+}
+
+void link_remove_interest(struct link *link)
+{
+    struct broker *broker = link->peer.shard->broker;
+    struct account *account = link->account != NULL ? link->account : broker->accounts.first;
+    struct subscription *sub;
+
+    broker_lock(broker);
+    for (uint32_t i = 0; i < link->interest_cap; i++, account = accounts_next(account)) {
+        for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
+            remove_interest(link, account, sub);
+        table_fini(&link->interest[i]);
+    }
+    broker_unlock(broker);
+    free(link->interest);
+    link->interest = NULL;
+    link->interest_cap = 0;
+}
+
+void link_interest_check(const struct peer *p)
+{
+    const struct link *link = (const struct link *)p;
+    const struct subscription *sub;
+
+    for (uint32_t i = 0; i < link->interest_cap; i++) {
+        table_check(&link->interest[i]);
+        for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
+            assert(sub->peer == p && sub->weight > 0);
+    }
+    assert(link->interest_cap <= atomic_load(&p->shard->broker->accounts.count));
+    assert(link->interest_cap == 0 || (link->is_registered && !p->is_closing));
+}

@@ -1,0 +1,36 @@
+/* link_interest: the interest that the other side of a link has announced, with RS+ or LS+.
+ *
+ * It is stored in the interest of each account, like the subscriptions of clients. link->source decides which other
+ * links learn of it. Each change takes the account's lock once, so other shards never see a queue group without its
+ * members while only their number changes.
+ *
+ * Ownership  The link owns the subscriptions.
+ * Threads    The link's shard. */
+#ifndef NATTER_NODE_BROKER_LINK_LINK_INTEREST_H
+#define NATTER_NODE_BROKER_LINK_LINK_INTEREST_H
+
+#include "node/broker/link/link.h"
+
+/* Returns the struct subscription of a registered link in an account; the table may be empty. */
+const struct table *link_interest(const struct link *link, const struct account *account);
+
+/* Counts its interest in all accounts. */
+uint64_t link_interest_count(const struct link *link);
+
+/* Returns where a subscription of a link comes from. Any shard may ask while the account is locked. */
+struct interest_source link_interest_source(const struct subscription *sub);
+
+/* Sets the interest in one pattern, queue group and origin; weight 0 removes it. On failure nothing changes.
+ *   STATUS_TOO_MANY_SUBSCRIPTIONS  it is new, and the caller says that the link <is_full>
+ *   STATUS_BAD_SUBJECT
+ *   STATUS_OUT_OF_MEMORY */
+enum status link_set_interest(struct link *link, struct account *account,
+                              const struct interest_change *change, bool is_full);
+
+/* Removes all its interest in one step. */
+void link_remove_interest(struct link *link);
+
+/* For struct peer_kind. */
+void link_interest_check(const struct peer *p);
+
+#endif

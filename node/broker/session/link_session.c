@@ -1,0 +1,156 @@
+#include "node/broker/session/link_session.h"
+
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/shard.h"
+#include "node/broker/shard/trace.h"
+
+static const struct link_kind *kind_of(const struct link *link)
+{
+    return (const struct link_kind *)link->peer.kind;
+}
+
+/* --- operations ------------------------------------------------------------------------------- */
+
+/* Lines on a link may be longer than those of clients, because they list many names. But no single name may be longer:
+ * the broker stores their lengths in 16 bits. */
+static bool has_long_word(const struct event *m)
+{
+    return m->subject.len > CONTROL_LINE_BYTES_MAX || m->reply.len > CONTROL_LINE_BYTES_MAX ||
+           m->queue.len > CONTROL_LINE_BYTES_MAX;
+}
+
+static enum status ignore_long_word(struct link *link, const struct route_event *e)
+{
+    struct accounts *accounts = &link->peer.shard->broker->accounts;
+
+    link_count_oversized(link, STATUS_LINE_TOO_LONG, e->kind == ROUTE_MESSAGE,
+                         link->account != NULL ? link->account
+                                               : accounts_find(accounts, e->account));
+    return STATUS_OK;
+}
+
+/* Returns why an operation may not arrive during the handshake, or STATUS_OK. */
+static enum status check_order(const struct link *link, enum route_event_kind kind)
+{
+    if (kind == ROUTE_CONNECT || kind == ROUTE_INFO)
+        return STATUS_OK;
+    if (kind_of(link)->needs_connect_first && !link->is_dialled && !link->has_connected)
+        return STATUS_NOT_AUTHORIZED;
+    return kind == ROUTE_PING || kind == ROUTE_PONG || kind == ROUTE_ERROR || kind == ROUTE_IGNORED
+               ? STATUS_OK
+               : STATUS_PROTOCOL_ORDER;
+}
+
+/* Handles anything but a message. */
+static enum status handle_control(struct link *link, const struct route_event *e)
+{
+    const struct link_kind *kind = kind_of(link);
+    struct peer *p = &link->peer;
+
+    delivery_flush(p->shard);
+    if (e->kind == ROUTE_INTEREST || e->kind == ROUTE_NO_INTEREST) {
+        uint32_t weight = e->weight > 0 ? e->weight : 1;
+
+        p->active_ns = p->shard->now_ns;
+        p->shard->delivery->work_ns += WORK_NS_AN_INTEREST_CHANGE;
+        return kind->on_interest(link, e, e->kind == ROUTE_INTEREST ? weight : 0);
+    }
+    if (e->kind == ROUTE_PING && (kind->delay_pong == NULL || !kind->delay_pong(link)))
+        peer_send(p, bytes_of_str("PONG\r\n"));
+    else if (e->kind == ROUTE_PONG)
+        keepalive_pong(p, p->shard->now_ns);
+    return kind->on_other(link, e);
+}
+
+static enum status handle_event(struct link *link, const struct route_event *e,
+                                struct block *holder)
+{
+    enum status st = link->is_registered ? STATUS_OK : check_order(link, e->kind);
+
+    if (st != STATUS_OK)
+        return st;
+    if (has_long_word(&e->message))
+        return ignore_long_word(link, e);
+    if (e->kind != ROUTE_MESSAGE)
+        return handle_control(link, e);
+    link->peer.in_msgs++;
+    link->peer.in_bytes += e->message.payload.len;
+    return kind_of(link)->on_message(link, e, holder);
+}
+
+/* Handles input that the parser refuses. A message or a line of interest that exceeds the limits is only skipped: it
+ * must not cost other clients the link. */
+static enum status handle_error(struct link *link, enum status why, struct bytes *in)
+{
+    /* An HTTP server answers CONNECT with "HTTP/1.1 400 Bad Request". */
+    if (link->is_dialled && !link->is_registered && bytes_start_with(*in, bytes_of_str("HTTP/")))
+        return STATUS_HTTP_PORT;
+    if ((why != STATUS_PAYLOAD_TOO_LARGE && why != STATUS_LINE_TOO_LONG) || !link->is_registered ||
+        !link_begin_skipping(link, *in))
+        return why;
+    link_count_oversized(link, why, link->skipped.has_payload, link->account);
+    return link_skip(link, in) ? STATUS_OK : why;
+}
+
+/* --- input ------------------------------------------------------------------------------------ */
+
+/* Lets the rest of the input wait until others have had their turn: see work_budget.h. A link of one account also
+ * waits while that is throttled or above its rate limit. Returns whether the link is suspended. */
+static bool suspend_if_over_budget(struct link *link)
+{
+    struct shard *shard = link->peer.shard;
+    uint64_t wait_ns =
+        link->account == NULL ? 0 : work_budget_wait_ns(&link->account->work_budget, shard->now_ns);
+
+    if (link->paused_until_ns > shard->now_ns + wait_ns)
+        wait_ns = link->paused_until_ns - shard->now_ns;
+    if (!link->peer.is_suspended && (wait_ns > 0 || delivery_is_over_budget(shard->delivery)))
+        peer_suspend_until(&link->peer, shard->now_ns + wait_ns);
+    return link->peer.is_suspended;
+}
+
+/* Whether the rest of the input has to wait. */
+static bool must_stop(struct link *link)
+{
+    struct shard *shard = link->peer.shard;
+
+    if (!delivery_is_over_budget(shard->delivery) && link->paused_until_ns <= shard->now_ns)
+        return link->peer.is_suspended;
+    delivery_flush(shard);
+    return suspend_if_over_budget(link);
+}
+
+size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
+{
+    struct link *link = (struct link *)p;
+    const struct link_kind *kind = kind_of(link);
+    size_t given_len = in.len;
+    bool traces = trace_is_on();
+    struct route_event event = {.kind = ROUTE_IGNORED};
+    enum status st;
+
+    if (suspend_if_over_budget(link))
+        return 0;
+    if (link_is_skipping(link) && !link_skip(link, &in))
+        peer_refuse(p, STATUS_BAD_ARGUMENTS);
+    while (!p->is_closing && (st = kind->parse(&p->limits, &in, &event)) != STATUS_MORE) {
+        if (traces && st == STATUS_OK)
+            trace_route_event(p, &event);
+        st = st == STATUS_OK ? handle_event(link, &event, holder) : handle_error(link, st, &in);
+        /* The messages of a route never wait, since they are those of all accounts. */
+        if (st == STATUS_OK && event.kind == ROUTE_MESSAGE && link->account == NULL)
+            continue;
+        /* TLS begins now. Anybody on the way can have added text behind INFO, which is not encrypted. */
+        if (st == STATUS_OK && p->is_in_handshake && in.len > 0)
+            st = STATUS_PROTOCOL_ORDER;
+        if (st != STATUS_OK) {
+            delivery_flush(p->shard);
+            peer_refuse(p, st);
+        }
+        if (!p->is_closing && must_stop(link))
+            break;
+    }
+    return given_len - in.len;
+}
