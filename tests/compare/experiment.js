@@ -1,0 +1,197 @@
+'use strict';
+// experiment: runs a set-up with real servers, and records what happens.
+//
+// The result is a list of observations: { round, kind, ..., values }. A round is a group of steps after which the
+// experiment waits until all servers are idle. <values> has one text for each time that it happened.
+//
+//   message, answer  step, client, sid   a plain subscription received the message of a step, or an answer to it
+//   message, answer  step, queue         a member of this queue group did
+//   status           step, client        a server answered the request
+//   error            client              the client received -ERR
+//   client           client              the server closed the client
+//   link             name                a reload closed a route or a leaf connection
+//   failure          name                a link closed, a server ended or refused its file, or nothing came to rest
+//
+// A failure ends the experiment.
+
+const fs = require('node:fs');
+const os = require('node:os');
+const path = require('node:path');
+const { Client } = require('./client');
+const { configText } = require('./config');
+const { Server } = require('./server');
+const { linksOf, named } = require('./setup');
+const { Tap } = require('./tap');
+
+const TIMEOUT_MS = 45_000;
+const PINGS_MAX = 100; // more are needed only if messages travel in a circle
+
+// Work can pass between the threads of a server unseen. Two PINGs make sure that a thread has finished its turn: first
+// the thread that read the operation, and then the one that writes the result.
+const QUIET_PINGS = 4;
+
+class Failure extends Error {}
+
+// Steps share a round if their order among different clients does not matter.
+function roundsOf(steps) {
+    const groupOf = ({ action, size }) => (action.endsWith('subscribe') && 'interest') || (action === 'publish' && !size && 'messages');
+    const rounds = [];
+    steps.forEach((step, i) => {
+        if (i > 0 && groupOf(step) && groupOf(step) === groupOf(steps[i - 1])) rounds.at(-1).push(step);
+        else rounds.push([step]);
+    });
+    return rounds;
+}
+
+class Experiment {
+    constructor(setup, programs, trace) {
+        Object.assign(this, { setup, programs, trace, round: 0, traffic: 0, isOver: false });
+        this.folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-compare-'));
+        this.observations = new Map();
+        this.servers = new Map();
+        this.clients = new Map();
+        this.taps = linksOf(setup).map((link) => new Tap(link, (line) => this.onTraffic(line)));
+    }
+
+    onTraffic(line) {
+        this.traffic++;
+        this.trace(line);
+    }
+
+    observe(subject, value) {
+        if (this.isOver) return;
+        const key = JSON.stringify({ round: this.round, ...subject });
+        if (!this.observations.has(key)) this.observations.set(key, { key, round: this.round, ...subject, values: [] });
+        this.observations.get(key).values.push(value);
+    }
+
+    fail(name, value) {
+        this.observe({ kind: 'failure', name }, value);
+        throw new Failure();
+    }
+
+    // Waits until no server has anything left to do. A server answers a PING after all that it has read before on that
+    // connection, and sends the PONG after all that it has queued for it.
+    async waitUntilIdle() {
+        const connections = [...this.taps, ...[...this.clients.values()].map((client) => client.connection)];
+        for (let quiet = 0, pings = 0; quiet < QUIET_PINGS; pings++) {
+            if (pings === PINGS_MAX) this.fail('traffic', 'endless');
+            const before = this.traffic;
+            await Promise.all(connections.map((connection) => connection.ping()));
+            quiet = this.traffic === before ? quiet + 1 : 0;
+        }
+        if (this.isOver) throw new Failure();
+    }
+
+    async settle() {
+        await this.waitUntilIdle();
+        for (const [name, server] of this.servers) if (server.hasEnded) this.fail(name, 'ended');
+        for (const tap of this.taps) if (tap.state === 'closed') this.fail(tap.link.name, 'closed');
+    }
+
+    config(server, time) {
+        const dial = (link) => `127.0.0.1:${this.taps.find((tap) => tap.link.name === link.name).port}`;
+        return configText(this.setup, server, time, { listen: () => '127.0.0.1:-1', dial });
+    }
+
+    async startServer(server) {
+        const { name, isNatter, shards } = server;
+        const [program, flags] = isNatter ? [this.programs.natter, ['--shards', shards]] : [this.programs.reference, []];
+        const started = new Server(program, flags, this.folder, name, this.config(server, 'before'));
+        this.servers.set(name, started);
+        if (!await started.port('clients')) this.fail(name, `does not start: ${started.log.trim().split('\n').at(-1).replaceAll(this.folder, '.')}`);
+        for (const tap of this.taps.filter(({ link }) => link.to === name))
+            tap.targetPort = await started.port(tap.link.remote ? 'leafnodes' : 'routes');
+        await Promise.all(this.taps.filter(({ link }) => link.from === name).map((tap) => tap.handshake));
+        await this.settle();
+    }
+
+    async connect(name) {
+        this.clients.get(name).connect(await this.servers.get(named(this.setup.clients, name).server).port('clients'));
+    }
+
+    async start() {
+        await Promise.all(this.taps.map((tap) => tap.listen()));
+        for (const server of this.setup.servers) await this.startServer(server);
+        for (const client of this.setup.clients) {
+            const observe = (subject, value) => this.observe(subject, value);
+            this.clients.set(client.name, new Client(this.setup, client, observe, (line) => this.onTraffic(line)));
+            await this.connect(client.name);
+        }
+        await this.settle();
+    }
+
+    // A server may close links to apply new permissions. They come back.
+    async reload() {
+        for (const server of this.setup.servers) {
+            if (!await this.servers.get(server.name).reload(this.config(server, 'after'))) this.fail(server.name, 'does not reload');
+            await this.waitUntilIdle();
+            const closed = this.taps.filter((tap) => tap.state === 'closed');
+            for (const { link } of closed) this.observe({ kind: 'link', name: link.name }, 'closed');
+            await this.reopen(closed);
+        }
+    }
+
+    async reconnect(name) {
+        await this.clients.get(name).leave();
+        await this.settle();
+        await this.connect(name);
+    }
+
+    // Cuts these links, and lets them come back one after the other.
+    async reopen(taps) {
+        await Promise.all(taps.map((tap) => tap.cut()));
+        for (const tap of taps) {
+            await this.settle();
+            tap.expectHandshake();
+            await tap.handshake;
+        }
+        await this.settle();
+    }
+
+    async perform(step) {
+        this.trace(`step ${JSON.stringify(step)}`);
+        if (step.action === 'reload') await this.reload();
+        else if (step.action === 'reconnect') await this.reconnect(step.client);
+        else if (step.action === 'cut') await this.reopen(this.taps.filter(({ link }) => [link.from, link.to].includes(step.server)));
+        else this.clients.get(step.client).perform(step);
+    }
+
+    async performAll() {
+        await this.start();
+        for (const steps of roundsOf(this.setup.steps)) {
+            this.round = steps[0].id;
+            for (const step of steps) await this.perform(step);
+            await this.settle();
+            if ([...this.clients.values()].filter((client) => client.answer()).length > 0) await this.settle();
+        }
+    }
+
+    async stop() {
+        this.isOver = true;
+        for (const tap of this.taps) tap.stop();
+        await Promise.all([...this.servers.values()].map((server) => server.stop()));
+        for (const [name, server] of this.servers) this.trace(`log of ${name}:\n${server.log}`);
+        fs.rmSync(this.folder, { recursive: true });
+    }
+}
+
+// Returns the observations. <programs> has the paths { natter, reference }. <trace> gets a line for each step and
+// each operation, and the logs.
+async function runExperiment(setup, programs, trace = () => {}) {
+    const experiment = new Experiment(setup, programs, trace);
+    let timer;
+    const timeout = new Promise((resolve) => { timer = setTimeout(resolve, TIMEOUT_MS); })
+        .then(() => experiment.fail('experiment', 'hangs'));
+    try {
+        await Promise.race([experiment.performAll(), timeout]);
+    } catch (error) {
+        if (!(error instanceof Failure)) throw error;
+    } finally {
+        clearTimeout(timer);
+        await experiment.stop();
+    }
+    return [...experiment.observations.values()].map((observation) => ({ ...observation, values: observation.values.sort() }));
+}
+
+module.exports = { runExperiment };

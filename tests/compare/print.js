@@ -1,0 +1,65 @@
+'use strict';
+// print: shows a set-up as files and commands for bash, and its differences as comments.
+
+const { greeting, textOfStep } = require('./client');
+const { configText } = require('./config');
+const { named } = require('./setup');
+
+const FIRST_PORTS = { clients: 4301, routes: 6301, leafnodes: 7301 };
+
+function describeDifference({ kind, step, client, sid, queue, name, round, expected, actual }) {
+    const receiver = queue ? `queue group ${queue}` : `${client}, sid ${sid}`;
+    const what = {
+        message: `message m${step} at ${receiver}`,
+        answer: `answers to m${step} at ${receiver}`,
+        status: `status of request m${step} of ${client}`,
+        error: `errors of ${client} from step ${round} on`,
+        client: `connection of ${client} at step ${round}`,
+        link: `${name} at the reload`,
+        failure: `${name} from step ${round} on`,
+    }[kind];
+    const list = (values) => values.map((value) => `[${value}]`).join(' ') || 'nothing';
+    return `${what}: with nats-servers ${list(expected)}, with natter ${list(actual)}`;
+}
+
+function describeCase(setup, differences) {
+    const portOf = (server, kind) => FIRST_PORTS[kind] + setup.servers.findIndex(({ name }) => name === server);
+    const places = {
+        listen: (server, kind) => `127.0.0.1:${portOf(server.name, kind)}`,
+        dial: (link) => `127.0.0.1:${portOf(link.to, link.remote ? 'leafnodes' : 'routes')}`,
+    };
+    const file = (server, time) => `cat >${server.name}.conf <<'END'\n${configText(setup, server, time, places)}END`;
+    const start = ({ name, isNatter, shards }) =>
+        `${isNatter ? `natter-node --shards ${shards}` : 'nats-server'} -c ${name}.conf & ${name}=$!; sleep 1`;
+    const send = (client, text) => `printf '${text.replaceAll('\r\n', '\\r\\n').replace(/ {9,}/, (s) => `%${s.length}s`)}' >&$${client}`;
+    const connect = (client) => [
+        `exec {${client.name}}<>/dev/tcp/127.0.0.1/${portOf(client.server, 'clients')}`,
+        `sed -u 's/^/${client.name}: /' <&$${client.name} & ${client.name}_reader=$!`,
+        send(client.name, greeting(setup, client)),
+    ];
+
+    const subscriptionsBefore = (end) => setup.steps.filter(({ action, client, id }) =>
+        action.endsWith('subscribe') && client === end.client && id < end.id);
+    const commandsOf = (step) => {
+        if (step.action === 'reload')
+            return setup.servers.flatMap((server) => [file(server, 'after'), `kill -HUP $${server.name}`]);
+        if (step.action === 'cut')
+            return [`ss --kill "$(ss -Htnp | awk '/pid='$${step.server}',/ && /:[67]3[0-9][0-9] / { printf "%s( src %s dst %s )", n++ ? " or " : "", $4, $5 }')"; sleep 3`];
+        if (step.action !== 'reconnect') return [send(step.client, textOfStep(step))];
+        return [
+            `kill $${step.client}_reader; exec {${step.client}}>&-`, ...connect(named(setup.clients, step.client)),
+            ...subscriptionsBefore(step).flatMap(commandsOf),
+        ];
+    };
+
+    return [
+        ...setup.servers.flatMap((server) => [file(server, 'before'), start(server)]),
+        ...setup.clients.flatMap(connect),
+        ...setup.steps.flatMap((step) => [...commandsOf(step), `sleep 0.2 # after step ${step.id}`]),
+        ...(differences.some(({ kind }) => kind === 'answer') ? ['# Plain subscribers publish an answer to each reply subject.'] : []),
+        'kill $(jobs -p)',
+        ...differences.map((difference) => `# ${describeDifference(difference)}`),
+    ].join('\n');
+}
+
+module.exports = { describeDifference, describeCase };

@@ -1,0 +1,48 @@
+'use strict';
+// setup: an experiment as plain data, and questions about it.
+//
+//   accounts  names. Every site has all of them.
+//   servers   { name, site, isNatter, shards }. The servers of a site form a cluster, and have the same rules.
+//   remotes   { name, site, account, hub, hubAccount, offset, stride }. Server number n of <site> dials server number
+//             offset + n * stride of the site <hub>, and logs in as the user <name>.
+//   clients   { name, server, account, hasEcho }. A client logs in as the user <name>.
+//   rules     { kind, owner, when, ... }: an import, mapping, permission, option, jetstream or lockout (the user is
+//             missing). The owner is a site, a remote or a client. With <when>, the rule exists only 'before' or
+//             'after' the reload.
+//   steps     { id, action, ... }: subscribe, unsubscribe, publish, reload, reconnect (a client) or cut (all routes and
+//             leaf connections of a server). The id is also the sid of a subscription, and the payload of a message.
+
+const serversOf = (setup, site) => setup.servers.filter((server) => server.site === site);
+const named = (list, name) => list.find((item) => item.name === name);
+const serverOfClient = (setup, name) => named(setup.servers, named(setup.clients, name).server);
+
+// Returns all connections between servers: { name, from, to, remote }. Routes have no remote. A server dials only
+// servers that come before it in the set-up.
+function linksOf(setup) {
+    const links = [];
+    for (const { name: from, site } of setup.servers) {
+        const cluster = serversOf(setup, site).map((server) => server.name);
+        const index = cluster.indexOf(from);
+        for (const to of cluster.slice(0, index)) links.push({ name: `route ${from}-${to}`, from, to });
+        for (const remote of setup.remotes.filter((r) => r.site === site)) {
+            const hubs = serversOf(setup, remote.hub);
+            const to = hubs[(remote.offset + index * remote.stride) % hubs.length].name;
+            links.push({ name: `leaf connection ${from}-${to} (${remote.name})`, from, to, remote });
+        }
+    }
+    return links;
+}
+
+// Returns the set-up without the parts that refer to something missing.
+function pruned(setup) {
+    const sites = setup.servers.map((server) => server.site);
+    const remotes = setup.remotes.filter((remote) => sites.includes(remote.site) && sites.includes(remote.hub));
+    const clients = setup.clients.filter((client) => named(setup.servers, client.server));
+    const rules = setup.rules.filter(({ owner }) => sites.includes(owner) || named(remotes, owner) || named(clients, owner));
+    const steps = setup.steps.filter((step) =>
+        (!step.client || named(clients, step.client)) && (!step.server || named(setup.servers, step.server)) &&
+        (!step.sid || setup.steps.some(({ id }) => id === step.sid)));
+    return { ...setup, remotes, clients, rules, steps };
+}
+
+module.exports = { serversOf, named, serverOfClient, linksOf, pruned };
