@@ -6,10 +6,10 @@
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/delivery/deliver.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
@@ -41,14 +41,16 @@ bool delivery_init(struct shard *shard, struct broker *broker, unsigned index, u
         return false;
     }
     d->shard = shard;
-    d->least_pending = SIZE_MAX;
+    d->results.least_pending = SIZE_MAX;
     shard->delivery = d;
     shard->closed_clients = &d->closed_clients;
     plan_cache_init(&d->plans, index);
     closed_clients_init(&d->closed_clients);
-    d->next = calloc(BATCH_MAX, sizeof *d->next);
-    d->assigned = calloc(BATCH_MAX, sizeof *d->assigned);
-    if (batch_init(&d->batch) && d->next != NULL && d->assigned != NULL)
+    d->scratch.next = calloc(BATCH_MAX, sizeof *d->scratch.next);
+    d->scratch.assigned = calloc(BATCH_MAX, sizeof *d->scratch.assigned);
+    d->scratch.chosen = calloc(BATCH_MAX, sizeof *d->scratch.chosen);
+    if (batch_init(&d->batch) && d->scratch.next != NULL && d->scratch.assigned != NULL &&
+        d->scratch.chosen != NULL)
         return true;
     delivery_fini(shard);
     return false;
@@ -63,22 +65,23 @@ void delivery_fini(struct shard *shard)
     closed_clients_fini(&d->closed_clients);
     plan_cache_fini(&d->plans);
     batch_fini(&d->batch);
-    free(d->prefix);
-    free(d->next);
-    free(d->first);
-    free(d->assigned);
-    free(d->assignments);
-    free(d->targets);
-    free(d->names);
+    free(d->scratch.prefix);
+    free(d->scratch.chosen);
+    free(d->scratch.next);
+    free(d->scratch.first);
+    free(d->scratch.assigned);
+    free(d->scratch.assignments);
+    free(d->scratch.targets);
+    free(d->scratch.names);
     free(d);
     shard_fini(shard);
 }
 
 bool delivery_reserve_names(struct delivery *d)
 {
-    if (d->names == NULL)
-        d->names = malloc(DELIVERY_QUEUES_MAX);
-    return d->names != NULL;
+    if (d->scratch.names == NULL)
+        d->scratch.names = malloc(DELIVERY_QUEUES_MAX);
+    return d->scratch.names != NULL;
 }
 
 void delivery_check(const struct shard *shard)
@@ -107,9 +110,9 @@ static void report_no_responders(struct shard *shard, const struct client_ref *c
 static void answer_no_responders(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
-    struct client *c = d->from == NULL ? NULL : client_of(d->from);
+    struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
 
-    if (d->from != NULL ? c == NULL || !c->no_responders : d->client_ref.cid == 0)
+    if (d->source.peer != NULL ? c == NULL || !c->no_responders : d->source.client_ref.cid == 0)
         return;
     for (uint32_t i = 0; i < d->batch.count; i++) {
         struct bytes reply = bytes_of(d->batch.messages[i].tail, d->batch.messages[i].reply_len);
@@ -117,7 +120,7 @@ static void answer_no_responders(struct shard *shard)
         if (c != NULL)
             no_responders_send(c, reply);
         else
-            report_no_responders(shard, &d->client_ref, reply);
+            report_no_responders(shard, &d->source.client_ref, reply);
     }
 }
 
@@ -127,8 +130,8 @@ void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const 
 
     lost_count(shard, &(struct lost){.reason = reason,
                                      .count = count,
-                                     .account = d->account,
-                                     .subject = d->subject,
+                                     .account = d->source.account,
+                                     .subject = d->current.subject,
                                      .peer = p});
 }
 
@@ -141,9 +144,9 @@ void delivery_charge(struct shard *shard, struct account *account, uint64_t work
 
 static void end_batch(struct delivery *d)
 {
-    struct plan *p = d->plan;
+    struct plan *p = d->current.plan;
 
-    d->plan = NULL;
+    d->current.plan = NULL;
     batch_clear(&d->batch);
     if (p->delivers_singly)
         deliver_drop_exhausted(p);
@@ -153,10 +156,10 @@ void delivery_flush(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
 
-    if (d->plan == NULL)
+    if (d->current.plan == NULL)
         return;
     if (d->batch.count == 0) {
-        d->plan = NULL;
+        d->current.plan = NULL;
         return;
     }
     if (deliver_batch(shard) == 0)
@@ -168,10 +171,10 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
 {
     struct delivery *d = shard->delivery;
 
-    if (d->receiver_shards != 0 || d->least_pending != SIZE_MAX)
-        peer_note_receivers(from, d->receiver_shards, d->least_pending);
-    d->receiver_shards = 0;
-    d->least_pending = SIZE_MAX;
+    if (d->results.receiver_shards != 0 || d->results.least_pending != SIZE_MAX)
+        peer_note_receivers(from, d->results.receiver_shards, d->results.least_pending);
+    d->results.receiver_shards = 0;
+    d->results.least_pending = SIZE_MAX;
 }
 
 /* Writes the tail of a message in normal form, for a PUB with extra blanks or leading zeros. The
@@ -199,7 +202,7 @@ static inline void add_message(struct delivery *d, const struct event *e, struct
                         .size = (uint32_t)e->payload.len,
                         .header_len = e->header_len,
                         .reply_len = (uint16_t)e->reply.len,
-                        .subject_len = d->subject_len};
+                        .subject_len = d->current.subject_len};
 
     batch_add(&d->batch, &m);
 }
@@ -228,39 +231,31 @@ static void note_account(struct shard *shard, const struct account *account)
 /* Delivers the current batch and starts one for <subject>. False when out of memory: the first message is lost.
  * Inlined: clients that use many subjects begin one with each message. */
 __attribute__((always_inline)) static inline bool begin_batch(struct shard *shard,
-                                                              const struct publisher *from,
+                                                              const struct source *from,
                                                               struct bytes subject,
                                                               struct block *holder)
 {
     struct delivery *d = shard->delivery;
+    uint32_t copy;
 
     delivery_flush(shard);
-    d->plan = plan_find(shard, from->account, subject, from->origins);
-    d->account = from->account;
-    if (d->plan == NULL) {
-        d->subject = subject;
+    copy = d->source.client_ref.copy;
+    d->source = *from;
+    if (from->peer != NULL)
+        d->source.client_ref =
+            (struct client_ref){.cid = from->peer->cid, .shard = shard->index, .copy = copy};
+    d->current.rule = *source_rule_of(from);
+    d->current.origin_id = interest_origin(from->origin);
+    d->batch.holder = holder;
+    d->current.plan = plan_find(shard, d->source.account, subject, d->source.left_accounts);
+    if (d->current.plan == NULL) {
+        d->current.subject = subject;
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
         return false;
     }
-    d->subject = plan_subject(d->plan);
-    d->subject_len = 0;
-    d->from = from->peer;
-    d->client_ref = from->peer == NULL ? from->client_ref
-                                       : (struct client_ref){.cid = from->peer->cid,
-                                                             .shard = shard->index,
-                                                             .copy = d->client_ref.copy};
-    d->is_from_other_account = from->hops > 0;
-    d->origins = from->origins;
-    d->stored_subject = from->stored_subject;
-    d->leaf_cluster = from->leaf_cluster;
-    d->leaf_origin = interest_origin(from->leaf_cluster);
-    d->is_mapped = from->is_mapped;
-    d->skips_leafs = false;
-    d->batch.holder = holder;
-    d->scope = from->scope;
-    d->refused_by = from->refused_by;
-    d->queues = from->queues;
-    d->batch_limit = d->plan->delivers_singly ? 1 : BATCH_MAX;
+    d->current.subject = plan_subject(d->current.plan);
+    d->current.subject_len = 0;
+    d->current.limit = d->current.plan->delivers_singly ? 1 : BATCH_MAX;
     return true;
 }
 
@@ -270,13 +265,13 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
 
 static bool fits_plan(struct delivery *d, struct client *c, struct bytes subject)
 {
-    if (d->misfits >= MISFITS_MAX && ++d->misfits < 2 * MISFITS_MAX)
+    if (d->current.misfits >= MISFITS_MAX && ++d->current.misfits < 2 * MISFITS_MAX)
         return false;
-    if (plan_fits(d->plan, d->shard, c->account, subject)) {
-        d->misfits = 0;
+    if (plan_fits(d->current.plan, d->shard, c->account, subject)) {
+        d->current.misfits = 0;
         return true;
     }
-    d->misfits = d->misfits < MISFITS_MAX ? d->misfits + 1 : MISFITS_MAX;
+    d->current.misfits = d->current.misfits < MISFITS_MAX ? d->current.misfits + 1 : MISFITS_MAX;
     return false;
 }
 
@@ -286,20 +281,20 @@ static inline bool continue_batch(struct client *c, const struct event *e)
 {
     struct delivery *d = c->peer.shard->delivery;
 
-    if (d->plan == NULL || !d->plan->is_general ||
+    if (d->current.plan == NULL || !d->current.plan->is_general ||
         e->subject.data + e->subject.len + 1 != e->tail.data || trace_is_on() ||
         !fits_plan(d, c, e->subject))
         return false;
-    d->subject = e->subject;
-    d->subject_len = (uint16_t)e->subject.len;
-    if (d->batch.subject_max < d->subject_len)
-        d->batch.subject_max = d->subject_len;
+    d->current.subject = e->subject;
+    d->current.subject_len = (uint16_t)e->subject.len;
+    if (d->batch.subject_max < d->current.subject_len)
+        d->batch.subject_max = d->current.subject_len;
     return true;
 }
 
 bool delivery_begin(struct client *c, const struct event *event, struct block *holder)
 {
-    struct publisher from = {.peer = &c->peer, .account = c->account, .scope = DELIVER_TO_ALL};
+    struct source from = {.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT};
     bool has_plan;
 
     if (continue_batch(c, event))
@@ -307,7 +302,7 @@ bool delivery_begin(struct client *c, const struct event *event, struct block *h
     has_plan = begin_batch(c->peer.shard, &from, event->subject, holder);
 
     if (c->verbose) /* its own subscriptions receive a message before the +OK of the next one */
-        c->peer.shard->delivery->batch_limit = 1;
+        c->peer.shard->delivery->current.limit = 1;
     return has_plan;
 }
 
@@ -322,7 +317,7 @@ static bool may_ask_twice(const struct shard *shard, const struct account *accou
            service_import_matches(account, subject);
 }
 
-static uint32_t publish_at_once(struct shard *shard, const struct publisher *from,
+static uint32_t publish_at_once(struct shard *shard, const struct source *from,
                                 const struct event *event, struct block *holder)
 {
     struct delivery *d = shard->delivery;
@@ -335,9 +330,10 @@ static uint32_t publish_at_once(struct shard *shard, const struct publisher *fro
 
     if (!begin_batch(shard, from, event->subject, holder))
         return reached_there; /* out of memory: the message is lost */
-    crosses_accounts = d->plan->crosses_accounts && !is_forwarded;
-    d->skips_leafs = reached_there > 0; /* otherwise both clusters would create the stream */
-    if ((!d->plan->is_empty || from->queues.len > 0) &&
+    crosses_accounts = d->current.plan->crosses_accounts && !is_forwarded;
+    if (reached_there > 0) /* otherwise both clusters would create the stream */
+        d->current.rule.plain &= (uint8_t)~(TO_LEAF_NODES | TO_HUBS);
+    if ((!d->current.plan->is_empty || from->queues.len > 0) &&
         (tail.len > 0 || normalize_tail(shard, event, &tail, &held))) {
         if (held != NULL)
             d->batch.holder = held;
@@ -345,7 +341,7 @@ static uint32_t publish_at_once(struct shard *shard, const struct publisher *fro
         reached = deliver_batch(shard);
         end_batch(d);
     }
-    d->plan = NULL;
+    d->current.plan = NULL;
     if (held != NULL)
         block_unref(held);
     if (crosses_accounts)
@@ -353,7 +349,7 @@ static uint32_t publish_at_once(struct shard *shard, const struct publisher *fro
     return reached + reached_there;
 }
 
-uint32_t delivery_publish_at_once(struct shard *shard, const struct publisher *from,
+uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from,
                                   const struct event *event, struct block *holder)
 {
     struct message_trace *trace = shard->trace;
@@ -379,19 +375,19 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct publisher *f
 __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const struct event *event,
                                                       struct block *holder)
 {
-    struct publisher from = {.peer = &c->peer, .account = c->account, .scope = DELIVER_TO_ALL};
+    struct source from = {.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT};
     struct delivery *d = c->peer.shard->delivery;
-    uint32_t copies_before = d->client_ref.copy;
+    uint32_t copies_before = d->source.client_ref.copy;
     uint32_t reached;
 
-    d->reached = d->asked_shards = 0;
+    d->results.reached = d->results.asked_shards = 0;
     reached = delivery_publish_at_once(c->peer.shard, &from, event, holder);
-    d->had_no_subscribers = reached == 0;
+    d->results.had_no_subscribers = reached == 0;
     if (c->no_responders && event->reply.len > 0) {
         if (reached == 0)
             no_responders_send(c, event->reply);
-        else if (d->reached == 0 && d->asked_shards > 0)
-            no_responders_expect(c, event->reply, d->asked_shards, copies_before);
+        else if (d->results.reached == 0 && d->results.asked_shards > 0)
+            no_responders_expect(c, event->reply, d->results.asked_shards, copies_before);
     }
     return reached > 0 || unrouted_publish(c, event);
 }
@@ -403,9 +399,9 @@ __attribute__((noinline)) static bool publish_to_nobody(struct client *c, const 
 {
     struct delivery *d = c->peer.shard->delivery;
 
-    d->had_no_subscribers = true;
+    d->results.had_no_subscribers = true;
     if (c->no_responders && event->reply.len > 0) {
-        d->plan = NULL;
+        d->current.plan = NULL;
         no_responders_send(c, event->reply);
     }
     return !unrouted_is_configured(c) || unrouted_publish(c, event);
@@ -428,14 +424,14 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
 {
     struct delivery *d = c->peer.shard->delivery;
 
-    if (d->plan->bypasses_batch) {
-        return d->plan->crosses_accounts ? delivery_publish_alone(c, event, holder)
-                                         : publish_to_nobody(c, event);
+    if (d->current.plan->bypasses_batch) {
+        return d->current.plan->crosses_accounts ? delivery_publish_alone(c, event, holder)
+                                                 : publish_to_nobody(c, event);
     }
     if (event->tail.len == 0)
         return publish_without_tail(c, event);
     add_message(d, event, event->tail);
-    return d->batch.count < d->batch_limit || flush_full_batch(d);
+    return d->batch.count < d->current.limit || flush_full_batch(d);
 }
 
 /* Asks the other node to throttle the account, too: once each time. Otherwise it would go on sending messages that are
@@ -461,7 +457,7 @@ static void ask_to_throttle(struct route *route, struct account *account, uint64
 /* Whether a message from another node has to be dropped: the account is still throttled, and the message would cause
  * more heavy work, or there have been too many of them in this input to find out. May deliver the current batch. */
 static bool is_too_much_work(struct route *route, struct account *account, struct bytes subject,
-                             struct bytes origins)
+                             struct bytes left_accounts)
 {
     struct shard *shard = route->peer.shard;
     struct delivery *d = shard->delivery;
@@ -471,7 +467,7 @@ static bool is_too_much_work(struct route *route, struct account *account, struc
         return false;
     if (d->work_ns < WORK_SEARCH_MAX_NS) {
         delivery_flush(shard);
-        if (plan_find_cheap(shard, account, subject, origins) != NULL)
+        if (plan_find_cheap(shard, account, subject, left_accounts) != NULL)
             return false;
     }
     ask_to_throttle(route, account, throttled_ns);
@@ -482,39 +478,38 @@ static bool is_too_much_work(struct route *route, struct account *account, struc
 /* Begins a batch with a message from another node. False if there is nothing left to do for the message. Not inlined,
  * to keep delivery_publish_routed() small. */
 __attribute__((noinline)) static bool
-begin_routed_batch(const struct publisher *from, const struct event *m, struct block *holder)
+begin_routed_batch(const struct source *from, const struct event *m, struct block *holder)
 {
     struct shard *shard = from->peer->shard;
 
     note_account(shard, from->account);
     if ((from->peer->type == PEER_ROUTE &&
-         is_too_much_work(route_of(from->peer), from->account, m->subject, from->origins)) ||
+         is_too_much_work(route_of(from->peer), from->account, m->subject, from->left_accounts)) ||
         !begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : holder))
         return false;
-    if (shard->delivery->plan->crosses_accounts && delivery_names_queues(from->scope) &&
-        from->refused_by == 0) {
+    if (shard->delivery->current.plan->crosses_accounts && source_rule_of(from)->plain != 0) {
         delivery_publish_at_once(shard, from, m, holder);
         return false;
     }
-    if (queue_reroute_is_needed(shard->delivery->plan, from->queues))
-        shard->delivery->batch_limit = 1; /* each message may be much work */
+    if (queue_reroute_is_needed(shard->delivery->current.plan, from->queues))
+        shard->delivery->current.limit = 1; /* each message may be much work */
     if (m->tail.len > 0)
         return true;
-    if (!shard->delivery->plan->is_empty || from->queues.len > 0)
+    if (!shard->delivery->current.plan->is_empty || from->queues.len > 0)
         publish_normalized(shard, m);
     tracing_note_others(shard, from, m->subject);
     return false;
 }
 
-/* Delivers a message from a leaf node or hub if the account maps its subject. False if it does not. */
-__attribute__((noinline)) static bool publish_mapped(const struct publisher *from,
+/* Delivers a message from a leaf node or hub if the account maps its subject. False if it does not. Unlike a client,
+ * a leaf node needs permission for the subject that it has sent, not for the result. */
+__attribute__((noinline)) static bool publish_mapped(const struct source *from,
                                                      const struct mappings *mappings,
                                                      const struct event *m, struct block *holder)
 {
     struct shard *shard = from->peer->shard;
-    const struct leaf *leaf = leaf_of(from->peer);
     const struct mapped *mapped = subject_mapping_apply(shard, mappings, m->subject);
-    struct publisher sender = *from;
+    struct source sender = *from;
     struct event event = *m;
 
     if (mapped != NULL && mapped->outcome == MAPPING_UNCHANGED)
@@ -525,15 +520,12 @@ __attribute__((noinline)) static bool publish_mapped(const struct publisher *fro
                        from->account, m->subject);
         return true;
     }
-    if (leaf->user != NULL && !leaf_permissions_allow(&leaf->sends, mapped->subject)) {
-        lost_count_one(from->peer, LOSS_PUBLISH_DENIED, from->account, mapped->subject);
-        return true;
-    }
     if (trace_is_on())
         trace_mapping(from->peer, m->subject, mapped->subject);
     tracing_note_mapping(shard, mapped->subject);
     event.subject = mapped->subject;
-    sender.is_mapped = from->queues.len == 0;
+    if (from->queues.len == 0)
+        sender.kind = from->kind == SOURCE_HUB ? SOURCE_HUB_RENAMED : SOURCE_LEAF_RENAMED;
     note_account(shard, from->account);
     delivery_publish_at_once(shard, &sender, &event, holder);
     return true;
@@ -541,7 +533,7 @@ __attribute__((noinline)) static bool publish_mapped(const struct publisher *fro
 
 /* Delivers a message from another server that asks for a trace. It has no tail, so it does not stay in the batch. */
 __attribute__((noinline)) static void
-publish_traced(const struct publisher *from, const struct mappings *mappings, const struct event *m)
+publish_traced(const struct source *from, const struct mappings *mappings, const struct event *m)
 {
     struct event event = *m;
 
@@ -551,47 +543,58 @@ publish_traced(const struct publisher *from, const struct mappings *mappings, co
     tracing_end(from->peer->shard);
 }
 
-void delivery_publish_routed(struct peer *peer, struct account *account, enum delivery_scope scope,
+/* Changes the kind of a source if its message is only for a queue group. */
+static void note_reroutes(struct source *from)
+{
+    from->reroutes = queue_reroute_read_mark(from->queues);
+    if (from->reroutes > 0 && from->kind != SOURCE_REFUSED)
+        from->kind = from->kind == SOURCE_ROUTE ? SOURCE_ROUTE_REROUTED : SOURCE_LEAF_REROUTED;
+}
+
+void delivery_publish_routed(struct peer *peer, struct account *account, enum source_kind kind,
                              const struct route_event *event, struct block *holder)
 {
     const struct event *m = &event->message;
     struct bytes queues = event->queues;
-    struct bytes origins = queues.len == 0 || peer->type != PEER_ROUTE
-                               ? bytes_of("", 0)
-                               : service_import_take_origins(&queues);
+    struct bytes left_accounts = queues.len == 0 || peer->type != PEER_ROUTE
+                                     ? bytes_of("", 0)
+                                     : service_import_take_left_accounts(&queues);
     struct bytes stored_subject = jetstream_stored_subject(m->reply);
-    struct bytes leaf_cluster =
+    struct bytes origin =
         peer->type == PEER_LEAF ? leaf_cluster_name(leaf_of(peer)) : event->origin;
     const struct mappings *mappings =
         peer->type == PEER_LEAF ? atomic_load(&account->mappings) : NULL;
     struct delivery *d = peer->shard->delivery;
 
     if (m->tail.len == 0 || mappings != NULL || !delivery_has_batch_for(d, m->subject) ||
-        d->account != account || d->scope != scope || !bytes_equal(d->queues, queues) ||
-        !bytes_equal(d->origins, origins) || !bytes_equal(d->stored_subject, stored_subject) ||
-        !bytes_equal(d->leaf_cluster, leaf_cluster)) {
-        unsigned refused_by = queue_reroute_read_mark(queues);
-        struct publisher from = {.peer = peer,
-                                 .account = account,
-                                 .scope = scope,
-                                 .refused_by = refused_by,
-                                 .queues = queues,
-                                 .stored_subject = stored_subject,
-                                 .leaf_cluster = leaf_cluster,
-                                 .origins = origins};
+        d->source.account != account || d->source.kind != kind ||
+        !bytes_equal(d->source.queues, queues) ||
+        !bytes_equal(d->source.left_accounts, left_accounts) ||
+        !bytes_equal(d->source.stored_subject, stored_subject) ||
+        !bytes_equal(d->source.origin, origin)) {
+        struct source from = {.peer = peer,
+                              .account = account,
+                              .kind = (uint8_t)kind,
+                              .queues = queues,
+                              .stored_subject = stored_subject,
+                              .origin = origin,
+                              .left_accounts = left_accounts};
 
+        note_reroutes(&from);
+        if (from.reroutes > 0)
+            mappings = NULL; /* the first server has applied them */
         if (m->kind == EVENT_TRACED) {
-            publish_traced(&from, refused_by != 0 ? NULL : mappings, m);
+            publish_traced(&from, mappings, m);
             return;
         }
-        if ((mappings != NULL && refused_by == 0 && publish_mapped(&from, mappings, m, holder)) ||
+        if ((mappings != NULL && publish_mapped(&from, mappings, m, holder)) ||
             !begin_routed_batch(&from, m, holder))
             return;
     }
-    if (d->plan->is_empty && queues.len == 0)
+    if (d->current.plan->is_empty && queues.len == 0)
         return;
     add_message(d, m, m->tail);
-    if (d->batch.count >= d->batch_limit)
+    if (d->batch.count >= d->current.limit)
         delivery_flush(d->shard);
 }
 
@@ -608,24 +611,24 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
 
 void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event)
 {
-    struct publisher nobody = {.account = account, .scope = DELIVER_TO_ALL, .is_response = true};
+    struct source nobody = {.account = account, .kind = SOURCE_RESPONSE};
     struct delivery *d = shard->delivery;
     uint64_t receiver_shards;
     size_t least_pending;
 
     delivery_flush(shard);
-    receiver_shards = d->receiver_shards;
-    least_pending = d->least_pending;
+    receiver_shards = d->results.receiver_shards;
+    least_pending = d->results.least_pending;
     delivery_publish_at_once(shard, &nobody, event, NULL);
-    d->receiver_shards = receiver_shards;
-    d->least_pending = least_pending;
+    d->results.receiver_shards = receiver_shards;
+    d->results.least_pending = least_pending;
 }
 
 /* --- messages from other shards --------------------------------------------------------------- */
 
 /* Delivers a message from another shard that also reaches other accounts. Only service replies
  * do. */
-static void receive_across_accounts(struct shard *shard, const struct publisher *from,
+static void receive_across_accounts(struct shard *shard, const struct source *from,
                                     struct bytes subject, const struct message *m,
                                     struct block *block)
 {
@@ -648,57 +651,41 @@ static bool flush_received(struct shard *shard)
     size_t least_pending;
 
     delivery_flush(shard);
-    least_pending = d->least_pending;
-    d->least_pending = SIZE_MAX;
-    d->receiver_shards = 0; /* this shard does not read from the publisher */
+    least_pending = d->results.least_pending;
+    d->results.least_pending = SIZE_MAX;
+    d->results.receiver_shards = 0; /* this shard does not read from the publisher */
     return least_pending != SIZE_MAX && least_pending > PEER_BEHIND_BYTES;
 }
 
 /* Adds one message to the batch. <block> contains its tail; NULL: the record does. True if a
  * batch was delivered first and all its receivers are behind. */
-static bool receive_message(struct shard *shard, const struct publisher *from,
-                            const struct shard_messages_record *record, const struct message *m,
-                            struct block *block)
+static bool receive_message(struct shard *shard, const struct shard_messages_record *record,
+                            const struct message *m, struct block *block)
 {
+    const struct source *from = &record->source;
     struct delivery *d = shard->delivery;
     bool is_behind = false;
 
-    if (block != NULL || d->plan == NULL || d->batch.count >= d->batch_limit) {
+    if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit) {
         is_behind = flush_received(shard);
         if (!begin_batch(shard, from, record->subject, block))
             return is_behind; /* out of memory: the message is lost */
-        if (d->plan->crosses_accounts && from->scope == DELIVER_TO_PLAIN) {
+        if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
             receive_across_accounts(shard, from, record->subject, m, block);
             return is_behind;
         }
-        d->routes = record->routes;
+        d->current.links = record->links;
     }
     batch_add(&d->batch, m);
     return block == NULL ? is_behind : flush_received(shard) || is_behind;
 }
 
-static enum delivery_scope record_scope(const struct shard_messages_record *record)
-{
-    if (record->is_rerouted)
-        return DELIVER_REROUTED;
-    if (record->routes.len > 0)
-        return DELIVER_TO_ROUTES;
-    return record->queues.len > 0 ? DELIVER_TO_QUEUE : DELIVER_TO_PLAIN;
-}
-
 static void receive_messages(struct shard *shard, struct shard_messages_record *record)
 {
-    struct publisher from = {.client_ref = record->client_ref,
-                             .refused_by = record->refused_by,
-                             .account = record->account,
-                             .scope = record_scope(record),
-                             .queues = record->queues,
-                             .stored_subject = record->stored_subject,
-                             .origins = record->origins};
     bool is_behind = false;
 
-    note_account(shard, record->account);
-    shard->delivery->number = record->number;
+    note_account(shard, record->source.account);
+    shard->delivery->current.number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {
         struct message m;
         struct block *block = shard_messages_take_message(record, &m);
@@ -706,19 +693,20 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
         if (block != NULL)
             block_adopt(block, &shard->blocks);
         if (m.tail_len > 0) {
-            is_behind = receive_message(shard, &from, record, &m, block) || is_behind;
+            is_behind = receive_message(shard, record, &m, block) || is_behind;
         } else {
             lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
                                              .count = 1,
-                                             .account = record->account,
+                                             .account = record->source.account,
                                              .subject = record->subject});
         }
         if (block != NULL)
             block_unref(block);
     }
     is_behind = flush_received(shard) || is_behind;
-    if (is_behind && record->client_ref.cid != 0 && record->client_ref.shard != shard->index)
-        shard_messages_send_behind(shard, &record->client_ref);
+    if (is_behind && record->source.client_ref.cid != 0 &&
+        record->source.client_ref.shard != shard->index)
+        shard_messages_send_behind(shard, &record->source.client_ref);
 }
 
 void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
@@ -727,7 +715,7 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     struct peer *p;
 
     shard_messages_read(bytes, &record);
-    p = shard_find(shard, record.client_ref.cid);
+    p = shard_find(shard, record.source.client_ref.cid);
     switch (record.kind) {
     case SHARD_MESSAGES_MESSAGES:
         shard->is_bulk = record.is_bulk;
@@ -743,15 +731,15 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
             peer_note_behind(p, from);
         break;
     case SHARD_MESSAGES_NO_RESPONDERS:
-        no_responders_reported(shard, &record.client_ref, record.subject);
+        no_responders_reported(shard, &record.source.client_ref, record.subject);
         break;
     case SHARD_MESSAGES_FENCE:
-        shard_messages_answer_fence(shard, &record.client_ref);
+        shard_messages_answer_fence(shard, &record.source.client_ref);
         break;
     case SHARD_MESSAGES_FENCED:
         if (p != NULL)
             peer_note_fence_answer(p);
-        else if (record.client_ref.cid == 0 && shard->broker->cluster != NULL)
+        else if (record.source.client_ref.cid == 0 && shard->broker->cluster != NULL)
             last_value_send_fence_answered(shard->broker->cluster);
         break;
     case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */

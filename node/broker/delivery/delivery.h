@@ -7,7 +7,7 @@
  *
  *     delivery_begin(subject)   starts a batch: finds the plan
  *     delivery_publish(event)   adds a message
- *     delivery_flush()          delivers the batch: deliver_batch() in deliver.h
+ *     delivery_flush()          delivers the batch: deliver_batch() in receivers.h
  *
  * Owns      the plans of a shard, and scratch memory for the batch.
  * Threads   one shard's.
@@ -17,47 +17,28 @@
 
 #include "lib/nats/parser.h"
 #include "lib/nats/route_parser.h"
+#include "node/broker/account/subscription.h"
 #include "node/broker/account/work_budget.h"
+#include "node/broker/client/client.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/tracing.h"
 #include "node/broker/output/batch.h"
 #include "node/broker/shard/shard.h"
+#include "node/broker/shard/source.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
 struct account;
 struct block;
-struct client;
 struct subject_mapping;
-struct peer;
 struct service_replies;
 
-/* The origin of a batch decides which receivers of its plan get it. */
-enum delivery_scope {
-    DELIVER_TO_ALL, /* from a client: all receivers */
-    /* from another node: plain subscriptions and the queue groups named, of this node's clients and leaf nodes */
-    DELIVER_ROUTED,
-    DELIVER_FROM_LEAF, /* from a leaf node: all plain subscriptions, and the queue groups named */
-    DELIVER_FROM_HUB, /* from a hub: the same, but no other node, since each is connected to the hub itself */
-    DELIVER_TO_PLAIN,  /* from another shard: plain subscriptions on this shard */
-    DELIVER_TO_QUEUE,  /* from another shard: one queue group on this shard */
-    DELIVER_TO_ROUTES, /* from another shard: the routes named */
-    DELIVER_REROUTED /* queue messages that this node cannot or may not deliver: another node (queue_reroute.h) */
-};
-
-/* The places that already refused a queue message. It visits the other shards and nodes in a fixed order, each
- * once. */
-enum {
-    REFUSED_BY_SHARD = 1,
-    REFUSED_BY_NODE = 2,
-    REFUSED_BY_CLUSTER = 4 /* added for each leaf connection that it has crossed since */
-};
-
-/* One message that a queue group sends to a member on another node. */
-struct route_assignment {
-    uint32_t route; /* index into plan->routes */
+/* One message that a queue group sends to a member on another server. */
+struct link_assignment {
+    uint32_t link;  /* index into plan->links */
     uint32_t queue; /* index into plan->queues */
     uint16_t message;
 };
@@ -67,78 +48,67 @@ struct route_assignment {
  * lose the message. */
 #define DELIVERY_QUEUES_MAX ((size_t)32 << 10)
 
-struct delivery {
-    struct shard *shard;
-    struct plan_cache plans;
-    struct subject_mapping *subject_mapping; /* NULL until a message is mapped */
-    /* NULL until a client sends a request to another account */
-    struct service_replies *service_replies;
-    struct closed_clients closed_clients;
-    struct expected_reports expected_reports[NO_RESPONDERS_EXPECTED]; /* a ring */
-    uint32_t expected_count; /* total ever added to the ring */
-
-    /* the current batch */
-    struct plan *plan;    /* NULL: there is no batch */
-    struct bytes subject; /* of the last message */
-    uint16_t subject_len; /* the same, if it is not the plan's subject; otherwise 0 */
-    struct account *account;
-    enum delivery_scope scope;
-    unsigned refused_by; /* REFUSED_BY_ flags */
-    /* TO_QUEUE: the group; ROUTED, TO_ROUTES: group names, separated by blanks */
-    struct bytes queues;
-    struct bytes routes;          /* TO_ROUTES: cids of the routes, eight bytes each */
-    struct peer *from;            /* the publisher; NULL if it is not on this shard */
-    struct client_ref client_ref; /* the publisher, as other shards know it */
-    bool is_from_other_account; /* the client published in another account: see service_import.h */
-    struct bytes origins;       /* accounts the messages came through: see service_import.h */
-    /* the subject that clients see instead of the plan's, for messages of a JetStream consumer (jetstream.h); empty:
-     * none */
-    struct bytes stored_subject;
-    /* the cluster of leaf nodes that the messages come from, and its number (interest_origin()); empty and 0: none, or
-     * a hub */
-    struct bytes leaf_cluster;
-    uint64_t leaf_origin;
-    bool is_mapped; /* see struct publisher */
-    bool
-        skips_leafs; /* plain subscriptions of leaf nodes and hubs do not count: see delivery_publish_at_once() */
-    uint64_t number; /* of a stored batch, also from another shard: see last_values_put() */
-    struct batch batch;
-    uint32_t batch_limit; /* deliver the batch when it has this many messages */
+/* What the messages of the current batch have in common, besides their source. */
+struct current_batch {
+    struct plan *plan;       /* NULL: there is no batch */
+    struct source_rule rule; /* who in the plan may receive it */
+    uint64_t origin_id;      /* interest_origin() of its origin */
+    struct bytes subject;    /* of the last message */
+    uint16_t subject_len;    /* the same, if it is not the plan's subject; otherwise 0 */
+    uint32_t limit;          /* deliver the batch when it has this many messages */
     uint32_t misfits; /* subjects in a row that did not fit the plan before: see continue_batch() */
+    uint64_t number;  /* of a stored batch, also from another shard: see last_values_put() */
+    struct bytes links; /* TO_NAMED_LINKS: their cids, eight bytes each */
+};
 
-    /* sums over all deliveries of one publish */
-    uint32_t reached;      /* receivers that certainly got it */
-    uint32_t asked_shards; /* other shards that got it; their subscribers may have left meanwhile */
-
-    bool had_no_subscribers; /* set by delivery_publish(), and cleared by those who need to know */
-
-    uint64_t routed_batches; /* from other nodes, since the start: see struct plan_queue */
-
-    uint64_t work_ns; /* estimated work since the last turn_input() began: see work_budget.h */
-
-    /* see tracing.h */
-    uint64_t trace_work_ns;   /* not charged yet */
-    uint64_t trace_copies_ns; /* the same, for copies to other servers */
-    char *trace_copy;         /* the current message with other headers, or NULL */
-
-    /* for pacing, since the last delivery_note_receivers() */
+/* What has become of the last messages. Those who need to know reset these first. */
+struct delivery_results {
+    uint32_t reached; /* receivers that certainly got them */
+    uint32_t
+        asked_shards; /* other shards that got them; their subscribers may have left meanwhile */
+    bool had_no_subscribers;
+    /* for pacing: see delivery_note_receivers() */
     size_t least_pending;     /* bytes in the shortest outbox reached; SIZE_MAX: none was reached */
     uint64_t receiver_shards; /* bit set of other shards that received messages */
+};
 
-    char *prefix; /* scratch: the beginning of each message for one subscriber */
+/* Memory that each batch uses again. */
+struct delivery_scratch {
+    char *prefix; /* the beginning of each message for one receiver */
     uint32_t prefix_cap;
 
-    /* scratch: how the batch is divided among the members of a queue group */
+    /* how the batch is divided among the members of a queue group */
+    uint32_t *chosen;   /* by message: its member */
     uint16_t *next;     /* by message: the next one for the same member, or BATCH_END */
     uint16_t *first;    /* by member: its first message; BATCH_END between deliveries */
     uint32_t first_cap; /* members */
     uint32_t *assigned; /* the members that have messages */
-    struct route_assignment *assignments; /* messages for members on other nodes */
+    uint64_t serial;    /* of the last batch that named its groups: see struct plan_queue */
+
+    struct link_assignment *assignments; /* messages for members on other servers */
     uint32_t assignment_count;
     uint32_t assignment_cap;
-    uint64_t *targets; /* cids of routes */
+    uint64_t *targets; /* cids of links */
     uint32_t target_cap;
     char *names; /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
+};
+
+struct delivery {
+    struct shard *shard;
+    struct source source;
+    struct current_batch current;
+    struct batch batch; /* the messages */
+    struct delivery_results results;
+    struct delivery_scratch scratch;
+    uint64_t work_ns; /* estimated work since the last turn_input() began: see work_budget.h */
+
+    /* the state of other modules */
+    struct plan_cache plans;
+    struct subject_mapping *subject_mapping; /* NULL until a message is mapped */
+    struct service_replies *service_replies; /* NULL until a request goes to another account */
+    struct tracing tracing;
+    struct closed_clients closed_clients;
+    struct no_responders no_responders;
 };
 
 /* Calls shard_init() with these arguments, and creates shard->delivery. False when out of memory; then do not call
@@ -149,48 +119,55 @@ void delivery_fini(struct shard *shard); /* after every peer has been freed */
 
 static inline bool delivery_is_pending(const struct delivery *d)
 {
-    return d->plan != NULL;
+    return d->current.plan != NULL;
 }
 
-/* Allocates d->names if needed. False when out of memory. */
+/* Allocates d->scratch.names if needed. False when out of memory. */
 bool delivery_reserve_names(struct delivery *d);
 
 /* Asserts the invariants of the shard and of what is kept here. */
 void delivery_check(const struct shard *shard);
 
-/* The source of a message, and how far to deliver it. */
-struct publisher {
-    struct peer *peer; /* NULL: not on this shard */
-    /* without <peer>: the client on another shard; cid 0: no client */
-    struct client_ref client_ref;
-    struct account *account;
-    enum delivery_scope scope;
-    unsigned refused_by;         /* as in struct delivery */
-    struct bytes queues;         /* as in struct delivery */
-    struct bytes stored_subject; /* as in struct delivery */
-    struct bytes leaf_cluster;   /* as in struct delivery */
-    /* Another server has sent it to a subject that this account maps, or imports as a service. So it could not name the
-     * queue groups there: all receive it. */
-    bool is_mapped;
-
-    /* for a message that passes through several accounts: see service_import.h */
-    unsigned hops;    /* accounts it came through; 0: it was published in this one */
-    bool is_response; /* to a request that came through the same accounts */
-    bool is_shared;   /* the request header describes the client in full */
-    struct bytes origins;
-};
-
-/* Whether the message comes from another server, which names the queue groups to serve. */
-static inline bool delivery_names_queues(enum delivery_scope scope)
+/* Whether a client's subscription can receive the current batch. The plan has checked its permission for the plan's
+ * subject only. */
+static inline bool delivery_may_reach(const struct delivery *d, const struct subscription *sub)
 {
-    return scope == DELIVER_ROUTED || scope == DELIVER_FROM_LEAF || scope == DELIVER_FROM_HUB;
+    const struct peer *to = sub->peer;
+
+    return !to->is_closing && (to != d->source.peer || to->echo) &&
+           (d->source.stored_subject.len == 0 || client_may_receive(sub, d->source.stored_subject));
+}
+
+/* Whether the current batch would return to where it came from, if it went to the link <cid> for the sake of the
+ * cluster <origin> (interest_origin(), or 0). <place> is the link's TO_ flag. A route carries all accounts, so a
+ * message may return there in another one. */
+static inline bool delivery_would_return(const struct delivery *d, unsigned place, uint64_t cid,
+                                         uint64_t origin)
+{
+    return (origin != 0 && origin == d->current.origin_id) ||
+           (place != TO_NODES && cid == d->source.client_ref.cid);
+}
+
+/* Returns the whole current batch for shard <to>, which sees a source of this <kind> that names no queue groups. */
+static inline struct shard_batch delivery_for_shard(const struct delivery *d, unsigned to,
+                                                    enum source_kind kind)
+{
+    struct shard_batch batch = {.to = to,
+                                .source = d->source,
+                                .subject = plan_subject(d->current.plan),
+                                .messages = d->batch.messages,
+                                .count = d->batch.count};
+
+    batch.source.kind = (uint8_t)kind;
+    batch.source.queues = bytes_of("", 0);
+    return batch;
 }
 
 /* Notes how many bytes a receiver has to take before these messages. The fastest receiver sets the publisher's pace. */
 static inline void delivery_note_pending(struct delivery *d, size_t pending)
 {
-    if (pending < d->least_pending)
-        d->least_pending = pending;
+    if (pending < d->results.least_pending)
+        d->results.least_pending = pending;
 }
 
 /* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is
@@ -219,7 +196,7 @@ static inline bool delivery_is_over_budget(const struct delivery *d)
  * delivery_begin(). */
 static inline bool delivery_has_batch_for(const struct delivery *d, struct bytes subject)
 {
-    return d->plan != NULL && bytes_equal(d->subject, subject);
+    return d->current.plan != NULL && bytes_equal(d->current.subject, subject);
 }
 
 /* Prepares for a client's messages to another subject: delivers the current batch and starts another one, unless both
@@ -232,9 +209,9 @@ bool delivery_begin(struct client *from, const struct event *event, struct block
  * when out of memory. */
 bool delivery_publish(struct client *from, const struct event *event, struct block *holder);
 
-/* The same for a message from another node, a leaf node or a hub; starts a new batch if needed. <scope> names its kind,
- * or is DELIVER_REROUTED for a message from another node that must not be delivered here. */
-void delivery_publish_routed(struct peer *from, struct account *account, enum delivery_scope scope,
+/* The same for a message from another server; starts a new batch if needed. <kind> is SOURCE_ROUTE, SOURCE_LEAF or
+ * SOURCE_HUB, or SOURCE_REFUSED for a queue message from another node that must not be delivered here. */
+void delivery_publish_routed(struct peer *from, struct account *account, enum source_kind kind,
                              const struct route_event *event, struct block *holder);
 
 /* Counts a message from another server as lost, instead of publishing it. If it asks for a trace, that gives the
@@ -251,7 +228,7 @@ void delivery_publish_own(struct shard *shard, struct account *account, const st
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */
-uint32_t delivery_publish_at_once(struct shard *shard, const struct publisher *from,
+uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from,
                                   const struct event *event, struct block *holder);
 
 /* Delivers the current batch, if there is one. Call it before you change an outbox, a subscription or a

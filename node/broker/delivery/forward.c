@@ -4,10 +4,10 @@
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/delivery/deliver.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
@@ -25,7 +25,6 @@ struct route_targets {
     const uint64_t *cids;
     uint32_t count;
     struct bytes queues; /* names of queue groups to serve, each followed by a blank */
-    bool is_chosen; /* by queue_reroute(): a message may return to the leaf node that sent it */
 };
 
 /* --- on the home shard, which owns the routes ------------------------------------------------- */
@@ -45,16 +44,16 @@ static size_t rendered_bytes(const struct batch *batch)
 static const struct account *waiting_account(const struct shard *shard, const struct route *route)
 {
     const struct delivery *d = shard->delivery;
-    struct bytes origins = d->origins;
+    struct bytes left_accounts = d->source.left_accounts;
     const struct account *origin;
     struct bytes first;
 
-    if (d->account != &shard->broker->system || !bytes_take_word(&origins, &first) ||
-        route_queue_has_interest(&route->queue, d->account))
-        return d->account;
-    origin = accounts_find(&shard->broker->accounts,
-                           bytes_after(first, sizeof SERVICE_ORIGIN_PREFIX - 1));
-    return origin == NULL ? d->account : origin;
+    if (d->source.account != &shard->broker->system || !bytes_take_word(&left_accounts, &first) ||
+        route_queue_has_interest(&route->queue, d->source.account))
+        return d->source.account;
+    origin =
+        accounts_find(&shard->broker->accounts, bytes_after(first, sizeof LEFT_ACCOUNT_PREFIX - 1));
+    return origin == NULL ? d->source.account : origin;
 }
 
 static void append_to_route(struct shard *shard, struct route *route, const struct selection *what,
@@ -93,23 +92,15 @@ static void append_to_leaf(struct shard *shard, struct leaf *leaf, const struct 
     }
 }
 
-static bool may_go_to_leaf(const struct delivery *d, const struct route_targets *targets,
-                           struct peer *to)
-{
-    return targets->is_chosen || leaf_may_receive(leaf_of(to), d->from, d->leaf_origin);
-}
-
 /* Whether this connection receives the batch in this form. */
-static bool receives(const struct delivery *d, const struct route_targets *targets, struct peer *to,
-                     const struct form *form)
+static bool receives(const struct delivery *d, struct peer *to, const struct form *form)
 {
     bool is_for_leafs = form->server_letter == 'L' && !form->has_origin;
 
     if (to->is_closing || to->headers != form->headers || (to->type == PEER_LEAF) != is_for_leafs)
         return false;
-    if (is_for_leafs)
-        return may_go_to_leaf(d, targets, to);
-    return form->has_origin == (d->leaf_cluster.len > 0 && route_reads_origins(route_of(to)));
+    return is_for_leafs ||
+           form->has_origin == (d->source.origin.len > 0 && route_reads_origins(route_of(to)));
 }
 
 /* Sends to those of the targets that receive this form. */
@@ -125,7 +116,7 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
     for (uint32_t i = 0; i < targets->count; i++) {
         struct peer *to = shard_find(shard, targets->cids[i]);
 
-        if (to == NULL || !receives(d, targets, to, form))
+        if (to == NULL || !receives(d, to, form))
             continue;
         if (bytes == 0) {
             if (!batch_render(&d->batch, &shard->writer, form, &what)) {
@@ -158,17 +149,17 @@ static void append_with_origin(struct shard *shard, const struct route_targets *
 {
     struct delivery *d = shard->delivery;
     struct bytes rest = bytes_after(form->prefix, sizeof "HMSG " - 1);
-    size_t len = sizeof "LMSG  " - 1 + d->leaf_cluster.len + rest.len;
+    size_t len = sizeof "LMSG  " - 1 + d->source.origin.len + rest.len;
 
-    if (!array_grow(&d->prefix, &d->prefix_cap, len, 1)) {
+    if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, len, 1)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain->count, NULL);
         return;
     }
-    memcpy(d->prefix, "LMSG ", 5);
-    memcpy(d->prefix + 5, d->leaf_cluster.data, d->leaf_cluster.len);
-    d->prefix[5 + d->leaf_cluster.len] = ' ';
-    memcpy(d->prefix + 6 + d->leaf_cluster.len, rest.data, rest.len);
-    form->prefix = bytes_of(d->prefix, len);
+    memcpy(d->scratch.prefix, "LMSG ", 5);
+    memcpy(d->scratch.prefix + 5, d->source.origin.data, d->source.origin.len);
+    d->scratch.prefix[5 + d->source.origin.len] = ' ';
+    memcpy(d->scratch.prefix + 6 + d->source.origin.len, rest.data, rest.len);
+    form->prefix = bytes_of(d->scratch.prefix, len);
     form->server_letter = 'L';
     form->has_origin = true;
     append_in_both_forms(shard, targets, chain, form);
@@ -178,14 +169,14 @@ static void append_to_nodes(struct shard *shard, const struct route_targets *tar
                             const struct selection *chain)
 {
     const struct delivery *d = shard->delivery;
-    const struct plan *p = d->plan;
+    const struct plan *p = d->current.plan;
     struct form form = {.prefix = plan_text(p, p->route_prefix_at, p->route_prefix_len),
                         .queues = targets->queues,
-                        .origins = d->origins,
+                        .left_accounts = d->source.left_accounts,
                         .server_letter = 'R'};
 
     append_in_both_forms(shard, targets, chain, &form);
-    if (d->leaf_cluster.len > 0)
+    if (d->source.origin.len > 0)
         append_with_origin(shard, targets, chain, &form);
 }
 
@@ -194,16 +185,17 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
                             const struct selection *chain)
 {
     struct delivery *d = shard->delivery;
-    struct bytes subject = plan_subject(d->plan);
+    struct bytes subject = plan_subject(d->current.plan);
     struct bytes no_sid = bytes_of("", 0);
     struct form form = {.queues = targets->queues, .server_letter = 'L'};
 
     leafnodes_sync(shard->broker->leafnodes);
-    if (!array_grow(&d->prefix, &d->prefix_cap, batch_prefix_len(subject, no_sid), 1)) {
+    if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, no_sid),
+                    1)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain->count, NULL);
         return;
     }
-    form.prefix = batch_write_prefix(subject, no_sid, d->prefix);
+    form.prefix = batch_write_prefix(subject, no_sid, d->scratch.prefix);
     form.prefix.len--; /* the blank after the sid */
     append_in_both_forms(shard, targets, chain, &form);
 }
@@ -253,8 +245,8 @@ static void append_to_servers(struct shard *shard, const struct route_targets *t
                               const struct selection *chain)
 {
     const struct delivery *d = shard->delivery;
-    size_t others = d->plan->route_prefix_len + targets->queues.len + d->origins.len +
-                    d->leaf_cluster.len + LINE_SLACK;
+    size_t others = d->current.plan->route_prefix_len + targets->queues.len +
+                    d->source.left_accounts.len + d->source.origin.len + LINE_SLACK;
 
     if (shard->broker->leafnodes != NULL)
         append_to_leafs(shard, targets, chain);
@@ -286,7 +278,7 @@ static void append_to_routes(struct shard *shard, const struct route_targets *ta
 
         one.cids += i;
         one.count = 1;
-        if (to != NULL && (to->type != PEER_LEAF || may_go_to_leaf(shard->delivery, targets, to)))
+        if (to != NULL)
             tracing_send_to_server(shard, to, targets->queues, append_traced, &one);
     }
 }
@@ -297,35 +289,21 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
                            const struct selection *chain)
 {
     struct delivery *d = shard->delivery;
-    struct shard_batch batch = {.to = SHARD_HOME,
-                                .account = d->account,
-                                .subject = plan_subject(d->plan),
-                                .queues = targets->queues,
-                                .routes = targets->cids,
-                                .route_count = targets->count,
-                                .from = d->from,
-                                .client_ref = d->client_ref,
-                                .origins = d->origins,
-                                .messages = d->batch.messages,
-                                .next = chain->next,
-                                .at = chain->at,
-                                .count = chain->count};
+    struct shard_batch batch;
 
     if (shard->index == SHARD_HOME) {
         append_to_routes(shard, targets, chain);
         return;
     }
-    d->receiver_shards |= UINT64_C(1) << SHARD_HOME;
+    batch = delivery_for_shard(d, SHARD_HOME, SOURCE_SHARD_LINKS);
+    batch.source.queues = targets->queues;
+    batch.links = targets->cids;
+    batch.link_count = targets->count;
+    batch.next = chain->next;
+    batch.at = chain->at;
+    batch.count = chain->count;
+    d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
     shard_messages_send(shard, &batch);
-}
-
-/* Returns the first of the plan's plain routes that may receive the batch. Leaf nodes and hubs follow the other
- * nodes. */
-static uint32_t first_plain_route(const struct delivery *d)
-{
-    bool skips_nodes = d->scope == DELIVER_ROUTED || d->scope == DELIVER_FROM_HUB;
-
-    return skips_nodes ? d->plan->plain_node_count : 0;
 }
 
 /* Sends the batch to the nodes that have plain subscriptions and no messages for queue groups.
@@ -334,21 +312,22 @@ static uint32_t forward_plain(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
     struct selection all = {.count = d->batch.count};
-    struct route_targets targets = {.cids = d->targets};
-    uint32_t end = d->skips_leafs ? d->plan->plain_node_count : d->plan->plain_route_count;
+    struct route_targets targets = {.cids = d->scratch.targets};
+    const struct plan *p = d->current.plan;
+    unsigned places = d->current.rule.plain;
     uint32_t next = 0;
 
-    if ((d->refused_by & REFUSED_BY_NODE) != 0)
-        return 0; /* it is only for a queue group: another node has sent it to them */
-    for (uint32_t r = first_plain_route(d); r < end; r++) {
-        const struct plan_route *route = &d->plan->routes[r];
+    for (uint32_t r = (places & TO_NODES) != 0 ? 0 : p->plain_node_count; r < p->plain_link_count;
+         r++) {
+        const struct plan_link *link = &p->links[r];
 
-        if (route->origin != 0 && route->origin == d->leaf_origin)
+        if ((link->place & places) == 0 ||
+            delivery_would_return(d, link->place, link->cid, link->origin))
             continue;
-        while (next < d->assignment_count && d->assignments[next].route < r)
+        while (next < d->scratch.assignment_count && d->scratch.assignments[next].link < r)
             next++;
-        if (next == d->assignment_count || d->assignments[next].route != r)
-            d->targets[targets.count++] = route->cid;
+        if (next == d->scratch.assignment_count || d->scratch.assignments[next].link != r)
+            d->scratch.targets[targets.count++] = link->cid;
     }
     if (targets.count > 0)
         send_to_routes(shard, &targets, &all);
@@ -359,7 +338,7 @@ static uint32_t forward_plain(struct shard *shard)
 
 /* The queue groups that one message must be delivered to on one node, in the order of the plan. */
 struct queue_set {
-    const struct route_assignment *assignments;
+    const struct link_assignment *assignments;
     uint32_t count;
 };
 
@@ -377,7 +356,8 @@ static bool is_same_queue_set(const struct queue_set *a, const struct queue_set 
 /* Returns how long the names may be so that each line of the batch stays below LINK_SENT_LINE_MAX. */
 static size_t queue_names_max(const struct delivery *d)
 {
-    size_t others = d->plan->route_prefix_len + d->origins.len + d->leaf_cluster.len + LINE_SLACK;
+    size_t others = d->current.plan->route_prefix_len + d->source.left_accounts.len +
+                    d->source.origin.len + LINE_SLACK;
     size_t reply_len = 0;
 
     for (uint32_t i = 0; i < d->batch.count; i++) {
@@ -399,15 +379,15 @@ static struct bytes write_queue_names(struct delivery *d, struct queue_set *queu
     size_t len = 0;
 
     for (; queues->count > 0; queues->assignments++, queues->count--) {
-        const struct plan_queue *q = &d->plan->queues[queues->assignments->queue];
+        const struct plan_queue *q = &d->current.plan->queues[queues->assignments->queue];
 
         if (len + q->name_len + 1 > (needs_name && len == 0 ? DELIVERY_QUEUES_MAX : max))
             break;
-        memcpy(d->names + len, d->plan->text + q->name_at, q->name_len);
+        memcpy(d->scratch.names + len, d->current.plan->text + q->name_at, q->name_len);
         len += q->name_len;
-        d->names[len++] = ' ';
+        d->scratch.names[len++] = ' ';
     }
-    return bytes_of(d->names, len);
+    return bytes_of(d->scratch.names, len);
 }
 
 /* Sends on a message that is only for a queue group. natter learns that from the repeated name. */
@@ -431,10 +411,10 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
                              const struct selection *span)
 {
     struct delivery *d = shard->delivery;
-    struct route_targets targets = {.cids = &d->plan->routes[r].cid, .count = 1};
-    bool is_plain = r < d->plan->plain_route_count;
+    struct route_targets targets = {.cids = &d->current.plan->links[r].cid, .count = 1};
+    bool is_plain = r < d->current.plan->plain_link_count;
 
-    if ((d->refused_by & REFUSED_BY_NODE) != 0) {
+    if (d->source.reroutes > 0) {
         if (queues.count > 0)
             send_for_queue_only(shard, *targets.cids, write_queue_names(d, &queues, true), span);
         return;
@@ -451,8 +431,8 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
 
 /* Returns the assignments of message <i>, which are next in the route's list, and moves *at
  * behind them. */
-static struct queue_set take_queue_set(const struct route_assignment **at,
-                                       const struct route_assignment *end, uint32_t i)
+static struct queue_set take_queue_set(const struct link_assignment **at,
+                                       const struct link_assignment *end, uint32_t i)
 {
     struct queue_set queues = {.assignments = *at};
 
@@ -465,18 +445,18 @@ static struct queue_set take_queue_set(const struct route_assignment **at,
 
 /* Sends one node its messages, in order. Consecutive messages for the same groups go together. */
 static void forward_assigned_to(struct shard *shard, uint32_t r,
-                                const struct route_assignment *assignments,
-                                const struct route_assignment *end)
+                                const struct link_assignment *assignments,
+                                const struct link_assignment *end)
 {
     struct delivery *d = shard->delivery;
-    struct selection span = {.next = d->next};
+    struct selection span = {.next = d->scratch.next};
     struct queue_set current = {0};
     uint32_t last = 0;
 
     for (uint32_t i = 0; i < d->batch.count; i++) {
         struct queue_set queues = take_queue_set(&assignments, end, i);
 
-        if (queues.count == 0 && r >= d->plan->plain_route_count)
+        if (queues.count == 0 && r >= d->current.plan->plain_link_count)
             continue;
         if (span.count > 0 && !is_same_queue_set(&queues, &current)) {
             send_with_queues(shard, r, current, &span);
@@ -485,8 +465,8 @@ static void forward_assigned_to(struct shard *shard, uint32_t r,
         if (span.count++ == 0)
             span.at = i;
         else
-            d->next[last] = (uint16_t)i;
-        d->next[i] = BATCH_END;
+            d->scratch.next[last] = (uint16_t)i;
+        d->scratch.next[i] = BATCH_END;
         last = i;
         current = queues;
     }
@@ -495,11 +475,11 @@ static void forward_assigned_to(struct shard *shard, uint32_t r,
 
 static int compare_assignments(const void *left, const void *right)
 {
-    const struct route_assignment *a = left;
-    const struct route_assignment *b = right;
+    const struct link_assignment *a = left;
+    const struct link_assignment *b = right;
 
-    if (a->route != b->route)
-        return a->route < b->route ? -1 : 1;
+    if (a->link != b->link)
+        return a->link < b->link ? -1 : 1;
     if (a->message != b->message)
         return a->message < b->message ? -1 : 1;
     return a->queue < b->queue ? -1 : a->queue > b->queue;
@@ -510,12 +490,12 @@ static uint32_t forward_assigned(struct shard *shard)
     struct delivery *d = shard->delivery;
     uint32_t count = 0;
 
-    for (uint32_t from = 0, to; from < d->assignment_count; from = to) {
-        for (to = from + 1;
-             to < d->assignment_count && d->assignments[to].route == d->assignments[from].route;)
+    for (uint32_t from = 0, to; from < d->scratch.assignment_count; from = to) {
+        for (to = from + 1; to < d->scratch.assignment_count &&
+                            d->scratch.assignments[to].link == d->scratch.assignments[from].link;)
             to++;
-        forward_assigned_to(shard, d->assignments[from].route, d->assignments + from,
-                            d->assignments + to);
+        forward_assigned_to(shard, d->scratch.assignments[from].link, d->scratch.assignments + from,
+                            d->scratch.assignments + to);
         count++;
     }
     return count;
@@ -524,7 +504,8 @@ static uint32_t forward_assigned(struct shard *shard)
 /* Allocates scratch memory for this many routes. False when out of memory. */
 static bool reserve_scratch(struct delivery *d, uint32_t targets)
 {
-    return array_grow(&d->targets, &d->target_cap, targets, sizeof *d->targets) &&
+    return array_grow(&d->scratch.targets, &d->scratch.target_cap, targets,
+                      sizeof *d->scratch.targets) &&
            delivery_reserve_names(d);
 }
 
@@ -532,14 +513,16 @@ uint32_t forward_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
 
-    if (!reserve_scratch(d, d->plan->route_count)) {
+    if (!reserve_scratch(d, d->current.plan->link_count)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY,
-                      (uint64_t)d->batch.count * d->plan->plain_route_count + d->assignment_count,
+                      (uint64_t)d->batch.count * d->current.plan->plain_link_count +
+                          d->scratch.assignment_count,
                       NULL);
-        return d->plan->route_count; /* there are subscribers */
+        return d->current.plan->link_count; /* there are subscribers */
     }
-    if (d->assignment_count > 1)
-        qsort(d->assignments, d->assignment_count, sizeof *d->assignments, compare_assignments);
+    if (d->scratch.assignment_count > 1)
+        qsort(d->scratch.assignments, d->scratch.assignment_count, sizeof *d->scratch.assignments,
+              compare_assignments);
     return forward_plain(shard) + forward_assigned(shard);
 }
 
@@ -547,29 +530,29 @@ uint32_t forward_to_named(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
     struct selection all = {.count = d->batch.count};
-    uint32_t count = (uint32_t)(d->routes.len / sizeof *d->targets);
-    struct route_targets targets = {.count = count, .queues = d->queues};
+    uint32_t count = (uint32_t)(d->current.links.len / sizeof *d->scratch.targets);
+    struct route_targets targets = {.count = count, .queues = d->source.queues};
 
     if (!reserve_scratch(d, count)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * count, NULL);
         return 0;
     }
-    memcpy(d->targets, d->routes.data, d->routes.len);
+    memcpy(d->scratch.targets, d->current.links.data, d->current.links.len);
     for (uint32_t i = 0; i < count; i++) {
-        const struct peer *to = shard_find(shard, d->targets[i]);
+        const struct peer *to = shard_find(shard, d->scratch.targets[i]);
 
         if (to == NULL || to->is_closing) /* since the other shard chose it */
             delivery_lose(shard, LOSS_ROUTE_CLOSED, all.count, to);
     }
-    targets.cids = d->targets;
+    targets.cids = d->scratch.targets;
     append_to_routes(shard, &targets, &all);
     return count;
 }
 
 void forward_message(struct shard *shard, uint64_t cid, struct bytes queues, uint16_t at)
 {
-    struct route_targets targets = {.cids = &cid, .count = 1, .queues = queues, .is_chosen = true};
-    struct selection one = {.next = shard->delivery->next, .at = at, .count = 1};
+    struct route_targets targets = {.cids = &cid, .count = 1, .queues = queues};
+    struct selection one = {.next = shard->delivery->scratch.next, .at = at, .count = 1};
 
     append_to_routes(shard, &targets, &one);
 }

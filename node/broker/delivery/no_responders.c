@@ -70,13 +70,13 @@ void no_responders_expect(struct client *c, struct bytes reply, uint32_t reports
                           uint32_t copies_before)
 {
     struct shard *shard = c->peer.shard;
+    struct no_responders *expected = &shard->delivery->no_responders;
 
-    shard->delivery->expected_reports[shard->delivery->expected_count++ % NO_RESPONDERS_EXPECTED] =
-        (struct expected_reports){
-            .cid = c->peer.cid,
-            .reply = bytes_digest(reply, 0),
-            .copies = copies_between(copies_before, shard->delivery->client_ref.copy),
-            .left = reports};
+    expected->ring[expected->count++ % NO_RESPONDERS_EXPECTED] = (struct expected_reports){
+        .cid = c->peer.cid,
+        .reply = bytes_digest(reply, 0),
+        .copies = copies_between(copies_before, shard->delivery->source.client_ref.copy),
+        .left = reports};
 }
 
 void no_responders_reported(struct shard *shard, const struct client_ref *client_ref,
@@ -84,14 +84,14 @@ void no_responders_reported(struct shard *shard, const struct client_ref *client
 {
     struct peer *p = shard_find(shard, client_ref->cid);
     struct client *c = p == NULL ? NULL : client_of(p);
+    struct no_responders *expected = &shard->delivery->no_responders;
     struct bytes first = service_reply_original(shard, reply);
     uint64_t digest = bytes_digest(first, 0);
     uint64_t copy = UINT64_C(1) << client_ref->copy % 64;
 
     for (uint32_t i = 1; c != NULL && i <= NO_RESPONDERS_EXPECTED; i++) { /* newest first */
         struct expected_reports *e =
-            &shard->delivery
-                 ->expected_reports[(shard->delivery->expected_count - i) % NO_RESPONDERS_EXPECTED];
+            &expected->ring[(expected->count - i) % NO_RESPONDERS_EXPECTED];
 
         if (e->cid != client_ref->cid || e->reply != digest || e->left == 0 ||
             (e->copies & copy) == 0)

@@ -41,11 +41,17 @@ struct expected_reports {
     uint32_t left;   /* reports that are missing */
 };
 
+/* The last of these requests on a shard. */
+struct no_responders {
+    struct expected_reports ring[NO_RESPONDERS_EXPECTED];
+    uint32_t count; /* total ever added */
+};
+
 /* Answers a request of <c> that nobody received. Does nothing if <reply> is empty. */
 void no_responders_send(struct client *c, struct bytes reply);
 
 /* Notes that a request of <c> went only to other shards, of which up to <reports> may report that nobody
- * received it. <copies_before>: d->client_ref.copy before the request was sent. */
+ * received it. <copies_before>: d->source.client_ref.copy before the request was sent. */
 void no_responders_expect(struct client *c, struct bytes reply, uint32_t reports,
                           uint32_t copies_before);
 

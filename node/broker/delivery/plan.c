@@ -38,7 +38,7 @@ static void plan_free(struct plan *p)
     free(p->queues);
     free(p->queue_members);
     free(p->remotes);
-    free(p->routes);
+    free(p->links);
     free(p->members);
     free(p->text);
     *p = (struct plan){0};
@@ -48,7 +48,7 @@ static size_t plan_bytes(const struct plan *p)
 {
     return p->subject_cap + p->text_cap + p->group_cap * sizeof *p->groups +
            p->queue_cap * sizeof *p->queues + p->queue_member_cap * sizeof *p->queue_members +
-           p->remote_cap * sizeof *p->remotes + p->route_cap * sizeof *p->routes +
+           p->remote_cap * sizeof *p->remotes + p->link_cap * sizeof *p->links +
            p->member_cap * sizeof(struct subscription *);
 }
 
@@ -222,11 +222,11 @@ static bool collect_imported(struct builder *builder, const struct stream_import
     struct plan_match *match;
     struct plan_name name;
 
-    builder->plan->depends_on_origins = true;
+    builder->plan->depends_on_left_accounts = true;
     if (!find_imported_name(builder, stream_import, &name))
         return false;
     if (name.len == 0 || !client_may_receive(original, plan_subject_for(p, name)) ||
-        service_import_has_left(plan_origins(p), client_of(original->peer)->account))
+        service_import_has_left(plan_left_accounts(p), client_of(original->peer)->account))
         return true;
     match = add_match(builder, original);
     if (match == NULL)
@@ -286,10 +286,10 @@ static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
     match = add_match(builder, sub);
     if (match == NULL)
         return false;
-    match->is_remote = true;
+    match->place = (uint8_t)leaf_place(leaf_of(sub->peer));
     match->cid = sub->peer->cid;
     match->tier = PLAN_LEAF_TIER;
-    match->is_leaf = true;
+    match->origin = leaf_of(sub->peer)->told.origin;
     match->headers = false;
     return true;
 }
@@ -317,7 +317,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     if (match == NULL)
         return false;
     if (route != NULL) {
-        match->is_remote = true;
+        match->place = TO_NODES;
         match->cid = sub->peer->cid;
         match->tier = sub->origin != 0 && !subscription_is_plain(sub)
                           ? PLAN_LEAF_TIER
@@ -357,7 +357,7 @@ static int compare_matches(const void *left, const void *right)
     int order = compare_bytes(subscription_queue(a->sub), subscription_queue(b->sub));
 
     if (order == 0)
-        order = compare_numbers(a->is_remote, b->is_remote);
+        order = compare_numbers(a->place != 0, b->place != 0);
     if (order == 0)
         order = compare_numbers(a->tier, b->tier);
     if (order == 0)
@@ -430,28 +430,29 @@ static bool add_group(struct plan *p, const struct plan_match *match)
     return true;
 }
 
-static bool add_route(struct plan *p, const struct plan_match *match)
+static bool add_link(struct plan *p, const struct plan_match *match)
 {
-    if (!GROW(p->routes, p->route_cap, p->route_count + 1))
+    if (!GROW(p->links, p->link_cap, p->link_count + 1))
         return false;
-    p->routes[p->route_count++] = (struct plan_route){.cid = match->cid, .origin = match->origin};
-    p->leaf_count += match->is_leaf;
+    p->links[p->link_count++] =
+        (struct plan_link){.cid = match->cid, .origin = match->origin, .place = match->place};
+    p->link_places |= match->place;
     return true;
 }
 
 /* Adds a node once, however many of its patterns match. Its matches are next to each other. */
-static bool add_plain_route(struct plan *p, const struct plan_match *match)
+static bool add_plain_link(struct plan *p, const struct plan_match *match)
 {
-    struct plan_route *last = p->route_count == 0 ? NULL : &p->routes[p->route_count - 1];
+    struct plan_link *last = p->link_count == 0 ? NULL : &p->links[p->link_count - 1];
 
     if (last != NULL && last->cid == match->cid) {
         if (last->origin != match->origin)
             last->origin = 0;
         return true;
     }
-    p->plain_route_count++;
-    p->plain_node_count += !match->is_leaf;
-    return add_route(p, match);
+    p->plain_link_count++;
+    p->plain_node_count += match->place == TO_NODES;
+    return add_link(p, match);
 }
 
 /* Adds the plain subscriptions, which come first in the sorted matches. Returns how many there
@@ -464,8 +465,8 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
     for (; i < cache->match_count && subscription_is_plain(cache->matches[i].sub); i++) {
         const struct plan_match *match = &cache->matches[i];
 
-        if (match->is_remote) {
-            if (!add_plain_route(p, match))
+        if (match->place != 0) {
+            if (!add_plain_link(p, match))
                 return -1;
             continue;
         }
@@ -497,7 +498,7 @@ static void note_copies(struct plan *p, const struct plan_cache *cache, uint32_t
         const struct plan_match *match = &cache->matches[i];
         uint32_t bit = peer_cid_hash(match->sub->peer->cid) % COPIES_SEEN_BITS;
 
-        if (match->is_remote)
+        if (match->place != 0)
             continue;
         deliveries++;
         clients += (seen[bit / 64] >> bit % 64 & 1) == 0;
@@ -535,7 +536,7 @@ static bool add_remote(struct plan *p, struct plan_queue *q, const struct plan_r
 {
     struct plan_remote *last = q->remote_count == 0 ? NULL : &p->remotes[p->remote_count - 1];
 
-    if (last != NULL && last->is_route == remote->is_route && last->at == remote->at &&
+    if (last != NULL && last->is_link == remote->is_link && last->at == remote->at &&
         last->is_far == remote->is_far && last->origin == remote->origin) {
         last->weight += remote->weight;
         return true;
@@ -562,13 +563,13 @@ static bool add_queue_shard(struct plan *p, struct plan_queue *q, unsigned shard
 static uint32_t *tier_weight(struct plan_queue *q, unsigned tier)
 {
     if (tier == q->tier)
-        return &q->route_weight;
+        return &q->link_weight;
     if (q->fallback_tier == 0)
         q->fallback_tier = tier;
     return tier == q->fallback_tier ? &q->fallback_weight : NULL;
 }
 
-static bool add_queue_route(struct plan *p, struct plan_queue *q, const struct plan_match *match)
+static bool add_queue_link(struct plan *p, struct plan_queue *q, const struct plan_match *match)
 {
     uint32_t *sum = tier_weight(q, match->tier);
     uint32_t at = 0;
@@ -579,15 +580,15 @@ static bool add_queue_route(struct plan *p, struct plan_queue *q, const struct p
     weight = match->sub->weight < WEIGHT_MAX - *sum ? match->sub->weight : WEIGHT_MAX - *sum;
     if (weight == 0)
         return true;
-    while (at < p->route_count && p->routes[at].cid != match->cid)
+    while (at < p->link_count && p->links[at].cid != match->cid)
         at++;
-    if (at == p->route_count && !add_route(p, match))
+    if (at == p->link_count && !add_link(p, match))
         return false;
     *sum += weight;
     return add_remote(p, q,
                       &(struct plan_remote){.at = at,
                                             .weight = weight,
-                                            .is_route = true,
+                                            .is_link = true,
                                             .is_far = match->tier == PLAN_LEAF_TIER,
                                             .origin = match->origin});
 }
@@ -619,8 +620,8 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
 {
     struct plan_queue *q = &p->queues[p->queue_count - 1];
 
-    if (match->is_remote)
-        return add_queue_route(p, q, match);
+    if (match->place != 0)
+        return add_queue_link(p, q, match);
     if (match->shard != cache->own_shard)
         return add_queue_shard(p, q, match->shard);
     note_client(p, cache, match->sub);
@@ -653,13 +654,13 @@ static void plan_clear(struct plan *p)
 {
     p->group_count = p->queue_count = p->queue_member_count = p->remote_count = 0;
     p->member_count = p->text_len = 0;
-    p->route_count = p->plain_route_count = p->plain_node_count = p->leaf_count = 0;
+    p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
     p->copies = 0;
     p->delivers_singly = false;
     p->crosses_accounts = false;
     p->is_stored = p->may_wait = false;
-    p->depends_on_origins = false;
+    p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = false;
 }
 
@@ -742,16 +743,16 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
 }
 
 static bool plan_set_subject(struct plan *p, struct account *account, struct bytes subject,
-                             struct bytes origins, uint32_t hash)
+                             struct bytes left_accounts, uint32_t hash)
 {
     p->account = NULL;
-    if (!GROW(p->subject, p->subject_cap, (uint32_t)(subject.len + origins.len)))
+    if (!GROW(p->subject, p->subject_cap, (uint32_t)(subject.len + left_accounts.len)))
         return false;
     memcpy(p->subject, subject.data, subject.len);
-    if (origins.len > 0)
-        memcpy(p->subject + subject.len, origins.data, origins.len);
+    if (left_accounts.len > 0)
+        memcpy(p->subject + subject.len, left_accounts.data, left_accounts.len);
     p->subject_len = (uint32_t)subject.len;
-    p->origins_len = (uint32_t)origins.len;
+    p->left_accounts_len = (uint32_t)left_accounts.len;
     p->hash = hash;
     p->stamp_at = interest_stamp_at(subject, hash);
     p->account = account;
@@ -802,16 +803,16 @@ bool plan_is_current(const struct plan *p)
 }
 
 static bool plan_is_for(const struct plan *p, const struct account *account, struct bytes subject,
-                        struct bytes origins, uint32_t hash)
+                        struct bytes left_accounts, uint32_t hash)
 {
     return p->hash == hash && p->account == account && bytes_equal(plan_subject(p), subject) &&
-           (bytes_equal(plan_origins(p), origins) || !p->depends_on_origins);
+           (bytes_equal(plan_left_accounts(p), left_accounts) || !p->depends_on_left_accounts);
 }
 
 /* Returns the slot for <subject>. Each subject has a pair of slots. A plan in the second slot
  * moves to the first. If there is no plan, the one used less recently is replaced. */
 static struct plan *find_slot(struct plan_cache *cache, const struct account *account,
-                              struct bytes subject, struct bytes origins, uint32_t hash,
+                              struct bytes subject, struct bytes left_accounts, uint32_t hash,
                               bool *is_found)
 {
     uint32_t slot =
@@ -820,9 +821,9 @@ static struct plan *find_slot(struct plan_cache *cache, const struct account *ac
     struct plan swapped;
 
     *is_found = true;
-    if (plan_is_for(&pair[0], account, subject, origins, hash))
+    if (plan_is_for(&pair[0], account, subject, left_accounts, hash))
         return &pair[0];
-    *is_found = plan_is_for(&pair[1], account, subject, origins, hash);
+    *is_found = plan_is_for(&pair[1], account, subject, left_accounts, hash);
     cache->is_used[slot] = true;
     swapped = pair[0];
     pair[0] = pair[1];
@@ -831,7 +832,7 @@ static struct plan *find_slot(struct plan_cache *cache, const struct account *ac
 }
 
 static struct plan *find_plan(struct shard *shard, struct account *account, struct bytes subject,
-                              struct bytes origins, bool is_cheap)
+                              struct bytes left_accounts, bool is_cheap)
 {
     struct plan_cache *cache = &shard->delivery->plans;
     uint32_t hash = bytes_hash(subject);
@@ -846,12 +847,12 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
             return NULL;
     }
     cache->has_patterns = false;
-    p = find_slot(cache, account, subject, origins, hash, &is_found);
+    p = find_slot(cache, account, subject, left_accounts, hash, &is_found);
     if (is_found && plan_is_current(p))
         return p;
     bytes_before = plan_bytes(p);
-    is_built = (is_found && bytes_equal(plan_origins(p), origins)) ||
-               plan_set_subject(p, account, subject, origins, hash);
+    is_built = (is_found && bytes_equal(plan_left_accounts(p), left_accounts)) ||
+               plan_set_subject(p, account, subject, left_accounts, hash);
     if (is_built) {
         account_read(account);
         is_built = plan_build(p, shard, account, is_cheap);
@@ -869,15 +870,15 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
 }
 
 struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
-                       struct bytes origins)
+                       struct bytes left_accounts)
 {
-    return find_plan(shard, account, subject, origins, false);
+    return find_plan(shard, account, subject, left_accounts, false);
 }
 
 struct plan *plan_find_cheap(struct shard *shard, struct account *account, struct bytes subject,
-                             struct bytes origins)
+                             struct bytes left_accounts)
 {
-    struct plan *p = find_plan(shard, account, subject, origins, true);
+    struct plan *p = find_plan(shard, account, subject, left_accounts, true);
 
     return p == NULL || p->copies > 0 ? NULL : p;
 }

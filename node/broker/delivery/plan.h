@@ -7,7 +7,7 @@
  *               sid 12    subscription C
  *     queues    "workers"               members D, E; 3 members on shard 2; 4 on node n2
  *     shards    1, 2                    other shards with plain subscriptions
- *     routes    n2, n3                  other nodes with interest
+ *     links     n2, n3                  other servers with interest
  *
  * A subscriber that imports the subject from another account sees the subject's name in its own account.
  *
@@ -69,11 +69,11 @@ struct plan_queue {
     uint32_t remote_at; /* into <remotes>: first shards, then near nodes, then other nodes */
     uint32_t remote_count;
     uint32_t shard_weight;    /* members on all other shards */
-    uint32_t route_weight;    /* members on other nodes that are as near as any */
+    uint32_t link_weight;     /* members on other nodes that are as near as any */
     uint32_t fallback_weight; /* members on the nearest of the remaining nodes */
     unsigned tier;            /* distance of the nearest members: see queue_affinity */
     unsigned fallback_tier;   /* distance of those in <fallback_weight>; 0: there are none */
-    uint64_t named_in;        /* the last batch that named it: see delivery->routed_batches */
+    uint64_t named_in;        /* the last batch that named it: see struct delivery_scratch */
 };
 
 /* A queue group member on this shard. */
@@ -84,21 +84,21 @@ struct plan_queue_member {
 
 /* The queue group members on one other shard or node. */
 struct plan_remote {
-    uint32_t at;     /* shard index, or index into <routes> */
+    uint32_t at;     /* shard index, or index into <links> */
     uint32_t weight; /* members there */
-    bool is_route;
+    bool is_link;
     bool
-        is_far; /* behind a leaf node or hub, of this node or of another one; <is_route> is set, too */
-    uint64_t
-        origin; /* behind another node: the cluster of leaf nodes that they belong to; 0: none */
+        is_far; /* behind a leaf node or hub, of this node or of another one; <is_link> is set, too */
+    uint64_t origin; /* the cluster of leaf nodes that they belong to; 0: none */
 };
 
 /* Another node with interest, or a leaf node or hub. */
-struct plan_route {
+struct plan_link {
     uint64_t cid;
-    /* The node has plain subscriptions only behind leaf nodes of this cluster, which needs no messages of its own. 0:
-     * others, too. */
+    /* Its plain subscriptions all belong to this cluster of leaf nodes (interest_origin()), which needs no messages of
+     * its own. 0: others, too. */
     uint64_t origin;
+    uint8_t place; /* TO_NODES, TO_LEAF_NODES or TO_HUBS: see source.h */
 };
 
 struct plan {
@@ -107,20 +107,20 @@ struct plan {
     uint64_t stamp;
     uint32_t hash;
     uint32_t subject_len;
-    uint32_t origins_len;
+    uint32_t left_accounts_len;
     uint32_t subject_cap;
-    char *subject; /* the subject, then the origins */
+    char *subject; /* the subject, then the accounts that it has left */
 
     uint64_t plain_shards; /* bit set of other shards with plain subscriptions */
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
     uint32_t group_count;
     uint32_t queue_count;
-    uint32_t route_count;
+    uint32_t link_count;
     /* these come first and have plain subscriptions; the others have only queue groups */
-    uint32_t plain_route_count;
+    uint32_t plain_link_count;
     uint32_t plain_node_count; /* the first of these are nodes, the rest leaf nodes and hubs */
-    uint32_t leaf_count;       /* leaf nodes and hubs among all */
+    uint32_t link_places;      /* the places of all links together */
     uint32_t route_prefix_at;  /* into <text>: "HMSG account subject " */
     uint32_t route_prefix_len;
     bool is_empty;               /* no subscribers, here or on other nodes */
@@ -131,20 +131,20 @@ struct plan {
     /* deliver each message before the next one: a client receives several copies of each, which
      * must arrive in order, or a subscription ends soon */
     bool delivers_singly;
-    bool is_stored;          /* the node keeps the last value of the subject: see last_values.h */
-    bool may_wait;           /* messages may have to wait at a subscription: see waiting.h */
-    bool is_special;         /* one of these two */
-    bool depends_on_origins; /* there are stream imports, so other origins may need another plan */
+    bool is_stored;  /* the node keeps the last value of the subject: see last_values.h */
+    bool may_wait;   /* messages may have to wait at a subscription: see waiting.h */
+    bool is_special; /* one of these two */
+    bool depends_on_left_accounts; /* there are stream imports */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
 
     struct plan_group *groups;
     struct plan_queue *queues; /* see plan_find_queue() */
     struct plan_queue_member *queue_members;
     struct plan_remote *remotes;
-    struct plan_route *routes; /* each gets a message once */
+    struct plan_link *links; /* each gets a message once */
     struct subscription **members;
     char *text;
-    uint32_t group_cap, queue_cap, queue_member_cap, remote_cap, route_cap, member_cap, text_cap;
+    uint32_t group_cap, queue_cap, queue_member_cap, remote_cap, link_cap, member_cap, text_cap;
     uint32_t queue_member_count, remote_count, member_count, text_len;
 };
 
@@ -152,12 +152,11 @@ struct plan {
  * read only fields that cannot change while the account is locked. */
 struct plan_match {
     struct subscription *sub;
-    bool is_remote; /* the subscription belongs to a route, leaf node or hub, not to a client */
-    uint64_t cid;   /* of that connection; 0 for a client */
+    uint8_t place; /* of the link that it belongs to: see struct plan_link; 0: a client */
+    uint64_t cid;  /* of that link */
     unsigned shard;
     unsigned tier;                /* distance: see queue_affinity */
-    bool is_leaf;                 /* it belongs to a leaf node or hub */
-    uint64_t origin;              /* of another node: see struct subscription */
+    uint64_t origin;              /* the cluster of leaf nodes that it belongs to; 0: none */
     bool headers;                 /* a client on this shard that accepts headers */
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;
@@ -186,14 +185,14 @@ void plan_cache_fini(struct plan_cache *cache);
 void plan_cache_clear(struct plan_cache *cache);
 
 /* Returns the plan for <subject>, built anew if the interest has changed. NULL when out of memory. It is
- * valid until the next call, and until this shard's interest changes. Clients in the accounts <origins> do
+ * valid until the next call, and until this shard's interest changes. Clients in the accounts <left_accounts> do
  * not get the message by stream imports: see service_import.h. */
 struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
-                       struct bytes origins);
+                       struct bytes left_accounts);
 
 /* The same, but NULL if the message would be heavy work (work_budget.h): to find its receivers, or to deliver it. */
 struct plan *plan_find_cheap(struct shard *shard, struct account *account, struct bytes subject,
-                             struct bytes origins);
+                             struct bytes left_accounts);
 
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
@@ -211,9 +210,9 @@ static inline struct bytes plan_subject(const struct plan *plan)
     return bytes_of(plan->subject, plan->subject_len);
 }
 
-static inline struct bytes plan_origins(const struct plan *plan)
+static inline struct bytes plan_left_accounts(const struct plan *plan)
 {
-    return bytes_of(plan->subject + plan->subject_len, plan->origins_len);
+    return bytes_of(plan->subject + plan->subject_len, plan->left_accounts_len);
 }
 
 static inline struct bytes plan_text(const struct plan *plan, uint32_t at, uint32_t len)

@@ -84,11 +84,11 @@ static bool find_next_node(struct interest_entry *entry, void *arg)
 
     search->looked_at++;
     if (route == NULL || !bytes_equal(subscription_queue(sub), search->queue) ||
-        (sub->origin != 0 && sub->origin == search->shard->delivery->leaf_origin &&
+        (sub->origin != 0 && sub->origin == search->shard->delivery->current.origin_id &&
          !route_is_natter(route)) ||
         (search->has_member_here && !route_is_natter(route)) ||
-        !route_permissions_other_imports(route, search->shard->delivery->account,
-                                         plan_subject(search->shard->delivery->plan)))
+        !route_permissions_other_imports(route, search->shard->delivery->source.account,
+                                         plan_subject(search->shard->delivery->current.plan)))
         return true;
     place = place_of(search, route->info.server_id);
     if (search->from.server_id != NULL && !is_before(&search->from, &place))
@@ -103,8 +103,8 @@ static bool find_next_node(struct interest_entry *entry, void *arg)
 static struct route *choose_next_node(struct shard *shard, struct bytes queue,
                                       const struct message *m, bool was_rerouted)
 {
-    struct account *account = shard->delivery->account;
-    struct bytes subject = plan_subject(shard->delivery->plan);
+    struct account *account = shard->delivery->source.account;
+    struct bytes subject = plan_subject(shard->delivery->current.plan);
     struct search search = {.shard = shard, .queue = queue, .message = digest_of(m)};
     uint32_t visited = INTEREST_VISITS_MAX;
 
@@ -126,7 +126,7 @@ static struct peer *sender_of(struct shard *shard)
 {
     const struct delivery *d = shard->delivery;
 
-    return d->from != NULL ? d->from : shard_find(shard, d->client_ref.cid);
+    return d->source.peer != NULL ? d->source.peer : shard_find(shard, d->source.client_ref.cid);
 }
 
 /* --- leaf nodes and hubs ---------------------------------------------------------------------- */
@@ -147,14 +147,17 @@ struct leaf_search {
 static int rank_of(const struct leaf_search *search, const struct leaf *leaf)
 {
     const struct delivery *d = search->delivery;
+    bool is_from_node = search->from != NULL && search->from->type == PEER_ROUTE;
+    bool returns = delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->told.origin);
 
-    if (leaf->peer.is_closing || !leaf_permissions_allow(&leaf->accepts, plan_subject(d->plan)))
+    if (leaf->peer.is_closing ||
+        !leaf_permissions_allow(&leaf->accepts, plan_subject(d->current.plan)))
         return 0;
     if (!leaf->is_natter)
-        return leaf_may_receive(leaf, search->from, d->leaf_origin) ? 3 : 0;
+        return returns || (leaf->is_hub && is_from_node) ? 0 : 3;
     if (&leaf->peer == search->from)
-        return (d->refused_by & REFUSED_BY_NODE) != 0 ? 0 : 1;
-    return leaf_may_receive(leaf, NULL, d->leaf_origin) ? 3 : 2;
+        return d->source.reroutes > 0 ? 0 : 1;
+    return returns ? 2 : 3;
 }
 
 static bool find_leaf(struct interest_entry *entry, void *arg)
@@ -190,10 +193,11 @@ static struct leaf *choose_leaf(struct shard *shard, struct bytes queue, bool *i
     *is_sender = false;
     if (shard->broker->leafnodes == NULL || !queue_reroute_may_cross(d))
         return NULL;
-    account_read(d->account);
-    interest_match(&d->account->interest, plan_subject(d->plan), find_leaf, &search, &visited);
-    account_read_end(d->account);
-    delivery_charge(shard, d->account,
+    account_read(d->source.account);
+    interest_match(&d->source.account->interest, plan_subject(d->current.plan), find_leaf, &search,
+                   &visited);
+    account_read_end(d->source.account);
+    delivery_charge(shard, d->source.account,
                     visited * WORK_NS_A_NODE + search.looked_at * WORK_NS_A_LOOK);
     *is_sender = search.rank == 1;
     return search.has_client ? NULL : search.found;
@@ -219,65 +223,57 @@ static unsigned skip_repeated_names(struct bytes *queues)
     return count;
 }
 
-unsigned queue_reroute_read_mark(struct bytes queues)
+uint8_t queue_reroute_read_mark(struct bytes queues)
 {
     unsigned count = skip_repeated_names(&queues);
 
-    if (count > QUEUE_REROUTE_CROSSINGS_MAX)
-        count = QUEUE_REROUTE_CROSSINGS_MAX + 1;
-    return count == 0 ? 0 : REFUSED_BY_NODE + (count - 1) * REFUSED_BY_CLUSTER;
+    return (uint8_t)(count > QUEUE_REROUTE_CROSSINGS_MAX ? QUEUE_REROUTE_CROSSINGS_MAX + 1 : count);
 }
 
 bool queue_reroute_may_cross(const struct delivery *d)
 {
-    return d->refused_by / REFUSED_BY_CLUSTER < QUEUE_REROUTE_CROSSINGS_MAX;
+    return d->source.reroutes <= QUEUE_REROUTE_CROSSINGS_MAX;
 }
 
 struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct peer *to)
 {
     const struct leaf *leaf = leaf_of(to);
-    size_t count = 2 + d->refused_by / REFUSED_BY_CLUSTER + (leaf != NULL);
+    size_t count = (d->source.reroutes > 0 ? d->source.reroutes : 1u) + (leaf != NULL ? 2u : 1u);
 
     if (leaf != NULL ? !leaf->is_natter : !route_is_natter(route_of(to)))
         count = 1;
     if (count * len > DELIVERY_QUEUES_MAX)
         count = 0;
     for (size_t i = 1; i < count; i++)
-        memcpy(d->names + i * len, d->names, len);
-    return bytes_of(d->names, count * len);
+        memcpy(d->scratch.names + i * len, d->scratch.names, len);
+    return bytes_of(d->scratch.names, count * len);
 }
 
 /* Sends the chain of messages to the home shard. */
 static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t first)
 {
     struct delivery *d = shard->delivery;
-    struct shard_batch batch = {.to = SHARD_HOME,
-                                .account = d->account,
-                                .subject = plan_subject(d->plan),
-                                .queues = names,
-                                .is_rerouted = true,
-                                .refused_by = d->refused_by,
-                                .from = d->from,
-                                .client_ref = d->client_ref,
-                                .origins = d->origins,
-                                .messages = d->batch.messages,
-                                .next = d->next,
-                                .at = first};
+    struct shard_batch batch = delivery_for_shard(d, SHARD_HOME, SOURCE_REFUSED);
 
-    for (uint32_t at = first; at != BATCH_END; at = d->next[at])
+    batch.source.queues = names;
+    batch.next = d->scratch.next;
+    batch.at = first;
+    batch.count = 0;
+    for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at])
         batch.count++;
     shard_messages_send(shard, &batch);
     return batch.count;
 }
 
-/* Counts a chain of messages as lost. A mapped message goes to all groups, also to those whose only members are where
+/* Counts a chain of messages as lost. A renamed message goes to all groups, also to those whose only members are where
  * it comes from. */
 static void lose_chain(struct shard *shard, enum loss reason, uint16_t first)
 {
     const struct delivery *d = shard->delivery;
     uint32_t count = 0;
 
-    for (uint32_t at = first; at != BATCH_END && !d->is_mapped; at = d->next[at])
+    for (uint32_t at = first; at != BATCH_END && d->current.rule.groups != GROUPS_ALL;
+         at = d->scratch.next[at])
         count++;
     delivery_lose(shard, reason, count, NULL);
 }
@@ -294,7 +290,7 @@ static enum loss find_obstacle(struct shard *shard, struct bytes queue)
 uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
 {
     struct delivery *d = shard->delivery;
-    bool was_rerouted = (d->refused_by & REFUSED_BY_NODE) != 0;
+    bool was_rerouted = d->source.reroutes > 0;
     struct peer *from;
     uint32_t reached = 0;
     enum loss obstacle;
@@ -306,16 +302,13 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
         lose_chain(shard, obstacle, first);
         return 0;
     }
-    memcpy(d->names, queue.data, queue.len);
-    d->names[queue.len] = ' ';
+    memcpy(d->scratch.names, queue.data, queue.len);
+    d->scratch.names[queue.len] = ' ';
     if (shard->index != SHARD_HOME)
-        return send_to_home(shard, bytes_of(d->names, queue.len + 1), first);
+        return send_to_home(shard, bytes_of(d->scratch.names, queue.len + 1), first);
     from = sender_of(shard);
-    if (from != NULL && from->type == PEER_LEAF) {
+    if (from != NULL && from->type == PEER_LEAF)
         was_rerouted = false; /* no node of this cluster has seen it */
-        d->leaf_cluster = leaf_cluster_name(leaf_of(from)); /* other shards do not know it */
-        d->leaf_origin = interest_origin(d->leaf_cluster);
-    }
     while (first != BATCH_END) {
         uint16_t at = first;
         bool is_sender;
@@ -328,8 +321,8 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
         struct bytes names =
             to == NULL ? bytes_of("", 0) : queue_reroute_write_mark(d, queue.len + 1, to);
 
-        first = d->next[at];
-        d->next[at] = BATCH_END;
+        first = d->scratch.next[at];
+        d->scratch.next[at] = BATCH_END;
         if (names.len > 0)
             forward_message(shard, to->cid, names, at);
         else
@@ -343,15 +336,15 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
 static uint16_t chain_all_messages(struct delivery *d)
 {
     for (uint32_t i = 0; i < d->batch.count; i++)
-        d->next[i] = i + 1 < d->batch.count ? (uint16_t)(i + 1) : BATCH_END;
+        d->scratch.next[i] = i + 1 < d->batch.count ? (uint16_t)(i + 1) : BATCH_END;
     return d->batch.count == 0 ? BATCH_END : 0;
 }
 
-static uint32_t reroute_groups(struct shard *shard, bool only_absent)
+uint32_t queue_reroute_absent(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
     uint64_t work_max_ns = d->work_ns + WORK_FOR_ABSENT_MAX_NS;
-    struct bytes rest = d->queues;
+    struct bytes rest = d->source.queues;
     struct bytes name;
     uint64_t named = 0;
     uint32_t reached = 0;
@@ -359,13 +352,13 @@ static uint32_t reroute_groups(struct shard *shard, bool only_absent)
     skip_repeated_names(&rest);
     while (d->work_ns < work_max_ns && bytes_take_word(&rest, &name)) {
         named++;
-        if (only_absent && plan_find_queue(d->plan, name) != NULL)
+        if (d->current.rule.members != 0 && plan_find_queue(d->current.plan, name) != NULL)
             continue;
         reached += queue_reroute(shard, name, chain_all_messages(d));
     }
     if (bytes_take_word(&rest, &name))
         delivery_lose(shard, LOSS_TOO_MANY_QUEUE_GROUPS, d->batch.count, NULL);
-    delivery_charge(shard, d->account, named * WORK_NS_A_LOOK);
+    delivery_charge(shard, d->source.account, named * WORK_NS_A_LOOK);
     return reached;
 }
 
@@ -378,14 +371,4 @@ bool queue_reroute_is_needed(const struct plan *p, struct bytes queues)
             return true;
     }
     return false;
-}
-
-uint32_t queue_reroute_all(struct shard *shard)
-{
-    return reroute_groups(shard, false);
-}
-
-uint32_t queue_reroute_absent(struct shard *shard)
-{
-    return reroute_groups(shard, true);
 }

@@ -34,23 +34,21 @@ struct plan;
 struct shard;
 
 /* Sends on messages of the shard's batch that were meant for <queue>: the chain that begins with <first> and
- * follows d->next. Returns how many could be sent. */
+ * follows d->scratch.next. Returns how many could be sent. */
 uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first);
 
-/* Returns <refused_by> (delivery.h) of a message from another server: not 0 if <queues> begins with a repeated name. */
-unsigned queue_reroute_read_mark(struct bytes queues);
+/* Returns <reroutes> (source.h) of a message from another server: how often <queues> repeats its first name. */
+uint8_t queue_reroute_read_mark(struct bytes queues);
 
 /* Whether the batch may cross another leaf connection. */
 bool queue_reroute_may_cross(const struct delivery *d);
 
-/* d->names begins with a name and a blank, <len> bytes together. Repeats them as <to> needs it, and returns all. Empty:
+/* d->scratch.names begins with a name and a blank, <len> bytes together. Repeats them as <to> needs it, and returns all. Empty:
  * too long. */
 struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct peer *to);
 
-/* Sends on the whole batch, for each group in d->queues. */
-uint32_t queue_reroute_all(struct shard *shard);
-
-/* Sends on the whole batch, for the groups in d->queues without any member in the plan. Gives up after much work. */
+/* Sends on the whole batch, for the named groups without any member in the plan, or for all if its source allows no
+ * members. Gives up after much work. */
 uint32_t queue_reroute_absent(struct shard *shard);
 
 /* Whether the plan has no member of one of the groups. */

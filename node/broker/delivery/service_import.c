@@ -51,7 +51,7 @@ bool service_import_matches(const struct account *account, struct bytes subject)
 }
 
 /* Counts a message as lost in the account that it was to leave. Returns its receivers: 0. */
-static uint32_t lose(struct shard *shard, enum loss reason, const struct publisher *from,
+static uint32_t lose(struct shard *shard, enum loss reason, const struct source *from,
                      const struct event *e)
 {
     lost_count(shard, &(struct lost){.reason = reason,
@@ -62,17 +62,17 @@ static uint32_t lose(struct shard *shard, enum loss reason, const struct publish
     return 0;
 }
 
-/* --- origins ---------------------------------------------------------------------------------- */
+/* --- the accounts that a message has left ----------------------------------------------------- */
 
-struct bytes service_import_take_origins(struct bytes *queues)
+struct bytes service_import_take_left_accounts(struct bytes *queues)
 {
     const char *begin = queues->data;
     struct bytes rest = *queues;
     struct bytes word;
 
     while (bytes_take_word(&rest, &word) &&
-           bytes_start_with(word, bytes_of_str(SERVICE_ORIGIN_PREFIX)) &&
-           rest.data - begin <= SERVICE_ORIGINS_MAX)
+           bytes_start_with(word, bytes_of_str(LEFT_ACCOUNT_PREFIX)) &&
+           rest.data - begin <= LEFT_ACCOUNTS_MAX)
         *queues = rest;
     return bytes_of(begin, (size_t)(queues->data - begin));
 }
@@ -84,27 +84,27 @@ static char *append_text(char *at, struct bytes text)
     return at + text.len;
 }
 
-/* Writes the message's origins and the account that it leaves now to <out>. Drops the latter if
+/* Writes the accounts that the message has left, and the one that it leaves now, to <out>. Drops the latter if
  * there is no room. */
-static struct bytes add_origin(const struct publisher *from, char out[SERVICE_ORIGINS_MAX])
+static struct bytes add_left_account(const struct source *from, char out[LEFT_ACCOUNTS_MAX])
 {
     struct bytes name = account_name(from->account);
     char *at = out;
 
-    if (from->origins.len + sizeof SERVICE_ORIGIN_PREFIX + name.len > SERVICE_ORIGINS_MAX)
-        return from->origins;
-    if (from->origins.len > 0)
-        at = append_text(append_text(at, from->origins), bytes_of_str(" "));
-    at = append_text(append_text(at, bytes_of_str(SERVICE_ORIGIN_PREFIX)), name);
+    if (from->left_accounts.len + sizeof LEFT_ACCOUNT_PREFIX + name.len > LEFT_ACCOUNTS_MAX)
+        return from->left_accounts;
+    if (from->left_accounts.len > 0)
+        at = append_text(append_text(at, from->left_accounts), bytes_of_str(" "));
+    at = append_text(append_text(at, bytes_of_str(LEFT_ACCOUNT_PREFIX)), name);
     return bytes_of(out, (size_t)(at - out));
 }
 
-bool service_import_has_left(struct bytes origins, const struct account *account)
+bool service_import_has_left(struct bytes left_accounts, const struct account *account)
 {
     struct bytes word;
 
-    while (bytes_take_word(&origins, &word)) {
-        if (bytes_equal(bytes_after(word, sizeof SERVICE_ORIGIN_PREFIX - 1), account_name(account)))
+    while (bytes_take_word(&left_accounts, &word)) {
+        if (bytes_equal(bytes_after(word, sizeof LEFT_ACCOUNT_PREFIX - 1), account_name(account)))
             return true;
     }
     return false;
@@ -135,7 +135,7 @@ static void describe_leaf(const struct leaf *leaf, bool is_shared, struct reques
 }
 
 /* Returns the JSON value, to be freed. NULL when out of memory, or if names are not valid UTF-8. */
-static char *write_request_info(struct shard *shard, const struct publisher *from,
+static char *write_request_info(struct shard *shard, const struct source *from,
                                 const struct account *to)
 {
     struct peer *p = from->peer;
@@ -173,7 +173,7 @@ struct service_target {
 /* Writes the request as the exporting account sees it. *held refers to the block that contains
  * it. False if that fails. Nothing leaves without the description of its client: nats-server takes such a request for
  * one of the system account, which may do anything. */
-static bool write_request(struct shard *shard, const struct publisher *from, const struct event *e,
+static bool write_request(struct shard *shard, const struct source *from, const struct event *e,
                           const struct service_target *target, struct event *out,
                           struct block **held)
 {
@@ -209,19 +209,19 @@ static bool write_request(struct shard *shard, const struct publisher *from, con
 
 /* Sends the request to the exporting account. A hub has sent it to each node of this cluster, so each serves only its
  * own clients and leaf nodes. The system account is different: only some servers answer there. */
-static uint32_t send_request(struct shard *shard, const struct publisher *from,
-                             const struct event *e, const struct service_target *target)
+static uint32_t send_request(struct shard *shard, const struct source *from, const struct event *e,
+                             const struct service_target *target)
 {
-    char origins[SERVICE_ORIGINS_MAX];
-    bool stays_here = from->scope == DELIVER_FROM_HUB && target->account != &shard->broker->system;
-    struct publisher there = {.peer = from->peer,
-                              .account = target->account,
-                              .scope = stays_here ? DELIVER_FROM_HUB : DELIVER_TO_ALL,
-                              .is_mapped = stays_here,
-                              .hops = from->hops + 1,
-                              .is_shared = from->is_shared,
-                              .leaf_cluster = from->leaf_cluster,
-                              .origins = add_origin(from, origins)};
+    char left_accounts[LEFT_ACCOUNTS_MAX];
+    bool stays_here =
+        (source_rule_of(from)->plain & TO_NODES) == 0 && target->account != &shard->broker->system;
+    struct source there = {.peer = from->peer,
+                           .account = target->account,
+                           .kind = stays_here ? SOURCE_HUB_RENAMED : SOURCE_CLIENT,
+                           .hops = (uint8_t)(from->hops + 1),
+                           .is_shared = from->is_shared,
+                           .origin = from->origin,
+                           .left_accounts = add_left_account(from, left_accounts)};
     struct trace_crossing crossing = {
         .from = from->account, .subject = e->subject, .allows_trace = target->allows_trace};
     struct event request;
@@ -240,7 +240,7 @@ static uint32_t send_request(struct shard *shard, const struct publisher *from,
 }
 
 /* Sends a request to one service. Waits for a response only if somebody received the request. */
-static uint32_t request_service(struct shard *shard, const struct publisher *from,
+static uint32_t request_service(struct shard *shard, const struct source *from,
                                 const struct event *e, const struct import *import,
                                 const struct service_target *found)
 {
@@ -317,7 +317,7 @@ static bool is_denied_to_leaf(const struct leaf *leaf, struct bytes subject)
 
 /* Whether a chain of imports leads back to the client's own account, to a subject that it must
  * not publish to. */
-static bool is_denied_to_client(const struct publisher *from, const struct service_target *target)
+static bool is_denied_to_client(const struct source *from, const struct service_target *target)
 {
     const struct client *c = from->peer == NULL ? NULL : client_of(from->peer);
     const struct leaf *leaf = from->peer == NULL ? NULL : leaf_of(from->peer);
@@ -336,7 +336,7 @@ bool service_import_may_respond(const struct client *c, struct bytes reply)
 }
 
 /* Sends the client an error if it must not receive responses at <reply>. Leaf nodes get none. */
-static bool reject_reply(const struct publisher *from, struct bytes reply)
+static bool reject_reply(const struct source *from, struct bytes reply)
 {
     struct client *c = from->hops > 0 || from->peer == NULL ? NULL : client_of(from->peer);
     const struct leaf *leaf = from->hops > 0 || from->peer == NULL ? NULL : leaf_of(from->peer);
@@ -353,7 +353,7 @@ static bool reject_reply(const struct publisher *from, struct bytes reply)
 
 /* Every account imports requests about itself from the system account. All nodes may respond. The work that this causes
  * there is charged to the account. */
-static uint32_t request_about_account(struct shard *shard, const struct publisher *from,
+static uint32_t request_about_account(struct shard *shard, const struct source *from,
                                       const struct event *e)
 {
     static const struct import import = {.response = RESPONSE_STREAM,
@@ -367,7 +367,7 @@ static uint32_t request_about_account(struct shard *shard, const struct publishe
     return request_service(shard, from, e, &import, &target);
 }
 
-static uint32_t request_system_service(struct shard *shard, const struct publisher *from,
+static uint32_t request_system_service(struct shard *shard, const struct source *from,
                                        const struct event *e)
 {
     enum system_service service = system_service_find(shard->broker, from->account, e->subject);
@@ -382,7 +382,7 @@ static uint32_t request_system_service(struct shard *shard, const struct publish
 }
 
 /* The request got no answer. Says why once: the client only learns that nobody responds. */
-static void note_lack_of_jetstream(struct shard *shard, const struct publisher *from,
+static void note_lack_of_jetstream(struct shard *shard, const struct source *from,
                                    struct bytes subject)
 {
     if (!bytes_start_with(subject, bytes_of_str(JETSTREAM_API_PREFIX)) ||
@@ -392,7 +392,7 @@ static void note_lack_of_jetstream(struct shard *shard, const struct publisher *
               "no server that this node knows has JetStream, so there are no streams");
 }
 
-static uint32_t forward_request(struct shard *shard, const struct publisher *from,
+static uint32_t forward_request(struct shard *shard, const struct source *from,
                                 const struct event *e)
 {
     const struct import_list *services = services_of(from->account);
@@ -406,7 +406,7 @@ static uint32_t forward_request(struct shard *shard, const struct publisher *fro
                   : request_system_service(shard, from, e);
     for (size_t i = 0; services != NULL && i < services->count; i++) {
         const struct import *import = &services->items[i];
-        struct publisher asking = *from;
+        struct source asking = *from;
         struct service_target target = {0};
         uint32_t reached_there;
         enum loss loss;
@@ -436,7 +436,7 @@ static uint32_t forward_request(struct shard *shard, const struct publisher *fro
 /* Publishes a response in the account of its request. If the response has a reply subject
  * itself, that becomes a request in the other direction. Only that of a stored message stays as it is: clients read the
  * message's number from it. */
-static uint32_t publish_response(struct shard *shard, const struct publisher *from,
+static uint32_t publish_response(struct shard *shard, const struct source *from,
                                  const struct event *e, const struct service_reply *return_path)
 {
     struct service_reply reply_path = {.from = return_path->to,
@@ -444,15 +444,14 @@ static uint32_t publish_response(struct shard *shard, const struct publisher *fr
                                        .reply = e->reply,
                                        .kind = return_path->kind,
                                        .threshold_ns = return_path->threshold_ns};
-    char origins[SERVICE_ORIGINS_MAX];
-    struct publisher there = {.peer = from->peer,
-                              .account = return_path->to,
-                              .scope = DELIVER_TO_ALL,
-                              .hops = from->hops + 1,
-                              .is_response = true,
-                              .stored_subject = from->stored_subject,
-                              .leaf_cluster = from->leaf_cluster,
-                              .origins = add_origin(from, origins)};
+    char left_accounts[LEFT_ACCOUNTS_MAX];
+    struct source there = {.peer = from->peer,
+                           .account = return_path->to,
+                           .kind = SOURCE_RESPONSE,
+                           .hops = (uint8_t)(from->hops + 1),
+                           .stored_subject = from->stored_subject,
+                           .origin = from->origin,
+                           .left_accounts = add_left_account(from, left_accounts)};
     char reply[SERVICE_REPLY_SUBJECT_LEN];
     struct trace_crossing crossing = {.from = from->account, .subject = e->subject};
     struct event response = *e;
@@ -467,7 +466,7 @@ static uint32_t publish_response(struct shard *shard, const struct publisher *fr
     return tracing_publish_across(shard, &crossing, &there, &response, NULL);
 }
 
-static uint32_t forward_response(struct shard *shard, const struct publisher *from,
+static uint32_t forward_response(struct shard *shard, const struct source *from,
                                  const struct event *e)
 {
     struct service_reply return_path;
@@ -494,7 +493,7 @@ static uint32_t forward_response(struct shard *shard, const struct publisher *fr
     return reached;
 }
 
-uint32_t service_import_forward(struct shard *shard, const struct publisher *from,
+uint32_t service_import_forward(struct shard *shard, const struct source *from,
                                 const struct event *event)
 {
     if (from->hops == IMPORT_HOPS_MAX)
@@ -502,7 +501,5 @@ uint32_t service_import_forward(struct shard *shard, const struct publisher *fro
     if (bytes_start_with(event->subject, bytes_of_str(SERVICE_REPLY_PREFIX)))
         return forward_response(shard, from, event);
     return system_service_receive(shard, from, event) +
-           (from->scope != DELIVER_ROUTED && from->scope != DELIVER_TO_PLAIN && !from->is_response
-                ? forward_request(shard, from, event)
-                : 0);
+           (source_rule_of(from)->calls_services ? forward_request(shard, from, event) : 0);
 }

@@ -10,7 +10,7 @@
  * The client's shard does all of this. Other nodes only see ordinary interest and messages in each account.
  *
  * A message that left an account by a service import must not return there by a stream import: subscribers
- * there already have it. So it carries the names of these accounts, its origins, to other shards and nodes.
+ * there already have it. So it carries the names of these accounts to other shards and nodes.
  * On a route they stand before the queue groups, in a form that nats-servers take for groups without members:
  *
  *     RMSG SHOP stock.7 | _sys_.WEB workers 2
@@ -18,7 +18,7 @@
  * Threads   the shard's.
  * Costs     a comparison for each service that the account imports, and a copy of the payload. Other messages
  *           cost nothing: the plan says whether a subject matches (plan->crosses_accounts).
- * Limits    IMPORT_HOPS_MAX accounts in a row; the limits of service_reply.h. SERVICE_ORIGINS_MAX: messages
+ * Limits    IMPORT_HOPS_MAX accounts in a row; the limits of service_reply.h. LEFT_ACCOUNTS_MAX: messages
  *           may return to accounts whose names do not fit. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_SERVICE_IMPORT_H
 #define NATTER_NODE_BROKER_DELIVERY_SERVICE_IMPORT_H
@@ -28,13 +28,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define SERVICE_ORIGINS_MAX 4096 /* bytes */
-#define SERVICE_ORIGIN_PREFIX "_sys_."
+#define LEFT_ACCOUNTS_MAX 4096 /* bytes */
+#define LEFT_ACCOUNT_PREFIX "_sys_."
 
 struct account;
 struct client;
 struct event;
-struct publisher;
+struct source;
 struct shard;
 
 /* Whether <subject> matches a service that <account> imports. */
@@ -45,16 +45,16 @@ bool service_import_matches(const struct account *account, struct bytes subject)
  * always allowed: a client without permission to respond can still send requests. */
 bool service_import_may_respond(const struct client *c, struct bytes reply);
 
-/* Removes the origins from the front of the names in a message from another node, and returns them: at most
- * SERVICE_ORIGINS_MAX bytes. */
-struct bytes service_import_take_origins(struct bytes *queues);
+/* Removes the left accounts from the front of the names in a message from another node, and returns them: at most
+ * LEFT_ACCOUNTS_MAX bytes. */
+struct bytes service_import_take_left_accounts(struct bytes *queues);
 
-/* Whether a message with these origins has left <account> by a service import. */
-bool service_import_has_left(struct bytes origins, const struct account *account);
+/* Whether <account> is one of those that a message has left by service imports. */
+bool service_import_has_left(struct bytes left_accounts, const struct account *account);
 
 /* Publishes a message in the other accounts that it reaches: as a request, or as the response to one.
  * Returns the number of receivers there. */
-uint32_t service_import_forward(struct shard *shard, const struct publisher *from,
+uint32_t service_import_forward(struct shard *shard, const struct source *from,
                                 const struct event *event);
 
 #endif

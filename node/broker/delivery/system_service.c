@@ -61,7 +61,7 @@ enum system_service system_service_find(const struct broker *broker, const struc
     return is_about_own_account(subject) ? SYSTEM_SERVICE_ACCOUNT : SYSTEM_SERVICE_NONE;
 }
 
-uint32_t system_service_receive(struct shard *shard, const struct publisher *from,
+uint32_t system_service_receive(struct shard *shard, const struct source *from,
                                 const struct event *event)
 {
     const struct system_hooks *hooks = &shard->broker->system_hooks;
@@ -72,13 +72,12 @@ uint32_t system_service_receive(struct shard *shard, const struct publisher *fro
            (!tracing_note_node(shard) || hooks->receive(hooks->arg, event));
 }
 
-uint32_t system_service_describe_user(struct shard *shard, const struct publisher *from,
+uint32_t system_service_describe_user(struct shard *shard, const struct source *from,
                                       const struct event *event)
 {
     const struct system_hooks *hooks = &shard->broker->system_hooks;
     const struct client *client = from->peer == NULL ? NULL : client_of(from->peer);
-    struct publisher node = {
-        .account = from->account, .scope = DELIVER_TO_ALL, .is_response = true};
+    struct source node = {.account = from->account, .kind = SOURCE_RESPONSE};
     struct event answer = {.kind = EVENT_PUBLISH, .subject = event->reply};
     char *text;
 
@@ -95,7 +94,7 @@ uint32_t system_service_describe_user(struct shard *shard, const struct publishe
     return 1;
 }
 
-uint32_t system_service_send_values(struct shard *shard, const struct publisher *from,
+uint32_t system_service_send_values(struct shard *shard, const struct source *from,
                                     const struct event *event)
 {
     struct client *client = from->peer == NULL ? NULL : client_of(from->peer);

@@ -22,7 +22,7 @@
 struct account;
 struct broker;
 struct event;
-struct publisher;
+struct source;
 struct shard;
 
 enum system_service {
@@ -38,17 +38,17 @@ enum system_service system_service_find(const struct broker *broker, const struc
 
 /* Passes on a message to the node. Returns 1, or 0 if there is no such request. Does nothing on other shards than the
  * home. */
-uint32_t system_service_receive(struct shard *shard, const struct publisher *from,
+uint32_t system_service_receive(struct shard *shard, const struct source *from,
                                 const struct event *event);
 
 /* Sends the client a description of its user. Returns 1, or 0 if the request does not come from a client of this
  * shard. */
-uint32_t system_service_describe_user(struct shard *shard, const struct publisher *from,
+uint32_t system_service_describe_user(struct shard *shard, const struct source *from,
                                       const struct event *event);
 
 /* Answers a request for last values. Returns 1, or 0 if it does not come from a client of this shard. Only that client
  * gets the answers. */
-uint32_t system_service_send_values(struct shard *shard, const struct publisher *from,
+uint32_t system_service_send_values(struct shard *shard, const struct source *from,
                                     const struct event *event);
 
 /* Writes the subject in the system account of a request about <account>, for SYSTEM_SERVICE_ACCOUNT. */

@@ -66,7 +66,7 @@ static void add_entry(struct shard *shard, struct trace_entry *entry)
 {
     entry->wall_ns = broker_wall_ns(shard);
     message_trace_add(shard->trace, entry);
-    shard->delivery->trace_work_ns += WORK_NS_AN_ENTRY;
+    shard->delivery->tracing.work_ns += WORK_NS_AN_ENTRY;
 }
 
 static void set_error(struct trace_entry *entry, const char *error, const char *reason)
@@ -181,8 +181,8 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e)
                     obstacle == NULL ? "out of memory" : obstacle);
     if (headers.is_only)
         return false;
-    shard->delivery->trace_copy = rewrite(e, bytes_of("", 0), bytes_of("", 0));
-    return shard->delivery->trace_copy != NULL;
+    shard->delivery->tracing.copy = rewrite(e, bytes_of("", 0), bytes_of("", 0));
+    return shard->delivery->tracing.copy != NULL;
 }
 
 static void publish_event(struct shard *shard, struct message_trace *trace)
@@ -210,16 +210,16 @@ void tracing_end(struct shard *shard)
     struct message_trace *trace = shard->trace;
 
     delivery_flush(shard);
-    free(d->trace_copy);
-    d->trace_copy = NULL;
+    free(d->tracing.copy);
+    d->tracing.copy = NULL;
     if (trace == NULL)
         return;
     if (shard->last_loss != LOSS_NONE)
         trace->loss = shard->last_loss;
     shard->trace = NULL;
     delivery_charge(shard, trace->account,
-                    d->trace_work_ns + d->trace_copies_ns + WORK_NS_AN_EVENT);
-    d->trace_work_ns = d->trace_copies_ns = 0;
+                    d->tracing.work_ns + d->tracing.copies_ns + WORK_NS_AN_EVENT);
+    d->tracing.work_ns = d->tracing.copies_ns = 0;
     if (!message_trace_unref(trace))
         return;
     publish_event(shard, trace);
@@ -300,12 +300,13 @@ void tracing_note_subscriber(struct shard *shard, const struct subscription *sub
     if (!take_loss(shard, &entry) && sub->peer->is_closing)
         set_error(&entry, ERROR_CLOSED, TRACE_CLOSED);
     entry.pending = sub->peer->outbox.pending;
-    if (account != d->account) {
+    if (account != d->source.account) {
         struct trace_entry import = {
             .step = TRACE_STREAM_EXPORT,
             .account = account_name(account),
             .to = subject,
-            .is_hidden = !import_allows_trace(account, d->account, plan_subject(d->plan))};
+            .is_hidden =
+                !import_allows_trace(account, d->source.account, plan_subject(d->current.plan))};
 
         add_entry(shard, &import);
         if (import.is_hidden)
@@ -317,7 +318,7 @@ void tracing_note_subscriber(struct shard *shard, const struct subscription *sub
 /* A search of the subscriptions that match a traced message. */
 struct others {
     struct shard *shard;
-    const struct publisher *from;
+    const struct source *from;
     struct bytes subject;
     uint64_t checked_cid; /* the last server whose permissions were checked */
     const char *denial;   /* the result */
@@ -379,12 +380,11 @@ static const char *find_server_denial(struct others *others, struct peer *to)
 
 static void note_other_server(struct others *others, const struct subscription *sub)
 {
-    enum delivery_scope scope = others->from->scope;
     struct trace_entry entry = entry_for_subscriber(others->shard, TRACE_MEMBER, sub);
     bool is_checked = sub->peer->cid == others->checked_cid;
 
     if (sub->peer == others->from->peer || (is_checked && others->denial != NULL) ||
-        (sub->peer->type == PEER_ROUTE && scope != DELIVER_TO_ALL && scope != DELIVER_FROM_LEAF))
+        (sub->peer->type == PEER_ROUTE && (source_rule_of(others->from)->members & TO_NODES) == 0))
         return;
     if (!is_checked)
         others->denial = find_server_denial(others, sub->peer);
@@ -416,7 +416,7 @@ static bool note_other(struct interest_entry *entry, void *arg)
            others->listed_bytes < TRACING_LISTED_BYTES_MAX;
 }
 
-void tracing_note_others(struct shard *shard, const struct publisher *from, struct bytes subject)
+void tracing_note_others(struct shard *shard, const struct source *from, struct bytes subject)
 {
     struct others others = {.shard = shard, .from = from, .subject = subject};
     uint32_t visited = INTEREST_VISITS_MAX;
@@ -426,9 +426,9 @@ void tracing_note_others(struct shard *shard, const struct publisher *from, stru
     account_read(from->account);
     interest_match(&from->account->interest, subject, note_other, &others, &visited);
     account_read_end(from->account);
-    shard->delivery->trace_work_ns += visited * WORK_NS_A_NODE +
-                                      others.looked_at * WORK_NS_A_MATCH +
-                                      others.listed_bytes * WORK_NS_A_LISTED_BYTE;
+    shard->delivery->tracing.work_ns += visited * WORK_NS_A_NODE +
+                                        others.looked_at * WORK_NS_A_MATCH +
+                                        others.listed_bytes * WORK_NS_A_LISTED_BYTE;
 }
 
 /* --- other servers ---------------------------------------------------------------------------- */
@@ -459,13 +459,13 @@ static char *add_hop(struct shard *shard, const struct peer *to, struct bytes ho
     char *tail = NULL;
     char *copy;
 
-    if (d->trace_copies_ns >= COPIES_WORK_MAX_NS)
+    if (d->tracing.copies_ns >= COPIES_WORK_MAX_NS)
         return NULL;
-    d->trace_copies_ns += work_ns_of_rewrite(m.header_len, m.size);
+    d->tracing.copies_ns += work_ns_of_rewrite(m.header_len, m.size);
     copy = rewrite(&e, trace_headers_read(headers_of(&e)).dest, hop);
     if (copy != NULL &&
         (to->type != PEER_LEAF ||
-         e.payload.len <= account_payload_max(d->account, shard->options->max_payload)))
+         e.payload.len <= account_payload_max(d->source.account, shard->options->max_payload)))
         tail = malloc(batch_tail_room(&e));
     if (tail != NULL) {
         m.tail = tail;
@@ -544,7 +544,7 @@ static struct bytes add_way_back(struct shard *shard, struct account *there,
 }
 
 uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing *crossing,
-                                const struct publisher *there, const struct event *e,
+                                const struct source *there, const struct event *e,
                                 struct block *holder)
 {
     struct trace_headers headers = {0};
@@ -561,16 +561,18 @@ uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing
     if (shard->trace != NULL && crossing->allows_trace)
         dest = add_way_back(shard, there->account, way_back);
     if (shard->trace != NULL) {
-        add_entry(shard, &(struct trace_entry){.step = TRACE_SERVICE_IMPORT,
-                                               .account = account_name(there->account),
-                                               .from = crossing->subject,
-                                               .to = there->is_response ? dest : e->subject,
-                                               .is_hidden = dest.len == 0});
+        add_entry(shard,
+                  &(struct trace_entry){.step = TRACE_SERVICE_IMPORT,
+                                        .account = account_name(there->account),
+                                        .from = crossing->subject,
+                                        .to = there->kind == SOURCE_RESPONSE ? dest : e->subject,
+                                        .is_hidden = dest.len == 0});
     }
     if (dest.len == 0 && headers.is_only)
         return 0;
     event.kind = dest.len > 0 ? EVENT_TRACED : EVENT_PUBLISH;
-    if (dest.len == 0 && !there->is_response) /* a response must not grow beyond max_payload */
+    if (dest.len == 0 &&
+        there->kind != SOURCE_RESPONSE) /* a response must not grow beyond max_payload */
         dest = bytes_of_str(TRACE_DISABLED);
     copy = rewrite(&event, dest, headers.hop);
     reached = copy == NULL ? 0 : delivery_publish_at_once(shard, there, &event, NULL);

@@ -34,8 +34,15 @@ struct account;
 struct block;
 struct client;
 struct peer;
-struct publisher;
+struct source;
 struct subscription;
+
+/* A shard's state while it traces a message. */
+struct tracing {
+    uint64_t work_ns;   /* not charged yet */
+    uint64_t copies_ns; /* the same, for copies to other servers */
+    char *copy;         /* the current message with other headers, or NULL */
+};
 
 /* Delivers the current batch, and begins to trace *<e>, which <from> has sent in <account>. If it cannot be traced, it
  * loses its destination, so that no other server traces it. False: drop it, since it was not meant to be delivered.
@@ -63,7 +70,7 @@ void tracing_note_denial(struct client *c, const char *what, struct bytes name);
 bool tracing_note_node(struct shard *shard);
 
 /* Lists the subscriptions to <subject> that may not receive the message, and the members of queue groups. */
-void tracing_note_others(struct shard *shard, const struct publisher *from, struct bytes subject);
+void tracing_note_others(struct shard *shard, const struct source *from, struct bytes subject);
 
 /* The current batch was delivered to <sub> as <subject>, or would have been. Needs shard->trace. */
 void tracing_note_subscriber(struct shard *shard, const struct subscription *sub,
@@ -84,7 +91,7 @@ struct trace_crossing {
 /* Calls delivery_publish_at_once() for a message from another account. All such messages must come here: other servers
  * would otherwise send events to the sender's destination, but in this account. */
 uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing *crossing,
-                                const struct publisher *there, const struct event *e,
+                                const struct source *there, const struct event *e,
                                 struct block *holder);
 
 #endif

@@ -43,7 +43,7 @@ static bool write_payload(struct client *c, const struct event *e, bool is_whole
 static void publish_copy(struct client *c, const struct event *e, struct bytes subject)
 {
     struct shard *shard = c->peer.shard;
-    struct publisher from = {.peer = &c->peer, .account = c->account, .scope = DELIVER_TO_ALL};
+    struct source from = {.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT};
     struct event copy = {.kind = EVENT_PUBLISH, .subject = subject, .has_headers = true};
     size_t max = c->peer.limits.payload_max;
     struct block *held;

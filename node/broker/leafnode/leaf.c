@@ -322,14 +322,6 @@ void leaf_set_accepted(struct leaf *leaf, struct leaf_permissions *accepts)
     leaf_permissions_fini(&before);
 }
 
-bool leaf_may_receive(const struct leaf *leaf, const struct peer *from, uint64_t origin)
-{
-    bool is_from_node = from != NULL && from->type == PEER_ROUTE;
-
-    return leaf->account != NULL && from != &leaf->peer && !(leaf->is_hub && is_from_node) &&
-           (origin == 0 || origin != leaf->told.origin);
-}
-
 struct account *leaf_or_client_account(struct peer *p)
 {
     const struct leaf *leaf = leaf_of(p);

@@ -29,6 +29,7 @@
 #include "lib/nats/server_info.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/link/link_interest.h"
+#include "node/broker/shard/source.h"
 
 struct auth;
 struct broker;
@@ -126,6 +127,12 @@ static inline struct leaf *leaf_of(struct peer *p)
     return p->type == PEER_LEAF ? (struct leaf *)p : NULL;
 }
 
+/* Returns its column in the table of source.h. */
+static inline unsigned leaf_place(const struct leaf *leaf)
+{
+    return leaf->is_hub ? TO_HUBS : TO_LEAF_NODES;
+}
+
 static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
 {
     return bytes_of_str(leaf->cluster);
@@ -156,10 +163,6 @@ void leaf_set_accepted(struct leaf *leaf, struct leaf_permissions *accepts);
 
 /* The same for what it sends. Tells it of the interest that it accepts now, and withdraws what it accepts no more. */
 void leaf_set_sent(struct leaf *leaf, struct leaf_permissions *sends);
-
-/* Whether the leaf may receive a message that came from <from>, or NULL, and from the cluster of leaf nodes <origin>,
- * or 0. Its permissions are checked by the plan. */
-bool leaf_may_receive(const struct leaf *leaf, const struct peer *from, uint64_t origin);
 
 /* Returns the account whose messages the peer sends. NULL: a route, or it has not logged in. */
 struct account *leaf_or_client_account(struct peer *p);

@@ -156,7 +156,7 @@ static inline char *put_prefix(char *at, const struct form *form, const struct m
 
 static inline bool has_queue_names(const struct form *form)
 {
-    return form->queues.len + form->origins.len > 0;
+    return form->queues.len + form->left_accounts.len > 0;
 }
 
 /* Length of the end of the tail that is copied unchanged. */
@@ -193,8 +193,8 @@ static char *put_routed_prefix(char *at, const struct form *form, const struct m
     } else {
         at = put_bytes(at, "| ", 2);
     }
-    if (form->origins.len > 0) {
-        at = put_bytes(at, form->origins.data, form->origins.len);
+    if (form->left_accounts.len > 0) {
+        at = put_bytes(at, form->left_accounts.data, form->left_accounts.len);
         *at++ = ' ';
     }
     return form->queues.len > 0 ? put_bytes(at, form->queues.data, form->queues.len) : at;
@@ -270,7 +270,7 @@ size_t batch_write_line(const struct form *form, const struct message *m, char *
 /* Maximum size of a rendered message without its tail. */
 static size_t head_bytes_max(const struct batch *batch, const struct form *form)
 {
-    return form->prefix.len + form->origins.len + form->queues.len + sizeof "+  0 " - 1 +
+    return form->prefix.len + form->left_accounts.len + form->queues.len + sizeof "+  0 " - 1 +
            batch->subject_max;
 }
 

@@ -76,7 +76,7 @@ struct form {
     size_t reply_cut;
     /* Queue groups that the other node must serve, each followed by a space. Empty: none. */
     struct bytes queues;
-    struct bytes origins; /* see service_import.h; sent like queue groups, before <queues> */
+    struct bytes left_accounts; /* see service_import.h; sent like queue groups, before <queues> */
     /* The first letter of messages without headers to another server: 'R' for nodes, 'L' for leaf nodes. 0: clients. */
     char server_letter;
     bool has_origin; /* the prefix names a cluster of leaf nodes */

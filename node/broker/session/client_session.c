@@ -53,7 +53,7 @@ static bool may_subscribe(const struct client *c, const struct event *e)
 static bool is_reserved_queue(struct bytes queue)
 {
     return bytes_equal_str(queue, SYSTEM_QUEUE) ||
-           bytes_start_with(queue, bytes_of_str(SERVICE_ORIGIN_PREFIX));
+           bytes_start_with(queue, bytes_of_str(LEFT_ACCOUNT_PREFIX));
 }
 
 static enum status on_subscribe(struct client *c, const struct event *e, struct block *holder)
@@ -162,7 +162,7 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
     if (mapped->outcome == MAPPING_CHANGED) {
         if (shard->trace != NULL)
             tracing_note_mapping(shard, e->subject);
-        if (shard->delivery->subject_len >
+        if (shard->delivery->current.subject_len >
             0) /* the batch continues with the subjects as published */
             delivery_flush(shard);
         return true;
@@ -250,12 +250,13 @@ on_publish(struct client *c, const struct delivery *d, struct event *e, struct b
 /* Counts a message that has just been delivered. Clear had_no_subscribers before that. */
 static inline void count_sample(struct client *c, struct bytes subject, size_t size)
 {
-    traffic_count(&c->peer, &(struct traffic_sample){
-                                .account = c->account,
-                                .user = client_user_name(c),
-                                .subject = subject,
-                                .size = size,
-                                .has_no_subscribers = c->peer.shard->delivery->had_no_subscribers});
+    traffic_count(&c->peer,
+                  &(struct traffic_sample){
+                      .account = c->account,
+                      .user = client_user_name(c),
+                      .subject = subject,
+                      .size = size,
+                      .has_no_subscribers = c->peer.shard->delivery->results.had_no_subscribers});
 }
 
 /* on_publish() for a message that is counted: see traffic.h. */
@@ -265,7 +266,7 @@ __attribute__((noinline)) static bool on_sampled_publish(struct client *c, struc
     struct bytes subject = e->subject; /* before mappings */
     bool goes_on;
 
-    d->had_no_subscribers = false;
+    d->results.had_no_subscribers = false;
     goes_on = on_publish(c, d, e, holder);
     count_sample(c, subject, e->payload.len);
     return goes_on;
@@ -295,7 +296,7 @@ static enum status on_traced(struct client *c, const struct event *e, struct blo
     c->peer.in_bytes += e->payload.len;
     if (!may_trace(c, e))
         return STATUS_OK;
-    c->peer.shard->delivery->had_no_subscribers = false;
+    c->peer.shard->delivery->results.had_no_subscribers = false;
     if (!tracing_begin(&c->peer, c->account, &event)) {
         client_send_ok(c);
     } else if (check_publish(c, &event)) {

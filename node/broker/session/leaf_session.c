@@ -453,7 +453,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
         !leaf_permissions_allow(&leaf->accepts, e->message.subject))
         return STATUS_OK;
     /* Other nodes would take the name for an origin: see service_import.h. */
-    if (bytes_start_with(e->message.queue, bytes_of_str(SERVICE_ORIGIN_PREFIX)))
+    if (bytes_start_with(e->message.queue, bytes_of_str(LEFT_ACCOUNT_PREFIX)))
         return STATUS_BAD_SUBJECT;
     return leaf_set_interest(leaf, &change);
 }
@@ -502,8 +502,8 @@ static enum status on_message(struct link *link, const struct route_event *e, st
     } else if (!spend_rate_limit(leaf, e->message.payload.len)) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
     } else {
-        delivery_publish_routed(&leaf->peer, leaf->account,
-                                leaf->is_hub ? DELIVER_FROM_HUB : DELIVER_FROM_LEAF, e, holder);
+        delivery_publish_routed(&leaf->peer, leaf->account, leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF,
+                                e, holder);
     }
     return STATUS_OK;
 }

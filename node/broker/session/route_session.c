@@ -171,7 +171,7 @@ static enum status on_route_message(struct link *link, const struct route_event 
 {
     struct route *route = (struct route *)link;
     struct account *account = find_account(route, e);
-    enum delivery_scope scope = DELIVER_ROUTED;
+    enum source_kind kind = SOURCE_ROUTE;
 
     if (route->is_duplicate)
         membership_close_duplicates(route->cluster, route);
@@ -187,9 +187,9 @@ static enum status on_route_message(struct link *link, const struct route_event 
             delivery_refuse_routed(&route->peer, account, LOSS_ROUTE_DENIED, &e->message);
             return STATUS_OK;
         }
-        scope = DELIVER_REROUTED; /* members on other nodes may receive it */
+        kind = SOURCE_REFUSED; /* members on other nodes may receive it */
     }
-    delivery_publish_routed(&route->peer, account, scope, e, holder);
+    delivery_publish_routed(&route->peer, account, kind, e, holder);
     return STATUS_OK;
 }
 

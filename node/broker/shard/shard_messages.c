@@ -8,23 +8,24 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* A record consists of this head, the routes, the names (subject, queue groups, origins, stored subject) and the
- * messages. Each part begins at a multiple of eight bytes. */
+/* A record consists of this head, the links, the subject, the strings of the source, and the messages. The messages
+ * begin at a multiple of eight bytes. */
 struct record_head {
     struct account *account;
     struct message_trace *trace;
     struct client_ref client_ref;
     uint64_t number;
-    uint32_t kind;
     uint32_t count; /* messages */
+    uint32_t link_count;
     uint32_t subject_len;
     uint32_t queues_len;
-    uint32_t origins_len;
+    uint32_t origin_len;
+    uint32_t left_accounts_len;
     uint32_t stored_len;
-    uint32_t route_count;
-    bool is_rerouted;
+    uint8_t kind;
+    uint8_t source_kind;
+    uint8_t reroutes;
     bool is_bulk;
-    uint16_t refused_by;
 };
 
 /* The head of a message in a record. The tail follows, unless it is in <block>. */
@@ -52,34 +53,35 @@ bool shard_messages_init(struct shard_messages *shard_messages, unsigned count)
 
 /* --- records --------------------------------------------------------------------------------- */
 
+static struct bytes take_part(const char **at, size_t len)
+{
+    *at += len;
+    return bytes_of(*at - len, len);
+}
+
 void shard_messages_read(struct bytes record, struct shard_messages_record *out)
 {
     struct record_head head;
-    const char *names;
-    size_t names_len;
-    size_t routes_len;
+    const char *at = record.data + sizeof head;
 
     assert(record.len >= sizeof head);
     memcpy(&head, record.data, sizeof head);
-    names_len = head.subject_len + head.queues_len + head.origins_len + head.stored_len;
-    routes_len = head.route_count * sizeof(uint64_t);
-    names = record.data + sizeof head + routes_len;
-    *out = (struct shard_messages_record){
-        .kind = head.kind,
-        .client_ref = head.client_ref,
-        .is_rerouted = head.is_rerouted,
-        .is_bulk = head.is_bulk,
-        .refused_by = head.refused_by,
-        .number = head.number,
-        .account = head.account,
-        .trace = head.trace,
-        .routes = bytes_of(record.data + sizeof head, routes_len),
-        .subject = bytes_of(names, head.subject_len),
-        .queues = bytes_of(names + head.subject_len, head.queues_len),
-        .origins = bytes_of(names + head.subject_len + head.queues_len, head.origins_len),
-        .stored_subject = bytes_of(names + names_len - head.stored_len, head.stored_len),
-        .count = head.count,
-        .messages = bytes_after(record, sizeof head + routes_len + padded(names_len))};
+    out->kind = head.kind;
+    out->is_bulk = head.is_bulk;
+    out->number = head.number;
+    out->trace = head.trace;
+    out->count = head.count;
+    out->source = (struct source){.account = head.account,
+                                  .client_ref = head.client_ref,
+                                  .kind = head.source_kind,
+                                  .reroutes = head.reroutes};
+    out->links = take_part(&at, head.link_count * sizeof(uint64_t));
+    out->subject = take_part(&at, head.subject_len);
+    out->source.queues = take_part(&at, head.queues_len);
+    out->source.origin = take_part(&at, head.origin_len);
+    out->source.left_accounts = take_part(&at, head.left_accounts_len);
+    out->source.stored_subject = take_part(&at, head.stored_len);
+    out->messages = bytes_after(record, padded((size_t)(at - record.data)));
 }
 
 struct block *shard_messages_take_message(struct shard_messages_record *record, struct message *m)
@@ -209,7 +211,10 @@ static uint32_t measure_record(const struct shard_batch *batch, uint32_t at, uin
 
 static size_t names_len(const struct shard_batch *batch)
 {
-    return batch->subject.len + batch->queues.len + batch->origins.len + batch->stored_subject.len;
+    const struct source *source = &batch->source;
+
+    return batch->subject.len + source->queues.len + source->origin.len +
+           source->left_accounts.len + source->stored_subject.len;
 }
 
 static char *put_name(char *at, struct bytes name)
@@ -219,44 +224,44 @@ static char *put_name(char *at, struct bytes name)
     return at + name.len;
 }
 
-/* Writes the head, routes and names. Returns where the messages begin. */
+/* Writes the head, links and names. Returns where the messages begin. */
 static char *put_names(char *at, const struct shard *shard, const struct shard_batch *batch,
                        uint32_t count)
 {
-    struct record_head head = {.account = batch->account,
-                               .client_ref = batch->client_ref,
-                               .number = batch->number,
-                               .is_rerouted = batch->is_rerouted,
-                               .is_bulk = shard->is_bulk,
+    const struct source *source = &batch->source;
+    struct record_head head = {.account = source->account,
                                .trace = shard->trace,
-                               .refused_by = (uint16_t)batch->refused_by,
-                               .kind = SHARD_MESSAGES_MESSAGES,
+                               .client_ref = source->client_ref,
+                               .number = batch->number,
                                .count = count,
+                               .link_count = batch->link_count,
                                .subject_len = (uint32_t)batch->subject.len,
-                               .queues_len = (uint32_t)batch->queues.len,
-                               .origins_len = (uint32_t)batch->origins.len,
-                               .stored_len = (uint32_t)batch->stored_subject.len,
-                               .route_count = batch->route_count};
-    size_t routes_len = batch->route_count * sizeof *batch->routes;
+                               .queues_len = (uint32_t)source->queues.len,
+                               .origin_len = (uint32_t)source->origin.len,
+                               .left_accounts_len = (uint32_t)source->left_accounts.len,
+                               .stored_len = (uint32_t)source->stored_subject.len,
+                               .kind = SHARD_MESSAGES_MESSAGES,
+                               .source_kind = source->kind,
+                               .reroutes = source->reroutes,
+                               .is_bulk = shard->is_bulk};
     char *end;
 
     memcpy(at, &head, sizeof head);
-    at += sizeof head;
-    if (routes_len > 0)
-        memcpy(at, batch->routes, routes_len);
-    at += routes_len;
+    at = put_name(at + sizeof head,
+                  bytes_of((const char *)batch->links, batch->link_count * sizeof *batch->links));
     end = at + padded(names_len(batch));
     at = put_name(at, batch->subject);
-    at = put_name(at, batch->queues);
-    at = put_name(at, batch->origins);
-    put_name(at, batch->stored_subject);
+    at = put_name(at, source->queues);
+    at = put_name(at, source->origin);
+    at = put_name(at, source->left_accounts);
+    put_name(at, source->stored_subject);
     return end;
 }
 
 void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
 {
     size_t fixed_len = sizeof(struct record_head) + padded(names_len(batch)) +
-                       batch->route_count * sizeof *batch->routes;
+                       batch->link_count * sizeof *batch->links;
     uint32_t left = batch->count;
     uint32_t at = batch->at;
 
@@ -268,13 +273,14 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         size_t block_bytes = 0;
         uint32_t count = measure_record(batch, at, left, &len, &block_bytes);
         bool waits;
-        char *room = reserve_record(shard, batch->to, batch->account, len, block_bytes, &waits);
+        char *room =
+            reserve_record(shard, batch->to, batch->source.account, len, block_bytes, &waits);
         char *to;
 
         if (room == NULL) {
             lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
                                              .count = left,
-                                             .account = batch->account,
+                                             .account = batch->source.account,
                                              .subject = batch->subject});
             return;
         }
@@ -284,8 +290,8 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         for (uint32_t i = 0; i < count; i++, at = next_message(batch, at))
             to = put_message(to, &batch->messages[at]);
         commit_record(shard, batch->to, len, waits);
-        if (waits && batch->from != NULL)
-            peer_pause(batch->from);
+        if (waits && batch->source.peer != NULL)
+            peer_pause(batch->source.peer);
         shard->stats.forwarded += count;
         left -= count;
     }

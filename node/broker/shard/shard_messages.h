@@ -2,7 +2,7 @@
  *
  * When messages have subscribers on another shard, their publisher's shard sends a record there: the subject,
  * the queue group if it is for one, and the messages. The other shard delivers them by its own plan. Messages
- * for other nodes go to the home shard, which has the routes, and name the routes. A message too long for a
+ * for other servers go to the home shard, which has the links, and name the links. A message too long for a
  * record travels in a block of its own, which changes its owner.
  *
  * If the ring to a shard is full, records wait, and accounts take turns (backlog.h). Meanwhile the runtime does not
@@ -19,6 +19,7 @@
 #include "lib/base/bytes.h"
 #include "node/broker/output/batch.h"
 #include "node/broker/shard/backlog.h"
+#include "node/broker/shard/source.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,13 +38,6 @@ struct shard;
 #define SHARD_BATCH_BYTES ((size_t)64 << 10)
 #define SHARD_MESSAGES_RECORD_MAX ((size_t)224 << 10)
 
-/* The publisher of messages, so that other shards can report back. */
-struct client_ref {
-    uint64_t cid; /* 0: none */
-    uint32_t shard;
-    uint32_t copy; /* numbers what was sent to other shards: see no_responders.h */
-};
-
 struct shard_messages {
     struct backlog *backlogs; /* by destination; NULL with one shard */
     unsigned count;           /* number of shards */
@@ -61,19 +55,11 @@ void shard_messages_fini(struct shard_messages *shard_messages);
 /* Messages to one subject, for one shard: a chain linked by <next>, or <count> messages in order if <next> is NULL. */
 struct shard_batch {
     unsigned to;
-    struct account *account;
+    struct source source; /* as that shard sees it; its <peer> is paused while the ring is full */
     struct bytes subject;
-    struct bytes queues; /* the queue group to deliver to; empty: subscriptions without a group */
-    const uint64_t *routes; /* or cids of the routes to send to, which are told <queues> */
-    uint32_t route_count;
-    struct bytes origins;        /* see service_import.h */
-    struct bytes stored_subject; /* see jetstream.h */
-    uint64_t number;             /* see last_values_put(); 0: they were not stored */
-    bool is_rerouted;            /* to be passed to another node */
-    unsigned refused_by;
-    struct peer *from; /* paused while the ring is full; NULL: none */
-    /* gets the reports "all consumers are behind" and "no responders" */
-    struct client_ref client_ref;
+    const uint64_t *links; /* SOURCE_SHARD_LINKS: their cids */
+    uint32_t link_count;
+    uint64_t number; /* see last_values_put(); 0: they were not stored */
     const struct message *messages;
     const uint16_t *next;
     uint32_t at;
@@ -111,20 +97,14 @@ enum shard_messages_kind {
 /* A record, as the receiving shard reads it. The strings are valid as long as the record. */
 struct shard_messages_record {
     enum shard_messages_kind kind;
-    struct client_ref client_ref;
-    bool is_rerouted;
-    bool is_bulk; /* see struct shard */
-    unsigned refused_by;
+    struct source source; /* without <peer>; other kinds than messages have only <client_ref> */
+    bool is_bulk;         /* see struct shard */
     uint64_t number;
-    struct account *account;
     struct message_trace *trace; /* of its only message, with a reference for the reader; or NULL */
     struct bytes subject;        /* SHARD_MESSAGES_NO_RESPONDERS: the reply subject */
-    struct bytes queues;
-    struct bytes origins;
-    struct bytes stored_subject;
-    struct bytes routes;   /* cids, eight bytes each */
-    uint32_t count;        /* number of messages */
-    struct bytes messages; /* for shard_messages_take_message() */
+    struct bytes links;          /* cids, eight bytes each */
+    uint32_t count;              /* number of messages */
+    struct bytes messages;       /* for shard_messages_take_message() */
 };
 
 /* Reads a complete record from the ring. */

@@ -279,7 +279,7 @@ static struct expected out_of_memory(void)
 
     publish(2, 10);
     out_of_memory_begin(1, true);
-    delivery_publish_at_once(fixture.shards[0], &(struct publisher){.account = c->account},
+    delivery_publish_at_once(fixture.shards[0], &(struct source){.account = c->account},
                              &(struct event){.subject = bytes_of_str("new")}, NULL);
     cr_assert(out_of_memory_end());
     peer_close(&c->peer, STATUS_OUT_OF_MEMORY);

@@ -439,60 +439,56 @@ static void two_nodes(void)
     cluster_open(2);
     b = fake_route_dials_in("b");
     c = fake_route_dials_in("c");
+    fake_route_heard(b); /* gossip about c */
 }
 
 TestSuite(plan_over_nodes, .init = two_nodes, .fini = fixture_close);
 
-/* "q 1+2+7": members here, on other shards, and on other nodes. */
-static const char *queues_anywhere(const struct plan *p)
+static void publish_many(struct client *publisher, int count)
 {
-    const char *words[64];
-
-    for (uint32_t i = 0; i < p->queue_count; i++) {
-        const struct plan_queue *q = &p->queues[i];
-
-        words[i] = text_of("%.*s %u+%u+%u", BYTES_ARG(plan_text(p, q->name_at, q->name_len)),
-                           q->local_count, q->shard_weight, q->route_weight);
-    }
-    return join_sorted(words, p->queue_count);
+    for (int i = 0; i < count; i++)
+        say(publisher, "PUB foo 0\r\n\r\n");
 }
 
-static bool is_route_at(const struct plan *p, uint32_t place, const struct fake_route *n)
-{
-    return p->routes[place].cid == n->route->peer.cid;
-}
-
-Test(plan_over_nodes, lists_each_node_with_plain_subscriptions_once)
+Test(plan_over_nodes, a_node_gets_one_copy_for_all_its_patterns)
 {
     fake_route_say(b, "RS+ $G foo\r\nRS+ $G *\r\nRS+ $G >\r\n");
     fake_route_say(c, "RS+ $G foo\r\nRS+ $G bar\r\n");
-    cr_expect_eq(plan("foo")->plain_route_count, 2);
-    cr_expect_eq(plan("foo")->route_count, 2);
-    cr_expect_eq(plan("foo")->group_count, 0, "they are not a queue group of clients");
-    cr_expect_eq(plan("baz")->plain_route_count, 1);
-    cr_expect(is_route_at(plan("baz"), 0, b));
+    say(join(0), "PUB foo 0\r\n\r\nPUB baz 0\r\n\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "RMSG $G foo 0\r\n\r\nRMSG $G baz 0\r\n\r\n");
+    cr_expect_str_eq(fake_route_heard(c), "RMSG $G foo 0\r\n\r\n");
 }
 
-Test(plan_over_nodes, counts_queue_group_members_everywhere)
+/* The fixture's random numbers are always the same. */
+Test(plan_over_nodes, each_queue_member_is_as_likely_wherever_it_is)
 {
-    say(join(0), "SUB foo q 1\r\nSUB foo q 2\r\n");
-    say(join(1), "SUB foo q 1\r\n");
-    fake_route_say(b, "RS+ $G foo q 3\r\nRS+ $G * q 4\r\nRS+ $G foo p 2\r\n");
+    struct client *here = join(0);
+    struct client *there = join(1);
+    unsigned counts[4];
+
+    say(here, "SUB foo q 1\r\nSUB foo q 2\r\n");
+    say(there, "SUB foo q 1\r\n");
+    fake_route_say(b, "RS+ $G foo q 3\r\nRS+ $G * q 4\r\n");
     fake_route_say(c, "RS+ $G foo q 5\r\n");
-    cr_expect_str_eq(queues_anywhere(plan("foo")), "p 0+0+2; q 2+1+12");
-    cr_expect_str_eq(queues_anywhere(plan_at(1, "foo")), "p 0+0+2; q 1+2+12");
-    cr_expect_eq(plan("foo")->plain_route_count, 0);
-    cr_expect_eq(plan("foo")->route_count, 2);
+    publish_many(join(0), 1500);
+    counts[0] = count_of(heard(here), "MSG");
+    counts[1] = count_of(heard(there), "MSG");
+    counts[2] = count_of(fake_route_heard(b), "RMSG");
+    counts[3] = count_of(fake_route_heard(c), "RMSG");
+    cr_expect_eq(counts[0] + counts[1] + counts[2] + counts[3], 1500);
+    cr_expect_float_eq(counts[0], 200, 60);
+    cr_expect_float_eq(counts[1], 100, 40);
+    cr_expect_float_eq(counts[2], 700, 80);
+    cr_expect_float_eq(counts[3], 500, 80);
 }
 
-Test(plan_over_nodes, lists_a_node_with_plain_and_queue_interest_once)
+Test(plan_over_nodes, a_node_gets_one_copy_for_plain_and_queue_interest)
 {
     fake_route_say(b, "RS+ $G foo\r\nRS+ $G foo q 1\r\n");
-    fake_route_say(c, "RS+ $G foo q 1\r\n");
-    cr_expect_eq(plan("foo")->plain_route_count, 1);
-    cr_expect_eq(plan("foo")->route_count, 2);
-    cr_expect(is_route_at(plan("foo"), 0, b));
-    cr_expect(is_route_at(plan("foo"), 1, c));
+    fake_route_say(c, "RS+ $G foo p 1\r\n");
+    publish_many(join(0), 1);
+    cr_expect_str_eq(fake_route_heard(b), "RMSG $G foo | q 0\r\n\r\n");
+    cr_expect_str_eq(fake_route_heard(c), "RMSG $G foo | p 0\r\n\r\n");
 }
 
 Test(plan_over_nodes, with_interest_only_on_other_nodes_is_not_empty)
@@ -517,26 +513,31 @@ Test(plan_over_nodes, is_rebuilt_when_a_nodes_interest_changes)
     cr_expect(is_rebuilt("foo"));
 }
 
-Test(plan_over_nodes, limits_the_weights_that_nodes_announce)
+Test(plan_over_nodes, huge_weights_do_not_overflow)
 {
-    const char *most = "RS+ $G foo q 999999999\r\nRS+ $G * q 999999999\r\nRS+ $G > q 999999999\r\n";
-
-    fake_route_say(b, most);
-    fake_route_say(c, most);
+    /* Together with the member here, they would add up to 2^32 + 1. */
+    fake_route_say(b, "RS+ $G foo q 858993459\r\nRS+ $G * q 858993459\r\nRS+ $G > q 858993459\r\n");
+    fake_route_say(c, "RS+ $G foo q 858993459\r\nRS+ $G * q 858993460\r\n");
     say(join(0), "SUB foo q 1\r\n");
-    cr_expect_leq(plan("foo")->queues[0].route_weight, 1u << 30);
-    cr_expect_eq(plan("foo")->queues[0].local_count, 1);
+    publish_many(join(0), 20);
+    cr_expect_eq(count_of(fake_route_heard(b), "RMSG") + count_of(fake_route_heard(c), "RMSG"), 20);
 }
 
-Test(plan_over_nodes, leaves_out_distant_queue_group_members)
+Test(plan_over_nodes, queue_affinity_leaves_out_distant_members)
 {
+    struct client *publisher = join(0);
+    struct client *near = join(1);
+
     fixture.options.queue_affinity = AFFINITY_NODE;
     fake_route_say(b, "RS+ $G foo q 3\r\n");
-    cr_expect_str_eq(queues_anywhere(plan("foo")), "q 0+0+3");
-    say(join(1), "SUB foo q 1\r\n");
-    cr_expect_str_eq(queues_anywhere(plan("foo")), "q 0+1+0", "those of another shard are near");
+    publish_many(publisher, 20);
+    cr_expect_eq(count_of(fake_route_heard(b), "RMSG"), 20);
+    say(near, "SUB foo q 1\r\n");
+    publish_many(publisher, 20);
+    cr_expect_eq(count_of(heard(near), "MSG"), 20, "members on another shard are near");
     fixture.options.queue_affinity = AFFINITY_NONE;
     for (unsigned i = 0; i < 2; i++)
         turn_set_options(fixture.shards[i], &fixture.options);
-    cr_expect_str_eq(queues_anywhere(plan("foo")), "q 0+1+3");
+    publish_many(publisher, 20);
+    cr_expect_gt(count_of(fake_route_heard(b), "RMSG"), 0);
 }

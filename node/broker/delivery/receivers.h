@@ -1,14 +1,14 @@
-/* deliver: sends a batch to the receivers in its plan.
+/* receivers: sends a batch to the receivers in its plan.
  *
  *     deliver_batch()
  *         plain subscriptions    rendered once for each group with the same bytes, one slice in each outbox
  *         other shards           one record for each (shard_messages.h)
- *         queue groups           one random member for each message
- *         other nodes            forward.h
+ *         queue groups           one member for each message (queue_member.h)
+ *         other servers          forward.h
  *
  * Threads   the shard's. */
-#ifndef NATTER_NODE_BROKER_DELIVERY_DELIVER_H
-#define NATTER_NODE_BROKER_DELIVERY_DELIVER_H
+#ifndef NATTER_NODE_BROKER_DELIVERY_RECEIVERS_H
+#define NATTER_NODE_BROKER_DELIVERY_RECEIVERS_H
 
 #include <stdint.h>
 
@@ -18,8 +18,8 @@ struct plan;
 struct selection;
 struct shard;
 
-/* Delivers the shard's batch as far as its scope allows. Returns the number of receivers, where another shard
- * or node counts as one. */
+/* Delivers the shard's batch as far as its source allows (source.h). Returns the number of receivers, where another
+ * shard or server counts as one. */
 uint32_t deliver_batch(struct shard *shard);
 
 /* Appends the rendered pieces of the batch to <outbox>, which belongs to <to>. They contain the messages in <what>.

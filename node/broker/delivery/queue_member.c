@@ -1,0 +1,111 @@
+#include "node/broker/delivery/queue_member.h"
+
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/queue_reroute.h"
+
+/* Numbers all members on other shards and servers from 0, and returns the remote that has member <number>. */
+static uint32_t find_remote(const struct plan *p, const struct plan_queue *q, uint32_t number)
+{
+    uint32_t at = 0;
+
+    while (number >= p->remotes[q->remote_at + at].weight)
+        number -= p->remotes[q->remote_at + at++].weight;
+    return q->local_count + at;
+}
+
+/* Whether all members at this distance may receive the batch, so that their sum in the plan can be used. The origin of
+ * a message may have some of those behind leaf nodes. */
+static bool allows_tier(const struct delivery *d, unsigned tier)
+{
+    return (d->current.rule.members & TO_NODES) != 0 &&
+           (tier != PLAN_LEAF_TIER || d->current.origin_id == 0);
+}
+
+/* Counts the members elsewhere that are as likely to be chosen as those on this shard. */
+static uint32_t count_equal_remotes(const struct delivery *d, const struct plan_queue *q)
+{
+    if (allows_tier(d, q->tier))
+        return q->shard_weight + q->link_weight;
+    return (d->current.rule.members & TO_SHARDS) != 0 ? q->shard_weight : 0;
+}
+
+/* Chooses among the members behind leaf nodes and hubs, of this node or of others. */
+static uint32_t choose_far_member(struct shard *shard, const struct plan_queue *q)
+{
+    const struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+    unsigned places = d->current.rule.members & (queue_reroute_may_cross(d) ? ~0u : TO_NODES);
+    uint32_t chosen = QUEUE_MEMBER_NONE;
+    uint32_t weight = 0;
+
+    for (uint32_t i = 0; i < q->remote_count; i++) {
+        const struct plan_remote *remote = &p->remotes[q->remote_at + i];
+        const struct plan_link *link = remote->is_far ? &p->links[remote->at] : NULL;
+
+        if (link == NULL || (link->place & places) == 0 ||
+            delivery_would_return(d, link->place, link->cid, remote->origin))
+            continue;
+        weight += remote->weight;
+        if (random_below(&shard->random, weight) < remote->weight)
+            chosen = q->local_count + i;
+    }
+    return chosen;
+}
+
+static uint32_t choose_next_shard(const struct shard *shard, const struct plan_queue *q,
+                                  unsigned least_index)
+{
+    const struct plan_remote *remotes = shard->delivery->current.plan->remotes;
+
+    for (uint32_t i = 0; i < q->remote_count; i++) {
+        if (!remotes[q->remote_at + i].is_link && remotes[q->remote_at + i].at >= least_index)
+            return q->local_count + i;
+    }
+    return QUEUE_MEMBER_NONE;
+}
+
+/* No member on this shard can receive the message. */
+static uint32_t choose_elsewhere(struct shard *shard, const struct plan_queue *q, uint32_t equal)
+{
+    const struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+    unsigned places = d->current.rule.members;
+
+    if ((places & (TO_NEXT_SHARD | TO_LATER_SHARD)) != 0)
+        return choose_next_shard(shard, q, (places & TO_LATER_SHARD) != 0 ? shard->index + 1 : 0);
+    if (equal > 0)
+        return find_remote(p, q, random_below(&shard->random, equal));
+    if (q->fallback_weight > 0 && allows_tier(d, q->fallback_tier))
+        return find_remote(p, q, random_below(&shard->random, q->fallback_weight));
+    return choose_far_member(shard, q);
+}
+
+static uint32_t choose_member(struct shard *shard, const struct plan_queue *q, uint32_t equal)
+{
+    const struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+    uint32_t pick;
+
+    if (q->local_count == 0)
+        return choose_elsewhere(shard, q, equal);
+    pick = random_below(&shard->random, q->local_count + equal);
+    if (pick >= q->local_count)
+        return find_remote(p, q, pick - q->local_count);
+    for (uint32_t i = 0; i < q->local_count; i++) {
+        uint32_t at = pick + i < q->local_count ? pick + i : pick + i - q->local_count;
+
+        if (delivery_may_reach(d, p->queue_members[q->local_at + at].sub))
+            return at;
+    }
+    return choose_elsewhere(shard, q, equal);
+}
+
+void queue_member_choose(struct shard *shard, const struct plan_queue *q, const struct batch *batch,
+                         uint32_t *chosen)
+{
+    uint32_t equal = count_equal_remotes(shard->delivery, q);
+
+    for (uint32_t i = batch->count; i-- > 0;)
+        chosen[i] = choose_member(shard, q, equal);
+}

@@ -1,0 +1,25 @@
+/* queue_member: chooses the member of a queue group that receives a message.
+ *
+ * The choice is random among the members that are nearest (see queue_affinity), on all shards and nodes. Members behind
+ * leaf nodes and hubs come last. Only places count that the source of the message allows (source.h). If a member on
+ * this shard is chosen but cannot receive the message, the next one here gets it, and after that one elsewhere.
+ *
+ * Threads   the shard's. */
+#ifndef NATTER_NODE_BROKER_DELIVERY_QUEUE_MEMBER_H
+#define NATTER_NODE_BROKER_DELIVERY_QUEUE_MEMBER_H
+
+#include <stdint.h>
+
+#define QUEUE_MEMBER_NONE UINT32_MAX
+
+struct batch;
+struct plan_queue;
+struct shard;
+
+/* Writes to <chosen> a member of <q> for each message of <batch>, which is the shard's current one. A number below
+ * q->local_count is a member on this shard. Higher ones continue through the group's remotes. QUEUE_MEMBER_NONE: no
+ * member can receive the message. Changes nothing but the shard's random numbers. */
+void queue_member_choose(struct shard *shard, const struct plan_queue *q, const struct batch *batch,
+                         uint32_t *chosen);
+
+#endif

@@ -1,0 +1,598 @@
+#include "node/broker/delivery/receivers.h"
+
+#include "lib/base/array.h"
+#include "node/auth/slow_rules.h"
+#include "node/broker/account/last_values.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/client/client.h"
+#include "node/broker/client/permission_cache.h"
+#include "node/broker/client/waiting.h"
+#include "node/broker/cluster/route.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/forward.h"
+#include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/queue_member.h"
+#include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/tracing.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/shard.h"
+#include "node/broker/shard/shard_messages.h"
+#include "node/broker/shard/trace.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+/* --- one outbox ------------------------------------------------------------------------------- */
+
+void deliver_pieces(struct shard *shard, struct peer *to, struct outbox *outbox,
+                    const struct selection *what)
+{
+    struct delivery *d = shard->delivery;
+
+    for (uint32_t i = 0; i < d->batch.piece_count; i++) {
+        const struct piece *piece = &d->batch.pieces[i];
+
+        if (!outbox_append(outbox, &shard->slices, piece->block, piece->data, piece->len)) {
+            peer_close(to, STATUS_OUT_OF_MEMORY);
+            delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
+            return;
+        }
+        if (i == 0)
+            outbox_mark(outbox, to->out_msgs);
+    }
+    to->out_msgs += what->count;
+    to->out_bytes += what->payload_bytes;
+    to->active_ns = shard->now_ns;
+    shard->stats.out_msgs += what->count;
+    shard->stats.out_bytes += what->payload_bytes;
+    peer_mark_unwritten(to);
+}
+
+/* The end of each reply that clients do not receive. */
+static size_t reply_cut(const struct delivery *d)
+{
+    return d->source.stored_subject.len == 0 ? 0 : d->source.stored_subject.len + 1;
+}
+
+/* Allows a client to publish to the reply subjects of the messages that it receives. Messages of
+ * its own do not count: with them it could get permission for any subject. */
+static void allow_responses(struct shard *shard, struct client *to, const struct selection *what)
+{
+    const struct batch *batch = &shard->delivery->batch;
+    size_t cut = reply_cut(shard->delivery);
+    uint32_t at = what->next == NULL ? 0 : what->at;
+
+    for (uint32_t i = 0; i < what->count; i++) {
+        const struct message *m = &batch->messages[at];
+
+        permission_cache_allow_response(to->permission_cache, bytes_of(m->tail, m->reply_len - cut),
+                                        shard->now_ns);
+        at = what->next == NULL ? at + 1 : what->next[at];
+    }
+}
+
+/* Appends the rendered messages to one subscriber's outbox. */
+static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
+                                  const struct selection *what)
+{
+    struct delivery *d = shard->delivery;
+    struct peer *to = sub->peer;
+    bool ended_soon = subscription_ends_soon(sub);
+
+    if (subscription_is_exhausted(sub))
+        return; /* its last message was this one, received by another import */
+    delivery_note_pending(d, to->outbox.pending);
+    deliver_pieces(shard, to, &to->outbox, what);
+    if (trace_is_on())
+        trace_delivery(sub, plan_subject(d->current.plan), what->count);
+    if (to->allows_responses && to != d->source.peer)
+        allow_responses(shard, client_of(to), what);
+    sub->delivered += what->count;
+    if (!ended_soon && subscription_ends_soon(sub))
+        client_touch_subscription(client_of(to), sub);
+    if (d->source.peer != NULL)
+        d->source.peer->receiver_cid = to->cid;
+    if (to->outbox.pending > (size_t)shard->options->max_pending)
+        peer_close(to, STATUS_SLOW_PENDING);
+}
+
+/* The same for a traced message, which the subscriber knows by <name>. */
+__attribute__((noinline)) static void deliver_traced(struct shard *shard, struct subscription *sub,
+                                                     struct plan_name name,
+                                                     const struct selection *what)
+{
+    if (!tracing_is_only(shard))
+        deliver_to_subscriber(shard, sub, what);
+    tracing_note_subscriber(shard, sub, plan_subject_for(shard->delivery->current.plan, name));
+}
+
+/* Returns the first member from <i> on that can receive the batch. */
+static inline uint32_t next_accepting_member(const struct delivery *d, const struct plan_group *g,
+                                             uint32_t i)
+{
+    while (i < g->member_count &&
+           !delivery_may_reach(d, d->current.plan->members[g->member_at + i]))
+        i++;
+    return i;
+}
+
+/* Sets the prefix of the messages for one subscriber. False when out of memory. */
+static bool write_prefix(struct delivery *d, const struct subscription *sub, struct plan_name name,
+                         struct form *form)
+{
+    struct bytes subject = d->source.stored_subject.len > 0
+                               ? d->source.stored_subject
+                               : plan_subject_for(d->current.plan, name);
+    struct bytes sid = subscription_sid(sub);
+
+    if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, sid), 1))
+        return false;
+    form->prefix = batch_write_prefix(subject, sid, d->scratch.prefix);
+    form->sid_len = sid.len;
+    return true;
+}
+
+static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
+{
+    struct delivery *d = shard->delivery;
+    struct plan *p = d->current.plan;
+    struct form form = {.headers = g->headers, .reply_cut = reply_cut(d)};
+    struct selection all = batch_select_all(&d->batch, &form);
+    uint32_t i = next_accepting_member(d, g, 0);
+    uint32_t reached = 0;
+
+    if (i == g->member_count)
+        return 0;
+    if (!write_prefix(d, p->members[g->member_at], g->name, &form) ||
+        !batch_render(&d->batch, &shard->writer, &form, &all)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * (g->member_count - i), NULL);
+        return g->member_count; /* there are subscribers */
+    }
+    for (; i < g->member_count; i = next_accepting_member(d, g, i + 1)) {
+        if (shard->trace == NULL)
+            deliver_to_subscriber(shard, p->members[g->member_at + i], &all);
+        else
+            deliver_traced(shard, p->members[g->member_at + i], g->name, &all);
+        reached++;
+    }
+    batch_drop_pieces(&d->batch);
+    return reached;
+}
+
+/* --- last values, and messages that may wait -------------------------------------------------- */
+
+/* Keeps the last message of the batch, which has just entered this node. */
+static void store_batch(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    const struct message *m = &d->batch.messages[d->batch.count - 1];
+    const struct route *route = d->source.peer == NULL ? NULL : route_of(d->source.peer);
+    struct last_value value = {
+        .subject = plan_subject(d->current.plan),
+        .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
+        .header_len = m->header_len,
+        .origin = route == NULL ? 0 : bytes_digest(bytes_of_str(route->info.server_id), 0)};
+
+    d->current.number = 0;
+    if (!tracing_note_node(shard) || d->source.stored_subject.len > 0)
+        return;
+    last_values_put(d->source.account, &value, shard->now_ns, &d->current.number);
+    /* A client on another shard may have subscribed since the plan was found, and read the store before this
+     * message. */
+    if (!plan_is_current(d->current.plan)) {
+        d->current.plan->plain_shards |=
+            atomic_load(&shard->broker->used_shards) & ~(UINT64_C(1) << shard->index);
+    }
+}
+
+/* Whether the batch comes from another shard, and may have been stored before a subscription here began. */
+static bool may_be_replayed(const struct shard *shard)
+{
+    const struct delivery *d = shard->delivery;
+
+    return !d->current.rule.is_stored && d->current.number != 0 &&
+           d->current.number <= shard->replayed_number;
+}
+
+/* Gives one subscriber the batch, now or later. <passing> are the messages that it gets if they need not wait. */
+static void deliver_or_wait(struct shard *shard, const struct waiting_messages *what,
+                            const struct selection *passing)
+{
+    struct delivery *d = shard->delivery;
+    struct client *c = client_of(what->sub->peer);
+    size_t least_pending = d->results.least_pending;
+
+    if (!waiting_may_pass(c, what)) {
+        if (c->peer.allows_responses && &c->peer != d->source.peer)
+            allow_responses(shard, c, passing);
+        waiting_add(c, what);
+        delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes);
+    } else if (d->batch.piece_count > 0 ||
+               batch_render(&d->batch, &shard->writer, what->form, passing)) {
+        deliver_to_subscriber(shard, what->sub, passing);
+    } else {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, passing->count, NULL);
+    }
+    if (what->rule != NULL)
+        d->results.least_pending = least_pending; /* it does not set the publisher's pace */
+}
+
+/* The same as deliver_group(), for subscribers that may have a rule, or get stored messages. */
+static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_group *g,
+                                      struct block **payloads)
+{
+    struct delivery *d = shard->delivery;
+    struct form form = {.headers = g->headers, .reply_cut = reply_cut(d)};
+    struct selection passing = batch_select_all(&d->batch, &form);
+    struct waiting_messages what = {.rule = g->rule,
+                                    .subject = d->source.stored_subject.len > 0
+                                                   ? d->source.stored_subject
+                                                   : plan_subject_for(d->current.plan, g->name),
+                                    .form = &form,
+                                    .messages = d->batch.messages,
+                                    .payloads = payloads,
+                                    .count = d->batch.count};
+    uint32_t reached = 0;
+
+    if (!write_prefix(d, d->current.plan->members[g->member_at], g->name, &form)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)what.count * g->member_count, NULL);
+        return g->member_count;
+    }
+    if (g->rule != NULL && g->rule->every_ns != 0) {
+        d->scratch.next[what.count - 1] = BATCH_END;
+        passing = batch_select_chain(&d->batch, &form, d->scratch.next, (uint16_t)(what.count - 1));
+    }
+    what.bytes = passing.tail_bytes + passing.count * form.prefix.len;
+    for (uint32_t i = next_accepting_member(d, g, 0); i < g->member_count;
+         i = next_accepting_member(d, g, i + 1), reached++) {
+        what.sub = d->current.plan->members[g->member_at + i];
+        if (subscription_is_exhausted(what.sub) ||
+            (may_be_replayed(shard) &&
+             waiting_came_before(client_of(what.sub->peer), what.sub, d->current.number)))
+            continue;
+        if (!tracing_is_only(shard))
+            deliver_or_wait(shard, &what, &passing);
+        if (shard->trace != NULL)
+            tracing_note_subscriber(shard, what.sub, plan_subject_for(d->current.plan, g->name));
+    }
+    batch_drop_pieces(&d->batch);
+    return reached;
+}
+
+/* Handles a plan with <is_special>: stores the batch, and delivers it to the plain subscriptions if it may have to wait
+ * there. Returns the number of receivers, and sets *is_delivered in that case. Not inlined, to keep deliver_batch()
+ * small. */
+__attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, bool *is_delivered)
+{
+    struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+    uint32_t reached = p->is_stored;
+    uint32_t count = d->batch.count;
+    struct block *payloads[BATCH_MAX];
+
+    *is_delivered = p->may_wait || may_be_replayed(shard);
+    if (p->is_stored && d->current.rule.is_stored)
+        store_batch(shard);
+    if (!*is_delivered)
+        return reached;
+    for (uint32_t i = 0; i < count; i++)
+        payloads[i] = NULL;
+    for (uint32_t i = 0; i < p->group_count; i++)
+        reached += deliver_waiting_group(shard, &p->groups[i], payloads);
+    for (uint32_t i = 0; i < count; i++) {
+        if (payloads[i] != NULL)
+            block_unref(payloads[i]);
+    }
+    d->work_ns += p->member_count * WORK_NS_A_DELIVERY;
+    return reached;
+}
+
+/* Delivers to the plain subscriptions on this shard. Returns the number of receivers. */
+static uint32_t deliver_plain(struct shard *shard, const struct plan *p)
+{
+    uint32_t reached = 0;
+
+    if (p->is_special) {
+        bool is_delivered;
+
+        reached = deliver_special(shard, &is_delivered);
+        if (is_delivered)
+            return reached;
+    }
+    for (uint32_t i = 0; i < p->group_count; i++)
+        reached += deliver_group(shard, &p->groups[i]);
+    return reached;
+}
+
+/* --- queue groups ----------------------------------------------------------------------------- */
+
+static bool reserve_member_chains(struct delivery *d, uint32_t count)
+{
+    uint32_t initialised = d->scratch.first_cap;
+
+    if (!array_grow(&d->scratch.first, &d->scratch.first_cap, count, sizeof *d->scratch.first))
+        return false;
+    for (uint32_t i = initialised; i < d->scratch.first_cap; i++)
+        d->scratch.first[i] = BATCH_END;
+    return true;
+}
+
+static void deliver_to_queue_member(struct shard *shard, const struct plan_queue_member *member,
+                                    uint16_t first)
+{
+    struct delivery *d = shard->delivery;
+    struct form form = {.headers = member->sub->peer->headers, .reply_cut = reply_cut(d)};
+    struct selection chain = batch_select_chain(&d->batch, &form, d->scratch.next, first);
+
+    if (!write_prefix(d, member->sub, member->name, &form) ||
+        !batch_render(&d->batch, &shard->writer, &form, &chain)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain.count, NULL);
+        return;
+    }
+    if (shard->trace == NULL)
+        deliver_to_subscriber(shard, member->sub, &chain);
+    else
+        deliver_traced(shard, member->sub, member->name, &chain);
+    batch_drop_pieces(&d->batch);
+}
+
+static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q, uint32_t remote,
+                                uint16_t first)
+{
+    struct delivery *d = shard->delivery;
+    bool is_first = (d->current.rule.members & TO_SHARDS) != 0;
+    struct shard_batch batch =
+        delivery_for_shard(d, d->current.plan->remotes[q->remote_at + remote].at,
+                           is_first ? SOURCE_SHARD_QUEUE : SOURCE_SHARD_REROUTED);
+
+    batch.source.queues = plan_text(d->current.plan, q->name_at, q->name_len);
+    batch.next = d->scratch.next;
+    batch.at = first;
+    batch.count = 0;
+    for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at])
+        batch.count++;
+    d->results.receiver_shards |= UINT64_C(1) << batch.to;
+    shard_messages_send(shard, &batch);
+}
+
+/* Notes that message <i> of the batch goes to this group's members on another node. False when
+ * out of memory. */
+static bool assign_to_link(struct delivery *d, const struct plan_queue *q, uint32_t remote,
+                           uint32_t i)
+{
+    if (!array_grow(&d->scratch.assignments, &d->scratch.assignment_cap,
+                    d->scratch.assignment_count + 1, sizeof *d->scratch.assignments))
+        return false;
+    d->scratch.assignments[d->scratch.assignment_count++] =
+        (struct link_assignment){.link = d->current.plan->remotes[q->remote_at + remote].at,
+                                 .queue = (uint32_t)(q - d->current.plan->queues),
+                                 .message = (uint16_t)i};
+    return true;
+}
+
+static bool is_behind_link(const struct plan *p, const struct plan_queue *q, uint32_t member)
+{
+    return member >= q->local_count && p->remotes[q->remote_at + member - q->local_count].is_link;
+}
+
+/* Chooses a member for each message of the batch, then delivers each member's messages together.
+ * Messages for other nodes are only noted: forward_batch() sends them. queue_reroute() handles
+ * messages that no member here can receive. */
+static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
+{
+    struct delivery *d = shard->delivery;
+    uint16_t undeliverable = BATCH_END;
+    uint32_t assigned = 0;
+    uint32_t reached = 0;
+
+    if (!reserve_member_chains(d, q->local_count + q->remote_count)) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, d->batch.count, NULL);
+        return 0;
+    }
+    if (d->source.peer != NULL)
+        d->source.client_ref.copy++;
+    queue_member_choose(shard, q, &d->batch, d->scratch.chosen);
+    for (uint32_t i = d->batch.count; i-- > 0;) {
+        uint32_t member = d->scratch.chosen[i];
+
+        if (member == QUEUE_MEMBER_NONE) {
+            d->scratch.next[i] = undeliverable;
+            undeliverable = (uint16_t)i;
+            continue;
+        }
+        reached++;
+        if (is_behind_link(d->current.plan, q, member)) {
+            if (!assign_to_link(d, q, member - q->local_count, i))
+                delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
+            continue;
+        }
+        if (d->scratch.first[member] == BATCH_END)
+            d->scratch.assigned[assigned++] = member;
+        d->scratch.next[i] = d->scratch.first[member];
+        d->scratch.first[member] = (uint16_t)i;
+    }
+    for (uint32_t i = 0; i < assigned; i++) {
+        uint32_t member = d->scratch.assigned[i];
+        uint16_t first = d->scratch.first[member];
+
+        d->scratch.first[member] = BATCH_END;
+        if (member < q->local_count)
+            deliver_to_queue_member(shard, &d->current.plan->queue_members[q->local_at + member],
+                                    first);
+        else
+            send_to_queue_shard(shard, q, member - q->local_count, first);
+    }
+    if (d->current.rule.reroutes)
+        reached += queue_reroute(shard, plan_text(d->current.plan, q->name_at, q->name_len),
+                                 undeliverable);
+    return reached;
+}
+
+/* --- the whole batch -------------------------------------------------------------------------- */
+
+/* Sends the batch to the other shards with plain subscriptions. Returns their number. */
+static uint32_t send_to_plain_shards(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    uint32_t count = 0;
+
+    for (uint64_t left = d->current.plan->plain_shards; left != 0; left &= left - 1) {
+        struct shard_batch batch =
+            delivery_for_shard(d, (unsigned)__builtin_ctzll(left), SOURCE_SHARD);
+
+        batch.source.client_ref.copy = ++d->source.client_ref.copy;
+        batch.number = d->current.plan->is_stored ? d->current.number : 0;
+        shard_messages_send(shard, &batch);
+        count++;
+    }
+    d->results.receiver_shards |= d->current.plan->plain_shards;
+    return count;
+}
+
+/* The receivers of one batch. */
+struct tally {
+    uint32_t reached;
+    uint32_t asked; /* other shards that got it; their subscribers may have left meanwhile */
+};
+
+/* Marks the queue groups that the sender has named. */
+static void mark_named_queues(struct delivery *d)
+{
+    struct bytes names = d->source.queues;
+    struct bytes name;
+
+    d->scratch.serial++;
+    while (bytes_take_word(&names, &name)) {
+        struct plan_queue *q = plan_find_queue(d->current.plan, name);
+
+        if (q != NULL)
+            q->named_in = d->scratch.serial;
+    }
+}
+
+static void deliver_queues(struct shard *shard, struct tally *tally)
+{
+    struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+    bool is_for_all = d->current.rule.groups == GROUPS_ALL;
+
+    if (!is_for_all)
+        mark_named_queues(d);
+    for (uint32_t i = 0; i < p->queue_count; i++) {
+        const struct plan_queue *q = &p->queues[i];
+
+        if ((is_for_all || q->named_in == d->scratch.serial) && deliver_queue(shard, q) > 0)
+            ++*(q->shard_weight > 0 ? &tally->asked : &tally->reached);
+    }
+}
+
+/* Notes the requests in a batch that only other shards have got, in case all of them report that nobody received it.
+ * For messages that reach several accounts, and traced ones, delivery_publish_alone() does this. */
+static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t copies_before)
+{
+    struct delivery *d = shard->delivery;
+    struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
+
+    if (c == NULL || !c->no_responders || d->current.plan->crosses_accounts || d->source.hops > 0 ||
+        shard->trace != NULL)
+        return;
+    for (uint32_t i = 0; i < d->batch.count; i++) {
+        const struct message *m = &d->batch.messages[i];
+
+        if (m->reply_len > 0)
+            no_responders_expect(c, bytes_of(m->tail, m->reply_len), asked, copies_before);
+    }
+}
+
+/* Charges the work, counts a loss, and records the results. */
+static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t copies_before)
+{
+    struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+
+    if (p->copies > 0) {
+        uint32_t copies = (d->current.rule.plain & TO_SHARDS) != 0 ? p->copies : tally.reached;
+
+        delivery_charge(shard, d->source.account, copies * WORK_NS_A_DELIVERY);
+    }
+    if (tally.reached == 0 && p->has_too_many_wildcards)
+        delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
+    if (tally.reached == 0 && tally.asked > 0)
+        expect_no_responders(shard, tally.asked, copies_before);
+    d->results.reached += tally.reached;
+    d->results.asked_shards += tally.asked;
+    return tally.reached + tally.asked;
+}
+
+uint32_t deliver_batch(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    const struct source_rule *rule = &d->current.rule;
+    const struct plan *p = d->current.plan;
+    uint32_t copies_before = d->source.client_ref.copy;
+    struct tally tally = {0};
+
+    assert(p->account == d->source.account);
+    if ((rule->plain & TO_NAMED_LINKS) != 0)
+        return forward_to_named(shard);
+    d->scratch.assignment_count = 0;
+    if ((rule->plain & TO_HERE) != 0)
+        tally.reached = deliver_plain(shard, p);
+    if (p->plain_shards != 0 && (rule->plain & TO_SHARDS) != 0)
+        tally.asked = send_to_plain_shards(shard);
+    if (p->queue_count > 0 && rule->members != 0)
+        deliver_queues(shard, &tally);
+    if (d->source.queues.len > 0)
+        tally.reached += queue_reroute_absent(shard);
+    if ((p->link_places & (rule->plain | rule->members)) != 0)
+        tally.reached += forward_batch(shard);
+    return finish_batch(shard, tally, copies_before);
+}
+
+/* --- subscriptions with a maximum ------------------------------------------------------------- */
+
+#define SEEN UINT64_MAX
+
+/* Returns <sub> if it has received its maximum. Returns NULL the second time: stream imports can
+ * put a subscription into a plan twice. */
+static struct subscription *keep_if_exhausted(struct subscription *sub)
+{
+    if (!subscription_is_exhausted(sub) || sub->delivered == SEEN)
+        return NULL;
+    sub->delivered = SEEN;
+    return sub;
+}
+
+static void drop_subscription(struct subscription *sub)
+{
+    if (sub != NULL)
+        client_drop_subscription(client_of(sub->peer), sub);
+}
+
+static bool has_exhausted(const struct plan *p)
+{
+    for (uint32_t i = 0; i < p->member_count; i++) {
+        if (subscription_is_exhausted(p->members[i]))
+            return true;
+    }
+    for (uint32_t i = 0; i < p->queue_member_count; i++) {
+        if (subscription_is_exhausted(p->queue_members[i].sub))
+            return true;
+    }
+    return false;
+}
+
+void deliver_drop_exhausted(struct plan *p)
+{
+    if (!has_exhausted(p))
+        return;
+    p->account = NULL; /* the plan is out of date */
+    for (uint32_t i = 0; i < p->member_count; i++)
+        p->members[i] = keep_if_exhausted(p->members[i]);
+    for (uint32_t i = 0; i < p->queue_member_count; i++)
+        p->queue_members[i].sub = keep_if_exhausted(p->queue_members[i].sub);
+    for (uint32_t i = 0; i < p->member_count; i++)
+        drop_subscription(p->members[i]);
+    for (uint32_t i = 0; i < p->queue_member_count; i++)
+        drop_subscription(p->queue_members[i].sub);
+}
