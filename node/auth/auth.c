@@ -55,6 +55,15 @@ static bool has_nkey(const void *item, const void *key)
     return strcmp(((const struct user *)item)->nkey, key) == 0;
 }
 
+struct auth_account *auth_find_account(const struct auth *auth, const char *name)
+{
+    for (size_t i = 0; i < auth->account_count; i++) {
+        if (strcmp(auth->accounts[i].name, name) == 0)
+            return &auth->accounts[i];
+    }
+    return NULL;
+}
+
 const struct user *auth_find_user(const struct auth *auth, const char *name)
 {
     return table_find(&auth->by_name, bytes_hash(bytes_of_str(name)), has_user_name, name);
@@ -283,28 +292,20 @@ static void choose_decoy(struct auth *auth)
     }
 }
 
-static bool has_account(const struct auth *auth, const char *name)
-{
-    for (size_t i = 0; i < auth->account_count; i++) {
-        if (strcmp(auth->accounts[i].name, name) == 0)
-            return true;
-    }
-    return false;
-}
-
 static void choose_system_account(struct auth_reading *r, const struct auth_sources *sources)
 {
     const char *name = null_if_empty(sources->system_account);
 
     if (name == NULL) {
-        bool is_there = !sources->no_system_account || has_account(r->auth, AUTH_SYSTEM_ACCOUNT);
+        bool is_there =
+            !sources->no_system_account || auth_find_account(r->auth, AUTH_SYSTEM_ACCOUNT) != NULL;
 
         r->auth->system_account = is_there ? AUTH_SYSTEM_ACCOUNT : NULL;
         return;
     }
     r->auth->system_account = name;
     if (strcmp(name, AUTH_GLOBAL_ACCOUNT) == 0 ||
-        (strcmp(name, AUTH_SYSTEM_ACCOUNT) != 0 && !has_account(r->auth, name))) {
+        (strcmp(name, AUTH_SYSTEM_ACCOUNT) != 0 && auth_find_account(r->auth, name) == NULL)) {
         auth_report(r, sources->system_account_place,
                     "system_account: account \"%.255s\" is not defined; add it to accounts", name);
     }

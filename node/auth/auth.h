@@ -45,7 +45,10 @@ struct auth_account {
     int64_t max_leafnodes;
     struct rate_limit *rate_limit; /* shared by all clients of the account; NULL: none */
     struct last_value_option last_value;
-    bool uses_jetstream; /* its clients may use the streams of nats-servers in the cluster */
+    bool uses_jetstream;     /* its clients may use the streams of nats-servers in the cluster */
+    bool has_default_domain; /* default_js_domain: its <mappings> add a domain to requests */
+    bool
+        shares_jetstream; /* default_js_domain is "": JetStream's subjects cross its leaf connections */
 };
 
 struct auth_string;
@@ -83,6 +86,7 @@ struct auth_sources {
     const struct conf_value *last_value; /* the same */
     const struct conf_value *of_nodes;   /* permissions of routes: import and export */
     const struct conf_value *jetstream;
+    const struct conf_value *default_js_domain;
     const struct conf_value *slow_subscribers; /* for all accounts but the system account */
     bool is_in_cluster;
     const char *no_auth_user;
@@ -134,6 +138,9 @@ static inline bool auth_has_nkeys(const struct auth *auth)
 {
     return table_count(&auth->by_nkey) > 0;
 }
+
+/* Returns NULL if there is no such account. Compares all names. */
+struct auth_account *auth_find_account(const struct auth *auth, const char *name);
 
 /* Return NULL if there is no such user. */
 const struct user *auth_find_user(const struct auth *auth, const char *name);

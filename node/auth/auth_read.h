@@ -73,7 +73,8 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
 struct auth_account *auth_add_account(struct auth_reading *r, const char *name);
 
 /* Lets accounts use the streams of nats-servers in the same cluster: those with "jetstream: enabled", or the global
- * account if there are no others. Call it when all accounts have been read, and the system account is known. */
+ * account if there are no others. Also reads default_js_domain. Call it when all accounts have been read, and the
+ * system account is known. */
 void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sources);
 
 /* Reads the rate limit of a "limits" block. Returns NULL if there is none, or after reporting an

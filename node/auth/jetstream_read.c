@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DOMAIN_MAX 64 /* bytes */
-
 /* --- what accounts need ----------------------------------------------------------------------- */
 
 static bool has_jetstream_import(const struct imports *imports)
@@ -59,51 +57,109 @@ static bool import_api(struct auth_account *account, const char *system_account)
     return true;
 }
 
-/* Clients that name the domain of the servers with JetStream send "$JS.hub.API.INFO". */
-static bool map_domain(struct auth_account *account, const char *domain)
-{
-    struct mapping_destination api = {.subject = bytes_of_str(JETSTREAM_API), .weight = 100};
-    struct transform_error refusal;
-    char source[DOMAIN_MAX + sizeof "$JS..API.>"];
+/* --- domains ---------------------------------------------------------------------------------- */
 
+/* The subjects that a domain's prefix can stand before: "$JS.hub.API.INFO" means "$JS.API.INFO", and
+ * "$JS.hub.API.$KV.b.key" means "$KV.b.key". nats-server has the same table. */
+static const char *const domain_subjects[] = {
+    "$JS.API.INFO",   "$JS.API.STREAM.>", "$JS.API.CONSUMER.>", "$JS.API.DIRECT.>",
+    "$JS.API.META.>", "$JS.API.SERVER.>", "$JS.API.ACCOUNT.>",  "$KV.>",
+    "$OBJ.>"};
+
+enum domain_mapping { REMOVE_DOMAIN, ADD_DOMAIN };
+
+/* False when out of memory. */
+static bool map_domain(struct auth_account *account, const char *domain, enum domain_mapping way)
+{
     if (account->mappings == NULL)
         account->mappings = mappings_new();
-    snprintf(source, sizeof source, "$JS.%s.API.>", domain);
-    return account->mappings != NULL &&
-           mappings_add(account->mappings, bytes_of_str(source), &api, 1, &refusal);
+    for (size_t i = 0; i < sizeof domain_subjects / sizeof domain_subjects[0]; i++) {
+        struct bytes plain = bytes_of_str(domain_subjects[i]);
+        struct bytes rest = plain;
+        struct mapping_destination to = {.weight = 100};
+        struct transform_error refusal;
+        char named[JETSTREAM_DOMAIN_MAX + sizeof "$JS..API.CONSUMER.>"];
+
+        bytes_skip(&rest, JETSTREAM_API_PREFIX);
+        snprintf(named, sizeof named, "$JS.%s.API.%.*s", domain, BYTES_ARG(rest));
+        to.subject = way == ADD_DOMAIN ? bytes_of_str(named) : plain;
+        if (account->mappings == NULL ||
+            !mappings_add(account->mappings, way == ADD_DOMAIN ? plain : bytes_of_str(named), &to,
+                          1, &refusal))
+            return false;
+    }
+    return true;
+}
+
+/* Returns the name, which may be empty. NULL after reporting an error. */
+static const char *read_domain(struct auth_reading *r, const struct conf_value *value,
+                               const char *option)
+{
+    const char *text = auth_text(r, value, option);
+
+    if (text == NULL || (strlen(text) <= JETSTREAM_DOMAIN_MAX && strpbrk(text, ".*> \t") == NULL))
+        return text;
+    auth_report(r, value->place, "%s: expected a name of up to %d bytes without dots", option,
+                JETSTREAM_DOMAIN_MAX);
+    return NULL;
+}
+
+static struct auth_account *find_or_add_global(struct auth_reading *r, const char *name)
+{
+    struct auth_account *account = auth_find_account(r->auth, name);
+
+    return account == NULL && strcmp(name, AUTH_GLOBAL_ACCOUNT) == 0 ? auth_add_account(r, name)
+                                                                     : account;
+}
+
+/* Reads one member of default_js_domain: { ACCOUNT: DOMAIN }. */
+static void read_default_domain(struct auth_reading *r, const struct conf_value *value)
+{
+    const char *system_account = r->auth->system_account;
+    const char *domain = read_domain(r, value, "default_js_domain");
+    struct auth_account *account = find_or_add_global(r, value->key);
+
+    if (account == NULL || (system_account != NULL && strcmp(value->key, system_account) == 0)) {
+        auth_report(r, value->key_place,
+                    "default_js_domain: expected the name of an account in accounts, other than "
+                    "the system account");
+    } else if (domain == NULL) {
+        return;
+    } else if (domain[0] == '\0') {
+        account->shares_jetstream = true;
+    } else if (account->uses_jetstream) {
+        auth_report(r, value->key_place,
+                    "default_js_domain contains account name \"%s\" with enabled JetStream",
+                    account->name);
+    } else {
+        account->has_default_domain = true;
+        if (!map_domain(account, domain, ADD_DOMAIN))
+            auth_report(r, value->place, "out of memory");
+    }
+}
+
+static void read_default_domains(struct auth_reading *r, const struct conf_value *block)
+{
+    if (block->kind != CONF_MAP) {
+        auth_error(r, block, "default_js_domain", "a map from accounts to domains");
+        return;
+    }
+    for (const struct conf_value *value = block->first; value != NULL; value = value->next)
+        read_default_domain(r, value);
 }
 
 /* --- the configuration ------------------------------------------------------------------------ */
 
-/* Returns the domain of the servers that store the streams, or NULL. */
-static const char *read_domain(struct auth_reading *r, const struct conf_value *block)
-{
-    const struct conf_value *domain = conf_find(block, "domain");
-    const char *text = domain == NULL ? NULL : auth_text(r, domain, "jetstream.domain");
-
-    if (text == NULL || text[0] == '\0')
-        return NULL;
-    if (strlen(text) <= DOMAIN_MAX && strpbrk(text, ".*> \t") == NULL)
-        return text;
-    auth_report(r, domain->place,
-                "jetstream.domain: expected a name of up to %d bytes without dots", DOMAIN_MAX);
-    return NULL;
-}
-
 /* Without accounts of their own, all clients are in the global account. */
 static struct auth_account *take_global_account(struct auth_reading *r)
 {
-    struct auth_account *global = NULL;
-
     for (size_t i = 0; i < r->auth->account_count; i++) {
-        struct auth_account *account = &r->auth->accounts[i];
+        const char *name = r->auth->accounts[i].name;
 
-        if (strcmp(account->name, AUTH_GLOBAL_ACCOUNT) == 0)
-            global = account;
-        else if (strcmp(account->name, r->auth->system_account) != 0)
+        if (strcmp(name, AUTH_GLOBAL_ACCOUNT) != 0 && strcmp(name, r->auth->system_account) != 0)
             return NULL;
     }
-    return global != NULL ? global : auth_add_account(r, AUTH_GLOBAL_ACCOUNT);
+    return find_or_add_global(r, AUTH_GLOBAL_ACCOUNT);
 }
 
 static void warn_of_storage_options(struct auth_reading *r, const struct conf_value *block)
@@ -144,8 +200,9 @@ static void complete_account(struct auth_reading *r, struct auth_account *accoun
 
     if (account->uses_jetstream && strcmp(account->name, system_account) != 0) {
         is_done = account->imports != NULL && has_jetstream_import(account->imports);
-        is_done = (is_done || import_api(account, system_account)) &&
-                  (domain == NULL || map_domain(account, domain));
+        is_done =
+            (is_done || import_api(account, system_account)) &&
+            (domain == NULL || domain[0] == '\0' || map_domain(account, domain, REMOVE_DOMAIN));
     }
     if (!is_done)
         auth_report(r, (struct conf_place){0}, "out of memory");
@@ -158,19 +215,23 @@ void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sour
     const char *domain = NULL;
     struct auth_account *global;
 
+    if (sources->default_js_domain != NULL)
+        read_default_domains(r, sources->default_js_domain);
     if (!sources->is_in_cluster) {
         report_missing_cluster(r, block);
         return;
     }
     if (block != NULL && block->kind == CONF_MAP) {
-        domain = read_domain(r, block);
+        const struct conf_value *value = conf_find(block, "domain");
+
+        domain = value == NULL ? NULL : read_domain(r, value, "jetstream.domain");
         if (auth_is_on(block))
             warn_of_storage_options(r, block);
     }
     if (r->auth->system_account == NULL)
         return; /* nobody would answer requests for streams */
     global = take_global_account(r);
-    if (global != NULL)
+    if (global != NULL && !global->has_default_domain)
         global->uses_jetstream = true;
     for (size_t i = 0; i < r->auth->account_count; i++)
         complete_account(r, &r->auth->accounts[i], domain);

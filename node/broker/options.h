@@ -125,6 +125,7 @@ struct options {
     const struct conf_value *last_value; /* the same */
     const struct conf_value *slow_subscribers;
     const struct conf_value *jetstream;
+    const struct conf_value *default_js_domain;
     char *no_auth_user;   /* user of clients without credentials; empty: none */
     char *system_account; /* empty: "$SYS" */
     bool no_system_account;

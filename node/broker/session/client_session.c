@@ -109,6 +109,14 @@ static bool is_reserved_subject(struct bytes subject)
            bytes_start_with(subject, bytes_of("$GR.", 4));
 }
 
+/* As in nats-server, only the system account may use the subjects of JetStream's elections, whatever the permissions. */
+static bool is_reserved_for(const struct client *c, struct bytes subject)
+{
+    return is_reserved_subject(subject) ||
+           (bytes_start_with(subject, bytes_of_str(JETSTREAM_RAFT_PREFIX)) &&
+            c->account != &c->peer.shard->broker->system);
+}
+
 static bool is_reserved_reply(struct bytes reply)
 {
     return bytes_start_with(reply, bytes_of("_R_", 3)) || is_reserved_subject(reply) ||
@@ -200,7 +208,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     }
     if (mappings != NULL && !map_subject(c, mappings, e))
         return false;
-    if ((may_be_reserved(e->subject) && is_reserved_subject(e->subject)) ||
+    if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
         (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
         deny_publish(c, "Publish to", e->subject);
         return false;
@@ -279,7 +287,7 @@ static bool may_trace(struct client *c, const struct event *e)
     struct bytes dest = trace_headers_read(bytes_of(e->payload.data, e->header_len)).dest;
 
     if (subject_check_publish(dest) != STATUS_OK ||
-        (!is_reserved_subject(dest) &&
+        (!is_reserved_for(c, dest) &&
          (c->permissions == NULL || permissions_may_publish(c->permissions, dest))))
         return true;
     deny_publish(c, "Publish to", dest);

@@ -254,6 +254,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .unrouted = o->unrouted,
                                    .last_value = o->last_value,
                                    .jetstream = o->jetstream,
+                                   .default_js_domain = o->default_js_domain,
                                    .slow_subscribers = o->slow_subscribers,
                                    .is_in_cluster = options_have_cluster(o),
                                    .of_nodes = options_route_permissions(o),

@@ -191,6 +191,11 @@ static const struct option options_table[] = {
      .help = "Clients use the streams of nats-servers in the same cluster. This node stores "
              "nothing, so only one option in this block has an effect: domain, if those servers "
              "have one. See [the JetStream guide](../guides/jetstream.md)"},
+    {"default_js_domain", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(default_js_domain),
+     .default_label = "none", .is_reloadable = true,
+     .help = "Send JetStream requests that name no domain to this domain, across leaf connections: "
+             "{ ACCOUNT: DOMAIN }. With \"\" as the domain, they cross unchanged. See [the guide]"
+             "(../guides/leaf-nodes.md#use-streams-across-the-connection)"},
     {"no_auth_user", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT, FIELD(no_auth_user),
      .default_label = "none", .is_reloadable = true,
      .help =
@@ -536,8 +541,7 @@ static const struct unsupported_option unsupported_table[] = {
     /* features that natter does not have */
     {NULL, "js jetstream", .feature = "storage for JetStream",
      .instead = "remove the flag; clients can use the streams of nats-servers in the same cluster"},
-    {"store_dir storedir default_js_domain", "sd store_dir", "<dir>",
-     .ignored = "natter-node stores nothing"},
+    {"store_dir storedir", "sd store_dir", "<dir>", .ignored = "natter-node stores nothing"},
     {"gateway", .feature = "gateways",
      .instead = "connect all servers as one cluster, with cluster.routes, and set zone to the "
                 "location of each"},

@@ -67,6 +67,7 @@ static inline struct auth *build_auth(const char *text)
                                .mappings = conf_find(conf_root(conf), "mappings"),
                                .last_value = conf_find(conf_root(conf), "last_value"),
                                .jetstream = conf_find(conf_root(conf), "jetstream"),
+                               .default_js_domain = conf_find(conf_root(conf), "default_js_domain"),
                                .slow_subscribers = conf_find(conf_root(conf), "slow_subscribers"),
                                .is_in_cluster = conf_find(conf_root(conf), "cluster") != NULL,
                                .no_auth_user = string_at("no_auth_user"),

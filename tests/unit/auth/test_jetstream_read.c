@@ -7,11 +7,7 @@
 
 static const struct auth_account *account(const char *name)
 {
-    for (size_t i = 0; i < auth->account_count; i++) {
-        if (strcmp(auth->accounts[i].name, name) == 0)
-            return &auth->accounts[i];
-    }
-    return NULL;
+    return auth_find_account(auth, name);
 }
 
 /* The number of services that the account imports from the system account. */
@@ -111,5 +107,54 @@ Test(jetstream_read, domain_is_mapped)
                               "$JS.API.STREAM.NAMES"));
     cr_expect(is_refused(CLUSTER "jetstream { domain: a.b }",
                          "2:21: jetstream.domain: expected a name of up to 64 bytes without dots"));
+    end();
+}
+
+static bool maps(const char *name, const char *from, const char *to)
+{
+    struct mapping_request request = {.subject = bytes_of_str(from)};
+    char out[TRANSFORM_RESULT_MAX];
+    struct mapped mapped = mappings_apply(account(name)->mappings, &request, out);
+
+    return bytes_equal_str(mapped.outcome == MAPPING_CHANGED ? mapped.subject : request.subject,
+                           to);
+}
+
+Test(jetstream_read, domain_leads_to_keys_and_objects)
+{
+    cr_assert_not_null(build_auth(CLUSTER "jetstream { domain: d }"), "%s", complaints);
+    cr_expect(maps("$G", "$JS.d.API.$KV.b.key", "$KV.b.key"));
+    cr_expect(maps("$G", "$JS.d.API.$OBJ.b.C.x", "$OBJ.b.C.x"));
+    cr_expect(maps("$G", "$JS.d.API.INFO", "$JS.API.INFO"));
+    cr_expect(maps("$G", "$JS.d.API.DIRECT.GET.S", "$JS.API.DIRECT.GET.S"));
+    cr_expect(maps("$G", "$JS.d.API.OTHER", "$JS.d.API.OTHER"));
+    end();
+}
+
+Test(jetstream_read, default_domain_is_added_to_requests)
+{
+    cr_assert_not_null(build_auth("accounts { A {}, B {} }\ndefault_js_domain { A: hub, B: \"\" }"),
+                       "%s", complaints);
+    cr_expect(maps("A", "$JS.API.INFO", "$JS.hub.API.INFO"));
+    cr_expect(maps("A", "$JS.API.CONSUMER.INFO.S.C", "$JS.hub.API.CONSUMER.INFO.S.C"));
+    cr_expect(maps("A", "$KV.b.key", "$JS.hub.API.$KV.b.key"));
+    cr_expect(!account("A")->shares_jetstream);
+    cr_expect(account("B")->shares_jetstream && account("B")->mappings == NULL);
+    cr_assert_not_null(build_auth(CLUSTER "default_js_domain { \"$G\": hub }"), "%s", complaints);
+    cr_expect(maps("$G", "$OBJ.b.M.x", "$JS.hub.API.$OBJ.b.M.x"));
+    cr_expect_eq(count_imports("$G"), 0);
+    end();
+}
+
+Test(jetstream_read, wrong_default_domains_are_refused)
+{
+    cr_expect(is_refused_with("default_js_domain: hub", "a map from accounts to domains"));
+    cr_expect(is_refused_with("default_js_domain { A: hub }", "the name of an account"));
+    cr_expect(is_refused_with("accounts { S {} }\nsystem_account: S\ndefault_js_domain { S: hub }",
+                              "other than the system account"));
+    cr_expect(is_refused_with("accounts { A {} }\ndefault_js_domain { A: a.b }", "without dots"));
+    cr_expect(is_refused_with(CLUSTER "accounts { A { jetstream: enabled } }\n"
+                                      "default_js_domain { A: hub }",
+                              "with enabled JetStream"));
     end();
 }

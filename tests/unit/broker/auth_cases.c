@@ -74,15 +74,16 @@ void configure(const char *text)
     assert(current.conf != NULL);
     no_auth_user = conf_find(conf_root(current.conf), "no_auth_user");
     current.auth = auth_build(
-        &(struct auth_sources){.authorization = conf_find(conf_root(current.conf), "authorization"),
-                               .accounts = conf_find(conf_root(current.conf), "accounts"),
-                               .unrouted = conf_find(conf_root(current.conf), "unrouted"),
-                               .last_value = conf_find(conf_root(current.conf), "last_value"),
-                               .slow_subscribers =
-                                   conf_find(conf_root(current.conf), "slow_subscribers"),
-                               .is_in_cluster = fixture.broker.cluster != NULL,
-                               .no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text,
-                               .of_nodes = conf_find(conf_root(current.conf), "of_nodes")},
+        &(struct auth_sources){
+            .authorization = conf_find(conf_root(current.conf), "authorization"),
+            .accounts = conf_find(conf_root(current.conf), "accounts"),
+            .default_js_domain = conf_find(conf_root(current.conf), "default_js_domain"),
+            .unrouted = conf_find(conf_root(current.conf), "unrouted"),
+            .last_value = conf_find(conf_root(current.conf), "last_value"),
+            .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
+            .is_in_cluster = fixture.broker.cluster != NULL,
+            .no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text,
+            .of_nodes = conf_find(conf_root(current.conf), "of_nodes")},
         &listener);
     assert(current.auth != NULL);
     current.leaf_auth =

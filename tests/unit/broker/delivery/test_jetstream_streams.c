@@ -245,3 +245,23 @@ Test(jetstream_streams, hub_gets_requests_only_if_the_own_cluster_has_no_streams
         fixture_close();
     }
 }
+
+Test(jetstream_streams, only_the_system_account_may_publish_to_the_subjects_of_elections)
+{
+    struct client *app;
+    struct client *sys;
+
+    open_cluster(1,
+                 "accounts { APP { mappings { vote: \"$NRG.V.x\" }, users: [ {user: app, password: "
+                 "x, permissions: {publish: \">\"}} ] }\n"
+                 "$SYS { users: [ {user: sys, password: x} ] } }");
+    app = join_as(0, "app");
+    sys = join_as(0, "sys");
+    say(app, "SUB > 1\r\nPUB $NRG.V.x 0\r\n\r\nPUB vote 0\r\n\r\nPUB $NRG $NRG.r 0\r\n\r\n");
+    cr_expect_str_eq(heard(app), "-ERR 'Permissions Violation for Publish to \"$NRG.V.x\"'\r\n"
+                                 "-ERR 'Permissions Violation for Publish to \"$NRG.V.x\"'\r\n"
+                                 "MSG $NRG 1 $NRG.r 0\r\n\r\n");
+    say(sys, "SUB $NRG.> 1\r\nPUB $NRG.V.x 0\r\n\r\n");
+    cr_expect_str_eq(heard(sys), "MSG $NRG.V.x 1 0\r\n\r\n");
+    fixture_close();
+}
