@@ -464,9 +464,8 @@ Test(plan_over_nodes, each_queue_member_is_as_likely_wherever_it_is)
 {
     struct client *here = join(0);
     struct client *there = join(1);
-    unsigned counts[4];
+    double counts[4];
 
-    fixture.options.queue_affinity = AFFINITY_NONE;
     say(here, "SUB foo q 1\r\nSUB foo q 2\r\n");
     say(there, "SUB foo q 1\r\n");
     fake_route_say(b, "RS+ $G foo q 3\r\nRS+ $G * q 4\r\n");
