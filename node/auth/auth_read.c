@@ -280,7 +280,7 @@ static void read_leaf_user_field(struct auth_reading *r, const struct conf_value
 {
     if (auth_is_key(value, "account"))
         read_text(r, value, &user->account);
-    else if (auth_is_key(value, "user username pass password nkey permissions permission"))
+    else if (auth_is_key(value, "user username pass password nkey permissions permission limits"))
         read_user_field(r, value, user);
     else
         auth_error_at_key(r, value);
@@ -308,7 +308,8 @@ void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources
         for (const struct conf_value *value = map->first; value != NULL; value = value->next)
             read_leaf_user_field(r, value, &user);
         check_user(r, &user);
-        add_user(r, &user);
+        if (!add_user(r, &user))
+            free(user.rate_limit);
     }
 }
 

@@ -3,6 +3,7 @@
 add_subdirectory(output)
 add_subdirectory(account)
 add_subdirectory(shard)
+add_subdirectory(login)
 add_subdirectory(client)
 add_subdirectory(link)
 add_subdirectory(cluster)

@@ -25,7 +25,7 @@ static bool has_room(struct node *node)
 {
     int64_t max = node_options(node)->max_connections;
 
-    return max < 0 || (int64_t)atomic_load(&node->broker.connections) < max;
+    return max < 0 || broker_count_logins(&node->broker) < (uint64_t)max;
 }
 
 /* Returns why clients cannot connect, or should not. NULL: they can. */

@@ -234,7 +234,7 @@ static void collect_cids(void *context, const struct shard *shard)
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         const struct client *client = client_of(p);
 
-        if (client == NULL || client->account != cids->account || !client->is_admitted ||
+        if (client == NULL || client->account != cids->account || !client->login.is_admitted ||
             peer_is_closing(p) ||
             !array_grow(&cids->items, &cids->cap, cids->count + 1, sizeof *cids->items))
             continue;

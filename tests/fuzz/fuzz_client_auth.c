@@ -11,7 +11,7 @@
  * No client may be admitted without a valid user, and until then it may receive only INFO and -ERR. All memory must be
  * freed at the end. */
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
+#include "node/auth/credentials.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/session/turn.h"
 #include "tests/fuzz/play.h"
@@ -48,7 +48,8 @@ static struct client *clients[CLIENTS];
 
 struct verification {
     struct shard *shard;
-    uint64_t cid; /* 0: cancelled */
+    const struct user *user; /* its configuration is never freed */
+    uint64_t cid;            /* 0: cancelled */
 };
 
 static struct verification pending[PENDING_MAX];
@@ -84,13 +85,13 @@ static void build_auth_cases(void)
 /* --- pending password checks --- */
 
 static struct verification *begin_check(void *arg, struct shard *shard, uint64_t cid,
-                                        const char *hash, const char *given)
+                                        const struct credentials_result *claim)
 {
     (void)arg;
-    assert(hash[0] == '$' && given[0] != '\0');
+    assert(claim->hash[0] == '$' && claim->given[0] != '\0');
     if (pending_count == PENDING_MAX)
         return NULL;
-    pending[pending_count] = (struct verification){.shard = shard, .cid = cid};
+    pending[pending_count] = (struct verification){.shard = shard, .cid = cid, .user = claim->user};
     return &pending[pending_count++];
 }
 
@@ -108,7 +109,7 @@ static void finish_checks(enum status verdict)
         struct verification v = pending[i];
 
         if (v.cid != 0)
-            client_auth_verified(v.shard, v.cid, verdict);
+            login_answer(v.shard, v.cid, verdict, v.user);
     }
 }
 
@@ -119,8 +120,9 @@ static void check_client(struct client *c)
     const struct auth *auth = fixture.shards[0]->options->auth;
     struct bytes text = heard_bytes(c);
 
-    assert(!c->is_admitted || !auth_asks(auth) || c->user != NULL || peer_is_closing(&c->peer));
-    if (c->is_admitted)
+    assert(!c->login.is_admitted || !auth_asks(auth) || c->login.user != NULL ||
+           peer_is_closing(&c->peer));
+    if (c->login.is_admitted)
         return;
     assert(client_subscription_count(c) == 0 && c->peer.in_msgs == 0);
     while (text.len > 0) {

@@ -109,6 +109,7 @@ BEGIN {
     broker = layer("node/broker/output", broker)
     broker = layer("node/broker/account", broker)
     broker = layer("node/broker/shard", broker)
+    broker = layer("node/broker/login", broker)
     broker = layer("node/broker/client", broker)
     broker = layer("node/broker/cluster", broker)
     broker = layer("node/broker/leafnode", broker)

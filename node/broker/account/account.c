@@ -50,13 +50,27 @@ uint32_t account_payload_max(const struct account *account, int64_t node_max)
     return (uint32_t)(max >= 0 && max < node_max ? max : node_max);
 }
 
-bool account_enter(struct account *account)
+/* Whether max_connections is exceeded if this node has <clients> in the account. */
+static bool is_above_max_connections(const struct account *account, int64_t clients)
 {
     int64_t max = atomic_load(&account->max_connections);
-    int64_t before = (int64_t)atomic_fetch_add(&account->connections, 1) +
-                     (int64_t)atomic_load(&account->remote_connections);
+    int64_t leafs =
+        atomic_load(&account->max_leafnodes) < 0 ? atomic_load(&account->leaf_logins) : 0;
 
-    if (max < 0 || before < max)
+    return max >= 0 && clients + leafs + (int64_t)atomic_load(&account->remote_connections) > max;
+}
+
+bool account_has_too_many_leafs(const struct account *account)
+{
+    int64_t max = atomic_load(&account->max_leafnodes);
+
+    return max >= 0 ? atomic_load(&account->leaf_logins) > max
+                    : is_above_max_connections(account, atomic_load(&account->connections));
+}
+
+bool account_enter(struct account *account)
+{
+    if (!is_above_max_connections(account, (int64_t)atomic_fetch_add(&account->connections, 1) + 1))
         return true;
     account_leave(account);
     return false;

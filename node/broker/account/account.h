@@ -104,6 +104,7 @@ struct account {
     _Atomic uint32_t logged_in;          /* those of them that have sent CONNECT */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */
     _Atomic uint32_t leafnodes;          /* current connections to leaf nodes and hubs */
+    _Atomic uint32_t leaf_logins;        /* those of them that the other side has opened */
     /* home shard: see system_account/account_connections.h and system_requests.h */
     uint32_t reported_connections; /* what other nodes were told last */
     uint32_t reported_leafnodes;
@@ -195,6 +196,10 @@ uint32_t account_payload_max(const struct account *account, int64_t node_max);
 /* Counts one more client, unless the account is full in the whole cluster, and one less. Any thread. */
 bool account_enter(struct account *account);
 void account_leave(struct account *account);
+
+/* Whether <leaf_logins> is above max_leafnodes. An account without that limit counts leaf nodes towards max_connections
+ * instead, together with its clients. Any thread. */
+bool account_has_too_many_leafs(const struct account *account);
 
 /* Adds a client's subscription to the interest, and tells other nodes later. On failure nothing
  * changes. Errors are those of interest_add(). */

@@ -5,12 +5,12 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/broker/client/client_rate_limit.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/replay.h"
 #include "node/broker/client/stream_import.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/trace.h"
@@ -114,7 +114,7 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
         .client_id = client->peer.cid,
         .client_ip = client->peer.ip,
         .auth_required = client_auth_asks_for_credentials(client),
-        .nonce = client->nonce,
+        .nonce = client->login.nonce,
         .ldm = client->must_move || broker_asks_to_move(broker, client->peer.cid),
     };
     size_t len;
@@ -187,25 +187,9 @@ struct subscription *client_find_subscription(const struct client *c, struct byt
     return table_find(&c->subs, bytes_hash(sid), has_sid, &sid);
 }
 
-const char *client_user_name(const struct client *c)
-{
-    if (c->user == NULL)
-        return "";
-    return c->user->name[0] != '\0' ? c->user->name : c->user->nkey;
-}
-
 uint32_t client_subscription_count(const struct client *c)
 {
     return table_count(&c->subs);
-}
-
-bool client_is_at_subscription_limit(const struct client *c)
-{
-    int64_t count = table_count(&c->subs);
-    int64_t max = c->peer.shard->options->max_subscriptions;
-    int64_t of_account = atomic_load(&c->account->max_subscriptions);
-
-    return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account);
 }
 
 /* The number of clients in an account is published, except in the global account. */
@@ -300,8 +284,8 @@ bool client_may_receive(const struct subscription *sub, struct bytes subject)
 {
     const struct client *c = client_of(sub->peer);
 
-    return c->permissions == NULL ||
-           permissions_may_receive(c->permissions, subject, subscription_queue(sub));
+    return c->login.permissions == NULL ||
+           permissions_may_receive(c->login.permissions, subject, subscription_queue(sub));
 }
 
 void client_touch_subscription(struct client *c, const struct subscription *sub)
@@ -335,9 +319,9 @@ void client_regroup(struct peer *p)
 
 void client_set_checked(struct client *c)
 {
-    client_rate_limit_begin(c);
+    login_rate_limit_reset(&c->peer);
     c->is_checked =
-        c->pedantic || c->has_dropping_limit || atomic_load(&c->account->mappings) != NULL ||
+        c->pedantic || c->login.has_dropping_limit || atomic_load(&c->account->mappings) != NULL ||
         (c->permission_cache != NULL && !permission_cache_is_steady(c->permission_cache));
 }
 
@@ -362,7 +346,7 @@ const struct slow_rules *client_slow_rules(const struct client *c)
 {
     static const struct slow_rules none;
 
-    return c->user == NULL ? &none : &c->user->slow_rules;
+    return c->login.user == NULL ? &none : &c->login.user->slow_rules;
 }
 
 void client_refill(struct peer *p, enum refill how)
@@ -460,7 +444,7 @@ enum status client_join(struct client *c, struct account *account)
     assert(table_count(&c->subs) == 0);
     if (!account_enter(account))
         return STATUS_ACCOUNT_FULL;
-    if (c->is_admitted)
+    if (c->login.is_admitted)
         account_leave(c->account);
     if (c->is_logged_in) {
         atomic_fetch_sub(&c->account->logged_in, 1);
@@ -522,21 +506,20 @@ void client_free(struct peer *p)
     free(c->waiting);
     stream_import_remove_all(c);
     account_unsubscribe_all(c->account, &c->subs);
-    client_auth_end(c); /* no other shard reads its user any more */
+    permission_cache_free(c->permission_cache);
     client_count_subscription_bytes(c, -(int64_t)c->subscription_bytes);
     p->shard->has_new_interest = true;
     note_account_change(c);
-    if (c->is_counted_by_address)
-        address_limits_leave(&p->shard->broker->address_limits, p->network, p->shard->now_ns);
     if (c->is_logged_in)
         atomic_fetch_sub(&c->account->logged_in, 1);
-    if (c->is_admitted) {
+    if (c->login.is_admitted) {
         struct shard_stats traffic = peer_traffic(p);
 
         usage_gather(&c->account->past, &traffic);
         account_leave(c->account);
     }
     atomic_fetch_sub(&p->shard->broker->connections, 1);
+    login_end(p);
     peer_fini(p);
     connect_fini(&c->connect);
     free(c);
@@ -557,8 +540,8 @@ void client_check(const struct peer *p)
         waiting_check(c);
     stream_import_check(c);
     assert(c->is_checked || !c->pedantic);
-    assert((c->permission_cache != NULL) == (c->permissions != NULL));
-    assert(c->peer.is_suspended == (c->verification != NULL || c->peer.resume_due_ns != 0));
+    assert((c->permission_cache != NULL) == (c->login.permissions != NULL));
+    assert(c->peer.is_suspended == (c->login.verification != NULL || c->peer.resume_due_ns != 0));
     if (c->permission_cache != NULL)
         permission_cache_check(c->permission_cache);
 }

@@ -12,19 +12,13 @@
 
 #include "lib/base/table.h"
 #include "lib/nats/connect.h"
-#include "node/broker/shard/peer.h"
+#include "node/broker/login/login.h"
 
 struct account;
-struct client_rate_limit;
-struct certificate;
-struct permissions;
-struct auth;
 struct permission_cache;
 struct slow_rules;
 struct subscription;
 struct subscription_request;
-struct user;
-struct verification;
 struct waiting;
 
 struct client {
@@ -33,18 +27,13 @@ struct client {
     uint8_t port_kind;       /* enum port_kind: the port it connected to */
     struct tls_offer tls;
     bool verbose;
-    bool is_checked;         /* check every single publish: see client_set_checked() */
-    bool has_dropping_limit; /* has a rate limit that drops messages */
+    bool is_checked; /* check every single publish: see client_set_checked() */
     bool no_responders;
-    bool may_wait;              /* it has rules of slow_subscribers, or <waiting> */
-    bool is_counted_by_address; /* see address_limits.h */
+    bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
     bool pedantic : 1;
-    bool info_is_due : 1; /* see client_send_due_info() */
-    bool has_urls : 1;    /* has received connect_urls in INFO */
-    bool must_move : 1;   /* INFO asks it to use another server */
-    bool has_failed_login : 1;
-    bool has_credentials : 1;    /* has sent some, needed or not */
-    bool is_admitted : 1;        /* may send operations other than CONNECT */
+    bool info_is_due : 1;        /* see client_send_due_info() */
+    bool has_urls : 1;           /* has received connect_urls in INFO */
+    bool must_move : 1;          /* INFO asks it to use another server */
     bool is_logged_in : 1;       /* its CONNECT was accepted */
     bool has_new_login : 1;      /* it has sent CONNECT: see system_account/client_events.h */
     bool is_recorded : 1;        /* among the closed clients, for monitoring */
@@ -56,17 +45,8 @@ struct client {
     struct waiting *waiting; /* messages that are not in its outbox yet; NULL: never needed */
     struct connect_options connect;
 
-    /* authentication: see client_auth.h */
-    const struct auth *auth; /* the configuration that contains <user> */
-    const struct user *user; /* NULL: not authenticated, or no authentication is required */
-    /* The user's permissions. NULL: no restrictions. Any shard may read it while the account is locked. */
-    const struct permissions *permissions;
-    struct permission_cache *permission_cache;   /* NULL if <permissions> is */
-    struct client_rate_limit *client_rate_limit; /* NULL until a message has to wait */
-    const struct user *claimed_user;   /* its user if <verification> succeeds; NULL: reject it */
-    struct verification *verification; /* a password check in progress; or NULL */
-    struct certificate *certificate;   /* from the TLS handshake, until it has logged in; or NULL */
-    char nonce[16];                    /* sent in INFO, for nkeys to sign; or empty */
+    struct login login;
+    struct permission_cache *permission_cache; /* NULL if login.permissions is */
 };
 
 /* The parts of "Permissions Violation for <what> "<name>"<more><of><end>". The last three may be empty or NULL. */
@@ -96,9 +76,6 @@ enum status client_join(struct client *c, struct account *account);
 /* Its first CONNECT was accepted. Other connections may be anybody's, and are not counted among the clients of a
  * node. */
 void client_count_login(struct client *c);
-
-/* Whether it has as many subscriptions as the node or its account allows. */
-bool client_is_at_subscription_limit(const struct client *c);
 
 /* Removes some subscriptions of a closing client: up to SHED_COUNT, or fewer if their patterns are long. This takes
  * about half a millisecond. True if only few are left. */
@@ -143,9 +120,6 @@ void client_regroup(struct peer *p);
 
 /* Applies new options. Limits apply from the next operation on. */
 void client_options_changed(struct peer *p);
-
-/* The user's name or nkey, for logs and monitoring. "" if not authenticated. */
-const char *client_user_name(const struct client *c);
 
 /* Its rules of slow_subscribers. Never NULL. */
 const struct slow_rules *client_slow_rules(const struct client *c);

@@ -45,7 +45,7 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .name = or_empty(client->connect.name),
         .lang = or_empty(client->connect.lang),
         .version = or_empty(client->connect.version),
-        .user = client_user_name(client),
+        .user = login_user_name(&client->login),
         .account = client->account->name,
         .slow_rule = waiting_rule_text(client),
     };

@@ -317,7 +317,7 @@ static bool send_value(void *arg, const struct last_value *value)
         {NULL, {0}}};
     const struct headers_change change = {
         .added = fields, .dropped = r->reply_len > 0 ? of_requests : of_subscriptions};
-    const struct permissions *permissions = reading->client->permissions;
+    const struct permissions *permissions = reading->client->login.permissions;
 
     if (subject.len == 0 ||
         (permissions != NULL && !permissions_may_receive(permissions, subject, bytes_of("", 0))))
@@ -346,8 +346,9 @@ static bool has_import_id(const struct stream_import *imported, void *arg)
 
 static bool may_subscribe(const struct client *c, struct bytes pattern)
 {
-    return c->permissions == NULL ||
-           permissions_may_subscribe(c->permissions, pattern, bytes_of("", 0)) != SUBSCRIBE_DENIED;
+    return c->login.permissions == NULL ||
+           permissions_may_subscribe(c->login.permissions, pattern, bytes_of("", 0)) !=
+               SUBSCRIBE_DENIED;
 }
 
 /* Returns true if it has nothing more to send. A reload may have taken away its import or its permission. */

@@ -240,7 +240,7 @@ static bool collect_imported(struct builder *builder, const struct stream_import
 static bool is_for_one_subject(const struct subscription *sub, struct bytes subject)
 {
     return bytes_equal(subscription_pattern(sub), subject) ||
-           client_of(sub->peer)->permissions != NULL;
+           client_of(sub->peer)->login.permissions != NULL;
 }
 
 /* Adds a subscription without a sid: an imported one, one for last values, or the one for service replies. */

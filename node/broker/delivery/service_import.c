@@ -117,7 +117,7 @@ static void describe_client(const struct client *c, bool is_shared, struct reque
     info->account = c->account->name;
     if (!is_shared)
         return;
-    info->user = c->user == NULL ? NULL : client_user_name(c);
+    info->user = c->login.user == NULL ? NULL : login_user_name(&c->login);
     info->name = c->connect.name;
     info->lang = c->connect.lang;
     info->version = c->connect.version;
@@ -324,15 +324,15 @@ static bool is_denied_to_client(const struct source *from, const struct service_
 
     if (leaf != NULL)
         return leaf->link.account == target->account && is_denied_to_leaf(leaf, target->subject);
-    return c != NULL && c->account == target->account && c->permissions != NULL &&
-           permissions_deny_by_name(c->permissions, target->subject);
+    return c != NULL && c->account == target->account && c->login.permissions != NULL &&
+           permissions_deny_by_name(c->login.permissions, target->subject);
 }
 
 bool service_import_may_respond(const struct client *c, struct bytes reply)
 {
-    return reply.len == 0 || c->permissions == NULL ||
+    return reply.len == 0 || c->login.permissions == NULL ||
            bytes_start_with(reply, bytes_of_str(INBOX_PREFIX)) ||
-           !permissions_deny_by_name(c->permissions, reply);
+           !permissions_deny_by_name(c->login.permissions, reply);
 }
 
 /* Sends the client an error if it must not receive responses at <reply>. Leaf nodes get none. */

@@ -244,8 +244,8 @@ void tracing_note_denial(struct client *c, const char *what, struct bytes name)
         return;
     snprintf(error, sizeof error, "Permissions Violation for %s \"%.*s\"", what, BYTES_ARG(name));
     set_error(&why, error, loss_name(LOSS_PUBLISH_DENIED));
-    if (c->permissions != NULL && !permissions_may_publish(c->permissions, name))
-        why.rule = describe_rule(permissions_find_publish_denial(c->permissions, name), rule);
+    if (c->login.permissions != NULL && !permissions_may_publish(c->login.permissions, name))
+        why.rule = describe_rule(permissions_find_publish_denial(c->login.permissions, name), rule);
     message_trace_refuse(c->peer.shard->trace, &why);
 }
 
@@ -330,7 +330,7 @@ struct others {
 static void note_other_client(struct others *others, const struct subscription *sub,
                               struct bytes subject)
 {
-    const struct permissions *permissions = client_of(sub->peer)->permissions;
+    const struct permissions *permissions = client_of(sub->peer)->login.permissions;
     struct trace_entry entry = entry_for_subscriber(others->shard, TRACE_EGRESS, sub);
     char rule[RULE_SIZE];
 

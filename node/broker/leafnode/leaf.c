@@ -18,19 +18,12 @@
 
 /* --- the other side's interest ---------------------------------------------------------------- */
 
-static bool is_at_limit(const struct leaf *leaf)
-{
-    int64_t count = (int64_t)link_interest_count(&leaf->link);
-    int64_t max = leaf->peer.shard->options->max_subscriptions;
-    int64_t of_account = atomic_load(&leaf->account->max_subscriptions);
-
-    return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account);
-}
-
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change)
 {
     leaf->peer.shard->has_new_interest = true;
-    return link_set_interest(&leaf->link, leaf->account, change, is_at_limit(leaf));
+    return link_set_interest(
+        &leaf->link, leaf->account, change,
+        login_is_at_subscription_limit(&leaf->peer, (uint32_t)link_interest_count(&leaf->link)));
 }
 
 /* --- rings ------------------------------------------------------------------------------------ */

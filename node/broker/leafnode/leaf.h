@@ -29,16 +29,14 @@
 #include "lib/nats/server_info.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/link/link_interest.h"
+#include "node/broker/login/login.h"
 #include "node/broker/shard/source.h"
 
-struct auth;
 struct broker;
 struct interest_change;
 struct leaf_remote;
 struct leafnodes;
-struct user;
 struct user_key;
-struct verification;
 
 /* "$LDS." and 22 characters. Each account of a server has one, and announces it on all its leaf connections. If it
  * comes back, the connections form a ring. */
@@ -73,14 +71,12 @@ struct leaf {
      * locked. */
     struct leaf_permissions accepts;
     struct leaf_permissions sends;
-    char nonce[16];
     struct tls_offer tls;
     bool by_websocket;
+    struct login login;
     /* for a leaf node that has connected: see session/leaf_login.h */
-    struct leaf_connect *connect;      /* until it has logged in */
-    struct verification *verification; /* of its password, or NULL */
-    const struct auth *auth; /* NULL: anyone may connect, or it has not sent CONNECT yet */
-    const struct user *user; /* NULL: no login was needed, or it has not finished */
+    bool is_counted;              /* towards the limits of connections */
+    struct leaf_connect *connect; /* until it has logged in */
     char failure[256]; /* why the other side refuses the connection, as far as it has said; or "" */
 };
 

@@ -54,12 +54,11 @@ struct link {
     struct peer peer; /* first */
     /* The only account of a leaf connection, from link_register() until it is freed. NULL: a route, which has all. */
     struct account *account;
-    bool is_dialled;          /* by this node, which therefore trusts the address */
-    bool has_connected;       /* CONNECT was accepted; or sent, to a hub */
-    bool is_registered;       /* the handshake is complete, and it is not closed */
-    size_t sent_payload_max;  /* the other side's limit, as far as known; otherwise SIZE_MAX */
-    uint64_t paused_until_ns; /* by a rate limit */
-    uint64_t dropped;         /* messages, in either direction */
+    bool is_dialled;         /* by this node, which therefore trusts the address */
+    bool has_connected;      /* CONNECT was accepted; or sent, to a hub */
+    bool is_registered;      /* the handshake is complete, and it is not closed */
+    size_t sent_payload_max; /* the other side's limit, as far as known; otherwise SIZE_MAX */
+    uint64_t dropped;        /* messages, in either direction */
     struct skipped_operation skipped;
     /* Lines of interest that were sent at once, and may exceed the limits of the outbox. 0 again once it was empty. */
     size_t interest_bytes;

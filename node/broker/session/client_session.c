@@ -9,7 +9,6 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/broker/client/client_rate_limit.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/stream_import.h"
 #include "node/broker/delivery/delivery.h"
@@ -18,6 +17,7 @@
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
+#include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -44,8 +44,9 @@ static void deny_subscription(struct client *c, const struct event *e)
 
 static bool may_subscribe(const struct client *c, const struct event *e)
 {
-    return c->permissions == NULL ||
-           permissions_may_subscribe(c->permissions, e->subject, e->queue) != SUBSCRIBE_DENIED;
+    return c->login.permissions == NULL ||
+           permissions_may_subscribe(c->login.permissions, e->subject, e->queue) !=
+               SUBSCRIBE_DENIED;
 }
 
 /* Other nodes would take the name for an origin (service_import.h), and the group would lose
@@ -79,7 +80,7 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
                                         .more = ", too many tokens"});
         return STATUS_OK;
     }
-    if (client_is_at_subscription_limit(c))
+    if (login_is_at_subscription_limit(&c->peer, client_subscription_count(c)))
         return STATUS_TOO_MANY_SUBSCRIPTIONS;
     st = client_add_subscription(c, &request);
     if (st == STATUS_OK)
@@ -196,7 +197,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
 
-    if (c->has_dropping_limit && !client_rate_limit_spend(c, e->payload.len)) {
+    if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
         drop_publish(c, e);
         lost_count_one(&c->peer, LOSS_RATE_LIMIT, c->account, e->subject);
         return false;
@@ -261,7 +262,7 @@ static inline void count_sample(struct client *c, struct bytes subject, size_t s
     traffic_count(&c->peer,
                   &(struct traffic_sample){
                       .account = c->account,
-                      .user = client_user_name(c),
+                      .user = login_user_name(&c->login),
                       .subject = subject,
                       .size = size,
                       .has_no_subscribers = c->peer.shard->delivery->results.had_no_subscribers});
@@ -288,7 +289,7 @@ static bool may_trace(struct client *c, const struct event *e)
 
     if (subject_check_publish(dest) != STATUS_OK ||
         (!is_reserved_for(c, dest) &&
-         (c->permissions == NULL || permissions_may_publish(c->permissions, dest))))
+         (c->login.permissions == NULL || permissions_may_publish(c->login.permissions, dest))))
         return true;
     deny_publish(c, "Publish to", dest);
     return false;
@@ -373,13 +374,11 @@ static enum status on_connect(struct client *c, const struct event *e, struct bl
     if (st == STATUS_OK)
         st = apply_connect_options(c);
     if (st == STATUS_OK)
-        st = client_auth_connect(c);
+        st = login_check(&c->peer);
     keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
     connect_forget_secrets(&c->connect);
     c->info_is_due |= !c->is_logged_in;
     c->has_new_login = true;
-    if (st == STATUS_OK && !c->peer.is_suspended)
-        client_send_ok(c);
     return st;
 }
 
@@ -432,16 +431,16 @@ static void process_before_login(struct client *c, struct bytes *in)
     struct peer *p = &c->peer;
     struct event event = {.kind = EVENT_IGNORED};
 
-    while (!p->is_closing && !p->is_suspended && !c->is_admitted && in->len > 0) {
+    while (!p->is_closing && !p->is_suspended && !c->login.is_admitted && in->len > 0) {
         bool is_connect = in->data[0] == 'C' || in->data[0] == 'c';
-        enum status st = is_connect ? parser_next(&p->limits, in, &event) : client_auth_refuse(c);
+        enum status st = is_connect ? parser_next(&p->limits, in, &event) : login_refuse(p);
 
         if (st == STATUS_MORE)
             return;
         if (st == STATUS_OK && trace_is_on())
             trace_event(p, &event);
         if (st == STATUS_OK)
-            st = event.kind == EVENT_CONNECT ? on_connect(c, &event, NULL) : client_auth_refuse(c);
+            st = event.kind == EVENT_CONNECT ? on_connect(c, &event, NULL) : login_refuse(p);
         if (st != STATUS_OK)
             peer_refuse(p, st);
     }
@@ -499,7 +498,7 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
         bool publishes = st == STATUS_OK && event.kind == EVENT_PUBLISH;
 
         if (has_delaying_limit && (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) &&
-            !client_rate_limit_allows(c, event.payload.len))
+            !login_rate_limit_allows(p, event.payload.len))
             return left;
         left = in;
         if (st == STATUS_OK && traces)
@@ -529,11 +528,11 @@ static struct bytes process_input(struct client *c, struct bytes in, struct bloc
     struct peer *p = &c->peer;
     bool had_delaying_limit;
 
-    if (!c->is_admitted)
+    if (!c->login.is_admitted)
         process_before_login(c, &in);
-    if (c->is_admitted && !p->is_suspended && account_wait_ns(c) > 0)
+    if (c->login.is_admitted && !p->is_suspended && account_wait_ns(c) > 0)
         throttle(c, account_wait_ns(c));
-    if (!c->is_admitted || p->is_suspended)
+    if (!c->login.is_admitted || p->is_suspended)
         return in;
     do {
         had_delaying_limit = p->has_delaying_limit;
@@ -592,7 +591,7 @@ static struct account *client_session_account(const struct peer *p)
 
 static bool client_session_is_unauthenticated(const struct peer *p)
 {
-    return !((const struct client *)p)->is_admitted;
+    return !((const struct client *)p)->login.is_admitted;
 }
 
 static size_t client_session_pending_max(const struct peer *p)
@@ -623,6 +622,7 @@ static struct ping_rules client_session_ping_rules(const struct peer *p)
 static const struct peer_kind client_kind = {
     .type = PEER_CLIENT,
     .name = "client",
+    .login = &client_login_rules,
     .input = client_session_input,
     .need = client_session_need,
     .options_changed = client_session_options_changed,
@@ -659,9 +659,7 @@ struct client *client_session_begin(const struct peer_setup *setup)
     client_send_info(c);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);
-    if (broker_is_full(setup->shard->broker, setup->shard->options) ||
-        !address_limits_enter(&setup->shard->broker->address_limits, setup->shard->options,
-                              setup->network, setup->now_ns, &c->is_counted_by_address))
+    if (!login_enter_node(&c->peer))
         st = STATUS_TOO_MANY_CONNECTIONS;
     if (st != STATUS_OK)
         peer_close(&c->peer, st);

@@ -1,125 +1,47 @@
 #include "node/broker/session/leaf_login.h"
 
 #include "lib/base/buffer.h"
-#include "lib/base/log.h"
-#include "node/auth/credentials.h"
+#include "node/auth/permissions.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
 
-/* --- credentials ------------------------------------------------------------------------------ */
+/* --- the account and its limits --------------------------------------------------------------- */
 
-static const struct auth *auth_of(const struct leaf *leaf)
+static const char *account_of_user(const struct leaf *leaf, const struct user *user)
 {
-    return options_leaf_auth(leaf->peer.shard->options);
-}
+    bool is_listed = user != NULL && user->kind == AUTH_USERS &&
+                     (user->name[0] != '\0' || user->nkey[0] != '\0');
 
-static enum connection_type type_of(const struct leaf *leaf)
-{
-    return leaf->by_websocket ? CONNECTION_LEAFNODE_WEBSOCKET : CONNECTION_LEAFNODE;
-}
-
-static enum status refuse(struct leaf *leaf, const char *reason)
-{
-    const struct connect_options *connect = &leaf->connect->common;
-    const char *user = connect->user != NULL ? connect->user : connect->nkey;
-    struct shard *shard = leaf->peer.shard;
-
-    log_ratelimited(LOG_WARN, "leafnode.unauthorized",
-                    "ip=%s port=%u user=\"%.100s\" reason=\"%s\"", leaf->peer.ip, leaf->peer.port,
-                    user == NULL ? "" : user, reason);
-    address_limits_note_failure(&shard->broker->address_limits, shard->options, leaf->peer.network,
-                                shard->now_ns);
-    return STATUS_NOT_AUTHORIZED;
-}
-
-static bool is_blocked(const struct leaf *leaf)
-{
-    struct shard *shard = leaf->peer.shard;
-
-    return !address_limits_allow_login(&shard->broker->address_limits, shard->options,
-                                       leaf->peer.network, shard->now_ns);
-}
-
-/* The system account is for the servers of one cluster. */
-static enum status accept_user(struct leaf *leaf, const struct user *user)
-{
-    const struct auth *of_clients = leaf->peer.shard->options->auth;
-    const char *system = of_clients == NULL ? NULL : of_clients->system_account;
-
-    if (system != NULL && strcmp(user->account, system) == 0)
-        return refuse(leaf, "leaf nodes cannot use the system account");
-    leaf->user = user;
-    return STATUS_OK;
-}
-
-static enum status start_password_check(struct leaf *leaf, const struct credentials_result *result)
-{
-    struct shard *shard = leaf->peer.shard;
-    const struct verify_callbacks *callbacks = &shard->password_verifier;
-
-    leaf->verification =
-        callbacks->begin == NULL
-            ? NULL
-            : callbacks->begin(callbacks->arg, shard, leaf->peer.cid, result->hash, result->given);
-    if (leaf->verification == NULL)
-        return STATUS_VERIFIER_FULL;
-    leaf->user = result->user; /* NULL for unknown users, which are checked against a decoy */
-    peer_suspend(&leaf->peer);
-    keepalive_expect(&leaf->peer, 0);
-    return STATUS_OK;
-}
-
-enum status leaf_login_check(struct leaf *leaf)
-{
-    const struct connect_options *connect = &leaf->connect->common;
-    struct credentials credentials = {.user = connect->user,
-                                      .password = connect->pass,
-                                      .token = connect->auth_token,
-                                      .nkey = connect->nkey,
-                                      .signature = connect->sig,
-                                      .nonce = leaf->nonce,
-                                      .type = type_of(leaf)};
-    struct credentials_result result;
-
-    leaf->auth = auth_of(leaf);
-    if (leaf->auth == NULL || !auth_asks(leaf->auth))
-        return STATUS_OK;
-    if (is_blocked(leaf))
-        return STATUS_TOO_MANY_CONNECTIONS;
-    switch (credentials_check(leaf->auth, &credentials, &result)) {
-    case CREDENTIALS_RIGHT:
-        return accept_user(leaf, result.user);
-    case CREDENTIALS_HASHED:
-        return start_password_check(leaf, &result);
-    case CREDENTIALS_WRONG:
-        break;
-    }
-    return refuse(leaf, "wrong credentials");
-}
-
-enum status leaf_login_verified(struct leaf *leaf, enum status verdict)
-{
-    const struct user *claimed = leaf->user;
-
-    leaf->verification = NULL;
-    leaf->user = NULL;
-    peer_resume(&leaf->peer);
-    if (is_blocked(leaf))
-        return STATUS_TOO_MANY_CONNECTIONS;
-    if (verdict == STATUS_OK && claimed != NULL)
-        return accept_user(leaf, claimed);
-    return verdict == STATUS_VERIFIER_FULL ? verdict : refuse(leaf, "wrong credentials");
+    return is_listed ? user->account : leaf->peer.shard->options->leafnode_account;
 }
 
 const char *leaf_login_account(const struct leaf *leaf)
 {
-    return leaf->user == NULL || leaf->user == &leaf->auth->sole
-               ? leaf->peer.shard->options->leafnode_account
-               : leaf->user->account;
+    return account_of_user(leaf, leaf->login.user);
+}
+
+enum status leaf_login_enter(struct leaf *leaf)
+{
+    leaf->is_counted = true;
+    atomic_fetch_add(&leaf->peer.shard->broker->leaf_logins, 1);
+    atomic_fetch_add(&leaf->account->leaf_logins, 1);
+    if (!login_enter_node(&leaf->peer))
+        return STATUS_TOO_MANY_CONNECTIONS;
+    return account_has_too_many_leafs(leaf->account) ? STATUS_ACCOUNT_FULL : STATUS_OK;
+}
+
+void leaf_login_leave(struct leaf *leaf)
+{
+    if (!leaf->is_counted)
+        return;
+    leaf->is_counted = false;
+    atomic_fetch_sub(&leaf->peer.shard->broker->leaf_logins, 1);
+    atomic_fetch_sub(&leaf->link.account->leaf_logins, 1);
+    login_leave_node(&leaf->peer);
 }
 
 /* --- permissions ------------------------------------------------------------------------------ */
@@ -182,18 +104,12 @@ static bool read_permissions(const struct user *user, struct leaf_permissions *a
     return false;
 }
 
-/* Without users, the default permissions apply, as for clients. */
-static const struct user *user_or_default(const struct user *user, const struct auth *auth)
-{
-    return user == NULL && auth != NULL ? &auth->sole : user;
-}
-
 bool leaf_login_set_permissions(struct leaf *leaf)
 {
     struct leaf_permissions accepts;
     struct leaf_permissions sends;
 
-    if (!read_permissions(user_or_default(leaf->user, leaf->auth), &accepts, &sends))
+    if (!read_permissions(leaf->login.user, &accepts, &sends))
         return false;
     if (!leaf_permissions_deny(&accepts, leaf->connect->permissions.denied)) {
         leaf_permissions_fini(&accepts);
@@ -233,40 +149,31 @@ static bool has_same_permissions(const struct user *a, const struct user *b)
     return is_same;
 }
 
-enum status leaf_login_options_changed(struct leaf *leaf)
+static bool may_stay_as(const struct leaf *leaf, const struct user *user)
 {
-    const struct auth *auth = auth_of(leaf);
-    const struct auth *before = leaf->auth;
-    const struct user *user = leaf->user;
-    bool asks = auth != NULL && auth_asks(auth);
-
-    leaf->auth = auth;
-    leaf->user = NULL;
-    if (leaf->connect != NULL) /* it has not finished its login */
-        return STATUS_ACCOUNT_CHANGED;
-    if (leaf->account == NULL)
-        return STATUS_OK;
-    if (user == NULL && !asks) {
-        return has_same_permissions(user_or_default(NULL, before), user_or_default(NULL, auth))
-                   ? STATUS_OK
-                   : STATUS_ACCOUNT_CHANGED;
-    }
-    if (user == NULL || !asks)
-        return STATUS_NOT_AUTHORIZED; /* or its account may be another one: it connects again */
-    leaf->user = auth_find_again(auth, user);
-    if (leaf->user == NULL || !user_allows_connection(leaf->user, type_of(leaf)))
-        return STATUS_NOT_AUTHORIZED;
-    return strcmp(leaf_login_account(leaf), leaf->account->name) == 0 &&
-                   has_same_permissions(user, leaf->user)
-               ? STATUS_OK
-               : STATUS_ACCOUNT_CHANGED;
+    return strcmp(account_of_user(leaf, user), leaf->account->name) == 0 &&
+           has_same_permissions(leaf->login.user, user);
 }
 
-void leaf_login_end(struct leaf *leaf)
+enum status leaf_login_options_changed(struct leaf *leaf)
 {
-    if (leaf->verification != NULL)
-        leaf->peer.shard->password_verifier.abandon(leaf->verification);
-    leaf->verification = NULL;
+    struct peer *p = &leaf->peer;
+    const struct user *user;
+    enum status st = STATUS_OK;
+
+    if (leaf->login.is_admitted && !p->is_closing) {
+        st = login_find_again(p, &user);
+        if (st == STATUS_OK && leaf->account != NULL && !may_stay_as(leaf, user))
+            st = STATUS_ACCOUNT_CHANGED;
+        if (st == STATUS_OK)
+            login_set_user(p, user);
+    }
+    login_rate_limit_reset(p);
+    return st;
+}
+
+void leaf_login_forget_connect(struct leaf *leaf)
+{
     if (leaf->connect != NULL)
         leaf_connect_fini(leaf->connect);
     free(leaf->connect);

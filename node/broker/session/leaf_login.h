@@ -1,8 +1,8 @@
-/* leaf_login: checks the credentials of leaf nodes.
+/* leaf_login: gives a leaf node the account and the permissions of its user.
  *
- * Leaf nodes log in as the users in leafnodes.authorization. If there are none, they log in as the users of clients. As
- * with clients (client_auth.h), bcrypt hashes are checked on another thread while the input waits, and an address with
- * too many failed logins has to wait.
+ * login/login.h checks the credentials. Leaf nodes log in as the users in leafnodes.authorization. If there are none,
+ * they log in as the users of clients. A leaf node learns its permissions at login, so it must connect again when a
+ * reload changes them.
  *
  * Threads   the home shard's. */
 #ifndef NATTER_NODE_BROKER_SESSION_LEAF_LOGIN_H
@@ -14,16 +14,6 @@
 
 struct leaf;
 
-/* Checks the credentials in leaf->connect, and sets leaf->auth and leaf->user. If the peer is suspended afterwards, the
- * result will follow by leaf_session_verified().
- *   STATUS_NOT_AUTHORIZED
- *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins
- *   STATUS_VERIFIER_FULL         too many password checks are running */
-enum status leaf_login_check(struct leaf *leaf);
-
-/* Applies the result of a password check. Returns as leaf_login_check(). */
-enum status leaf_login_verified(struct leaf *leaf, enum status verdict);
-
 /* The name of the account that the leaf node is connected with. */
 const char *leaf_login_account(const struct leaf *leaf);
 
@@ -31,11 +21,18 @@ const char *leaf_login_account(const struct leaf *leaf);
  * when out of memory. */
 bool leaf_login_set_permissions(struct leaf *leaf);
 
-/* Call it after a reload. STATUS_ACCOUNT_CHANGED: the user has other permissions or another account, so the leaf node
- * must connect again. */
+/* Counts a leaf node that has entered its account towards the limits of connections. Close its earlier connections
+ * first: they may be dead, and must not keep it out. Call leaf_login_leave() when it closes, also after an error.
+ *   STATUS_TOO_MANY_CONNECTIONS  max_connections or max_connections_per_ip
+ *   STATUS_ACCOUNT_FULL          see account_has_too_many_leafs() */
+enum status leaf_login_enter(struct leaf *leaf);
+void leaf_login_leave(struct leaf *leaf);
+
+/* Call it after a reload, also for hubs and closing connections. Errors are those of login_find_again().
+ * STATUS_ACCOUNT_CHANGED also says that the user has other permissions. */
 enum status leaf_login_options_changed(struct leaf *leaf);
 
-/* Call it before the leaf is freed. */
-void leaf_login_end(struct leaf *leaf);
+/* Frees its CONNECT. */
+void leaf_login_forget_connect(struct leaf *leaf);
 
 #endif

@@ -8,14 +8,13 @@
 #include "lib/nats/trace_headers.h"
 #include "lib/nats/user_key.h"
 #include "lib/nats/version.h"
-#include "node/auth/credentials.h"
-#include "node/auth/rate_limit.h"
-#include "node/broker/client/client_rate_limit.h"
+#include "node/auth/auth.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/link_session.h"
 #include "node/broker/shard/broker.h"
@@ -57,7 +56,6 @@ static void send_info(struct leaf *leaf, bool is_accepted)
 {
     const struct broker *broker = leaf->peer.shard->broker;
     const struct options *options = leaf->peer.shard->options;
-    const struct auth *auth = options_leaf_auth(options);
     const char *urls[LEAF_URLS_MAX];
     struct server_info info = {.server_id = broker->server_id,
                                .server_name = broker->server_name,
@@ -67,12 +65,12 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .host = options->leafnode_host,
                                .port = leaf->leafnodes->port,
                                .headers = !options->no_header_support,
-                               .auth_required = auth != NULL && auth_asks(auth),
+                               .auth_required = login_is_required(&leaf->peer),
                                .tls_required = leaf->tls.is_required,
                                .tls_verify = leaf->tls.is_mutual,
                                .max_payload = options->max_payload,
                                .client_id = leaf->peer.cid,
-                               .nonce = leaf->nonce,
+                               .nonce = leaf->login.nonce,
                                .info_on_connect = true,
                                .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
@@ -158,6 +156,7 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
         !leaf_register(leaf, account, bytes_of_str(leaf->is_hub ? hub : leaf->cluster)))
         return STATUS_OUT_OF_MEMORY;
     charge_login(leaf);
+    login_rate_limit_reset(p);
     link_set_limits(&leaf->link, payload_max_of(leaf));
     keepalive_expect(p, 0);
     keepalive_begin_pings(p, p->shard->now_ns);
@@ -181,16 +180,6 @@ static void close_duplicates(const struct leaf *leaf)
     }
 }
 
-static bool has_too_many_leafs(const struct leafnodes *leafnodes, const struct account *account)
-{
-    int64_t max = atomic_load(&account->max_leafnodes);
-    int64_t count = 0;
-
-    for (const struct leaf *l = leafnodes->first; l != NULL; l = l->next)
-        count += l->account == account && l->dial == NULL && !l->peer.is_closing;
-    return max >= 0 && count > max;
-}
-
 static const char *text_or_empty(const char *text)
 {
     return text == NULL ? "" : text;
@@ -202,10 +191,7 @@ static bool delay_login(struct leaf *leaf, const struct account *account)
     struct shard *shard = leaf->peer.shard;
     uint64_t wait_ns = work_budget_throttled_ns(&account->work_budget, shard->now_ns);
 
-    if (wait_ns == 0 || !peer_suspend_until(&leaf->peer, shard->now_ns + wait_ns))
-        return false;
-    keepalive_expect(&leaf->peer, 0);
-    return true;
+    return wait_ns > 0 && peer_suspend_until(&leaf->peer, shard->now_ns + wait_ns);
 }
 
 /* The leaf node has the right password. */
@@ -238,13 +224,48 @@ static enum status accept_leaf(struct leaf *leaf)
     if (st != STATUS_OK)
         return st;
     close_duplicates(leaf);
-    if (has_too_many_leafs(leaf->leafnodes, leaf->account))
-        return STATUS_ACCOUNT_FULL;
+    st = leaf_login_enter(leaf);
+    if (st != STATUS_OK)
+        return st;
     send_info(leaf, true); /* before LS+ */
     leaf_events_begin(leaf);
-    leaf_login_end(leaf);
+    leaf_login_forget_connect(leaf);
     return STATUS_OK;
 }
+
+static enum status accept_leaf_user(struct peer *p, const struct user *user)
+{
+    const struct auth *of_clients = p->shard->options->auth;
+    const char *system = of_clients == NULL ? NULL : of_clients->system_account;
+
+    if (user != NULL && system != NULL && strcmp(user->account, system) == 0)
+        return login_refuse(p);
+    login_set_user(p, user);
+    return accept_leaf(leaf_of(p));
+}
+
+static int64_t timeout_of_leafs(const struct options *options)
+{
+    return options->leafnode_auth_timeout_ns;
+}
+
+static const struct connect_options *connect_of_leaf(const struct peer *p)
+{
+    const struct leaf_connect *connect = ((const struct leaf *)p)->connect;
+
+    return connect == NULL ? NULL : &connect->common;
+}
+
+static struct log_window refused_leafs;
+
+static const struct login_rules leaf_login_rules = {.offset = offsetof(struct leaf, login),
+                                                    .auth_of = options_leaf_auth,
+                                                    .timeout_ns = timeout_of_leafs,
+                                                    .connect_of = connect_of_leaf,
+                                                    .accept = accept_leaf_user,
+                                                    .refusal_event = "leafnode.unauthorized",
+                                                    .refusal_level = LOG_WARN,
+                                                    .refusal_window = &refused_leafs};
 
 static enum status on_connect(struct leaf *leaf, const struct route_event *e)
 {
@@ -262,18 +283,7 @@ static enum status on_connect(struct leaf *leaf, const struct route_event *e)
     leaf->connect = connect;
     if (connect->common.lang != NULL)
         return STATUS_WRONG_LEAF_PORT; /* it is a client */
-    st = leaf_login_check(leaf);
-    return st != STATUS_OK || leaf->peer.is_suspended ? st : accept_leaf(leaf);
-}
-
-void leaf_session_verified(struct leaf *leaf, enum status verdict)
-{
-    enum status st = leaf_login_verified(leaf, verdict);
-
-    if (st == STATUS_OK && !leaf->peer.is_closing)
-        st = accept_leaf(leaf);
-    if (st != STATUS_OK)
-        peer_refuse(&leaf->peer, st);
+    return login_check(&leaf->peer);
 }
 
 /* --- the handshake with a hub ----------------------------------------------------------------- */
@@ -449,7 +459,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
         return refuse_loop(leaf);
     /* No message would pass, so other nodes need not know. */
-    if (weight > 0 && leaf->user != NULL && !subject_has_wildcard(e->message.subject) &&
+    if (weight > 0 && leaf->login.user != NULL && !subject_has_wildcard(e->message.subject) &&
         !leaf_permissions_allow(&leaf->accepts, e->message.subject))
         return STATUS_OK;
     /* Other nodes would take the name for an origin: see service_import.h. */
@@ -458,48 +468,21 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     return leaf_set_interest(leaf, &change);
 }
 
-/* Counts a message in the rate limit of the account. One that would have to wait passes at once, and the connection
- * waits afterwards. False if the limit drops it. */
-static bool spend_rate_limit(struct leaf *leaf, size_t bytes)
-{
-    struct shard *shard = leaf->peer.shard;
-    struct rate_limit *limit = atomic_load(&leaf->account->rate_limit);
-    uint64_t wait_ns;
-    uint64_t excess;
-
-    if (limit == NULL)
-        return true;
-    wait_ns = limit->drops ? rate_limit_take(limit, shard->now_ns, 1, bytes)
-                           : rate_limit_reserve(limit, shard->now_ns, 1, bytes);
-    if (wait_ns == 0 || (!limit->drops && wait_ns <= CLIENT_RATE_LIMIT_WAIT_MIN_NS))
-        return true;
-    excess = rate_limit_note_excess(limit, shard->now_ns);
-    if (excess > 0) {
-        log_event(LOG_INFO, "leafnode.quota_exceeded", "peer=\"%s\" account=\"%s\" %s=%llu",
-                  leaf->name, leaf->account->name, limit->drops ? "dropped" : "held",
-                  (unsigned long long)excess);
-    }
-    if (limit->drops)
-        return false;
-    shard->stats.held++;
-    leaf->link.paused_until_ns = shard->now_ns + wait_ns;
-    return true;
-}
-
 static enum status on_message(struct link *link, const struct route_event *e, struct block *holder)
 {
     struct leaf *leaf = (struct leaf *)link;
 
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,
-                                                            .user = "",
+                                                            .user = login_user_name(&leaf->login),
                                                             .subject = e->message.subject,
                                                             .size = e->message.payload.len});
     }
     if (!leaf_permissions_allow(&leaf->sends, e->message.subject)) { /* old hubs do not filter */
         delivery_refuse_routed(&leaf->peer, leaf->account,
                                leaf->is_hub ? LOSS_ROUTE_DENIED : LOSS_PUBLISH_DENIED, &e->message);
-    } else if (!spend_rate_limit(leaf, e->message.payload.len)) {
+    } else if (leaf->login.has_dropping_limit &&
+               !login_rate_limit_spend(&leaf->peer, e->message.payload.len)) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
     } else {
         delivery_publish_routed(&leaf->peer, leaf->account, leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF,
@@ -570,7 +553,7 @@ static size_t leaf_session_need(const struct peer *p, struct bytes rest)
 static void leaf_session_options_changed(struct peer *p)
 {
     struct leaf *leaf = leaf_of(p);
-    enum status st = leaf->dial == NULL ? leaf_login_options_changed(leaf) : STATUS_OK;
+    enum status st = leaf_login_options_changed(leaf);
 
     link_set_limits(&leaf->link, payload_max_of(leaf));
     if (st != STATUS_OK)
@@ -615,6 +598,7 @@ static void leaf_session_closed(struct peer *p)
                   leaf->name, p->ip, p->port, status_reason(p->status));
     if (leaf->dial != NULL)
         report_end(leaf);
+    leaf_login_leave(leaf);
     leaf_unregister(leaf);
 }
 
@@ -625,7 +609,8 @@ static void leaf_session_free(struct peer *p)
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
     leaf_events_end(leaf);
     LIST_REMOVE(leaf);
-    leaf_login_end(leaf);
+    leaf_login_forget_connect(leaf);
+    login_end(p);
     leaf_permissions_fini(&leaf->accepts);
     leaf_permissions_fini(&leaf->sends);
     link_fini(&leaf->link);
@@ -633,23 +618,17 @@ static void leaf_session_free(struct peer *p)
 }
 
 static const struct link_kind leaf_kind = {
-    .peer = {LINK_PEER_KIND, .type = PEER_LEAF, .name = "leafnode", .need = leaf_session_need,
-             .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
-             .name_of = leaf_session_name, .resumed = leaf_session_resumed,
-             .closed = leaf_session_closed, .free = leaf_session_free, .check = leaf_check},
+    .peer = {LINK_PEER_KIND, .type = PEER_LEAF, .name = "leafnode", .login = &leaf_login_rules,
+             .need = leaf_session_need, .options_changed = leaf_session_options_changed,
+             .ping_rules = leaf_session_ping_rules, .name_of = leaf_session_name,
+             .resumed = leaf_session_resumed, .closed = leaf_session_closed,
+             .free = leaf_session_free, .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,
     .on_interest = set_interest,
     .on_other = on_other,
 };
-
-static void expect_greeting(struct leaf *leaf)
-{
-    const struct shard *home = leaf->leafnodes->home;
-
-    keepalive_expect(&leaf->peer, home->now_ns + (uint64_t)home->options->leafnode_auth_timeout_ns);
-}
 
 struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_setup *setup,
                                const struct leaf_dialled *dialled)
@@ -661,7 +640,7 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
         return NULL;
     of_leaf.kind = &leaf_kind.peer;
     of_leaf.shard = leafnodes->home;
-    if (!nonce_make(leaf->nonce) || !link_init(&leaf->link, &of_leaf, dialled != NULL)) {
+    if (!link_init(&leaf->link, &of_leaf, dialled != NULL)) {
         free(leaf);
         return NULL;
     }
@@ -678,19 +657,15 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
     LIST_ADD(&leafnodes->first, leaf);
     leaf->tls = setup->tls;
     leaf->by_websocket = setup->transport == TRANSPORT_WEBSOCKET;
-    if (setup->has_handshake)
-        keepalive_expect(&leaf->peer, KEEPALIVE_LATER);
-    else
-        expect_greeting(leaf);
-    if (dialled == NULL)
-        send_info(leaf, false);
+    login_expect_connect(&leaf->peer);
+    if (dialled != NULL)
+        return leaf;
+    if (!login_begin(&leaf->peer,
+                     leaf->by_websocket ? CONNECTION_LEAFNODE_WEBSOCKET : CONNECTION_LEAFNODE,
+                     true))
+        peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
+    send_info(leaf, false);
     return leaf;
-}
-
-void leaf_session_await_greeting(struct leaf *leaf)
-{
-    if (leaf->peer.admit_due_ns != 0)
-        expect_greeting(leaf);
 }
 
 void leaf_session_handshake_failed(struct leaf *leaf, const char *reason)

@@ -42,13 +42,8 @@ struct leaf_dialled {
 struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_setup *setup,
                                const struct leaf_dialled *dialled);
 
-/* Call one of them when the TLS or WebSocket handshake has ended. */
-void leaf_session_await_greeting(struct leaf *leaf);
+/* Call it when the TLS or WebSocket handshake has failed. */
 void leaf_session_handshake_failed(struct leaf *leaf, const char *reason);
-
-/* Reports the result of a password check: STATUS_OK, STATUS_NOT_AUTHORIZED, or STATUS_VERIFIER_FULL if it was not
- * completed. */
-void leaf_session_verified(struct leaf *leaf, enum status verdict);
 
 /* Call it when routes have changed. Tells the leaf nodes if they can connect to other addresses now. */
 void leaf_session_update_urls(struct leafnodes *leafnodes);

@@ -1,6 +1,8 @@
 #include "node/broker/session/link_session.h"
 
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/login/login.h"
+#include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -32,12 +34,12 @@ static enum status ignore_long_word(struct link *link, const struct route_event 
 }
 
 /* Returns why an operation may not arrive during the handshake, or STATUS_OK. */
-static enum status check_order(const struct link *link, enum route_event_kind kind)
+static enum status check_order(struct link *link, enum route_event_kind kind)
 {
     if (kind == ROUTE_CONNECT || kind == ROUTE_INFO)
         return STATUS_OK;
     if (kind_of(link)->needs_connect_first && !link->is_dialled && !link->has_connected)
-        return STATUS_NOT_AUTHORIZED;
+        return login_of(&link->peer) == NULL ? STATUS_NOT_AUTHORIZED : login_refuse(&link->peer);
     return kind == ROUTE_PING || kind == ROUTE_PONG || kind == ROUTE_ERROR || kind == ROUTE_IGNORED
                ? STATUS_OK
                : STATUS_PROTOCOL_ORDER;
@@ -97,15 +99,13 @@ static enum status handle_error(struct link *link, enum status why, struct bytes
 /* --- input ------------------------------------------------------------------------------------ */
 
 /* Lets the rest of the input wait until others have had their turn: see work_budget.h. A link of one account also
- * waits while that is throttled or above its rate limit. Returns whether the link is suspended. */
+ * waits while that is throttled. Returns whether the link is suspended. */
 static bool suspend_if_over_budget(struct link *link)
 {
     struct shard *shard = link->peer.shard;
     uint64_t wait_ns =
         link->account == NULL ? 0 : work_budget_wait_ns(&link->account->work_budget, shard->now_ns);
 
-    if (link->paused_until_ns > shard->now_ns + wait_ns)
-        wait_ns = link->paused_until_ns - shard->now_ns;
     if (!link->peer.is_suspended && (wait_ns > 0 || delivery_is_over_budget(shard->delivery)))
         peer_suspend_until(&link->peer, shard->now_ns + wait_ns);
     return link->peer.is_suspended;
@@ -116,10 +116,21 @@ static bool must_stop(struct link *link)
 {
     struct shard *shard = link->peer.shard;
 
-    if (!delivery_is_over_budget(shard->delivery) && link->paused_until_ns <= shard->now_ns)
+    if (!delivery_is_over_budget(shard->delivery))
         return link->peer.is_suspended;
     delivery_flush(shard);
     return suspend_if_over_budget(link);
+}
+
+/* False if the operation has to wait for a rate limit. It is then parsed again. */
+static bool begin_event(struct peer *p, const struct route_event *e)
+{
+    if (p->has_delaying_limit && e->kind == ROUTE_MESSAGE &&
+        !login_rate_limit_allows(p, e->message.payload.len))
+        return false;
+    if (trace_is_on())
+        trace_route_event(p, e);
+    return true;
 }
 
 size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
@@ -127,7 +138,8 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
     struct link *link = (struct link *)p;
     const struct link_kind *kind = kind_of(link);
     size_t given_len = in.len;
-    bool traces = trace_is_on();
+    size_t waiting_len; /* of the input, from the next operation on; not kept for routes */
+    bool is_watched = trace_is_on() || login_of(p) != NULL;
     struct route_event event = {.kind = ROUTE_IGNORED};
     enum status st;
 
@@ -135,9 +147,10 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
         return 0;
     if (link_is_skipping(link) && !link_skip(link, &in))
         peer_refuse(p, STATUS_BAD_ARGUMENTS);
+    waiting_len = in.len;
     while (!p->is_closing && (st = kind->parse(&p->limits, &in, &event)) != STATUS_MORE) {
-        if (traces && st == STATUS_OK)
-            trace_route_event(p, &event);
+        if (is_watched && st == STATUS_OK && !begin_event(p, &event))
+            return given_len - waiting_len;
         st = st == STATUS_OK ? handle_event(link, &event, holder) : handle_error(link, st, &in);
         /* The messages of a route never wait, since they are those of all accounts. */
         if (st == STATUS_OK && event.kind == ROUTE_MESSAGE && link->account == NULL)
@@ -151,6 +164,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
         }
         if (!p->is_closing && must_stop(link))
             break;
+        waiting_len = in.len;
     }
     return given_len - in.len;
 }

@@ -113,7 +113,7 @@ bool broker_is_full(const struct broker *broker, const struct options *options)
 {
     int64_t max = options->max_connections;
 
-    return max >= 0 && (int64_t)atomic_load(&broker->connections) > max;
+    return max >= 0 && broker_count_logins(broker) > (uint64_t)max;
 }
 
 uint64_t broker_wall_ns(const struct shard *shard)

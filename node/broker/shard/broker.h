@@ -77,7 +77,8 @@ struct broker {
 
     _Atomic uint64_t used_shards; /* one bit for each shard that has had peers since the start */
     _Atomic uint64_t last_cid;
-    _Atomic uint32_t connections;       /* connected clients */
+    _Atomic uint32_t connections; /* connected clients */
+    _Atomic uint32_t leaf_logins; /* leaf nodes that have logged in, and are still connected */
     _Atomic uint64_t total_connections; /* clients since the start */
     _Atomic bool has_system_changes;    /* other shards have some: see struct shard */
     _Atomic uint64_t event_seq;         /* number of the last event in the system account */
@@ -138,6 +139,12 @@ static inline bool broker_asks_to_move(const struct broker *broker, uint64_t cid
     return atomic_load(&broker->is_drained) ||
            (atomic_load(&broker->is_lame_duck) &&
             broker_share_has(atomic_load(&broker->move_share), cid));
+}
+
+/* The connections that count towards max_connections. Any thread. */
+static inline uint64_t broker_count_logins(const struct broker *broker)
+{
+    return (uint64_t)atomic_load(&broker->connections) + atomic_load(&broker->leaf_logins);
 }
 
 /* Whether there are more connections than max_connections allows. Any thread. */

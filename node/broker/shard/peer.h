@@ -30,6 +30,7 @@
 #include <stdint.h>
 
 struct account;
+struct login_rules;
 struct options;
 struct shard;
 struct unsent;
@@ -58,7 +59,8 @@ enum peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };
 /* Functions that differ between clients, routes and leafs. */
 struct peer_kind {
     enum peer_type type;
-    const char *name; /* for the log */
+    const char *name;                /* for the log */
+    const struct login_rules *login; /* see login/login.h; NULL: it has no user */
     /* Handles all complete operations in <in>, and returns how many bytes they had. The caller
      * passes the rest again, together with the bytes that follow. <holder> is the block that
      * contains <in>, or NULL. Its bytes must not change while it has other references. */
@@ -132,7 +134,7 @@ struct peer {
     /* used for every published message */
     struct parser_limits limits;
     bool is_suspended;        /* see peer_suspend() */
-    bool has_delaying_limit;  /* any message may have to wait: see client_rate_limit.h */
+    bool has_delaying_limit;  /* any message may have to wait: see login_rate_limit.h */
     bool is_in_handshake : 1; /* TLS or WebSocket: no NATS operations yet */
     bool has_ponged : 1;      /* was sent its first PONG */
     bool has_slow_rule : 1;   /* may be slow, by a rule: see waiting.h */

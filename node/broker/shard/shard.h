@@ -47,15 +47,17 @@ struct shard_callbacks {
     void (*commit)(void *arg, unsigned to, size_t len);
 };
 
-struct verification; /* a password check in progress; belongs to the runtime */
+struct credentials_result;
+struct verification; /* a check of credentials in progress; belongs to the runtime */
 
-/* Checks password hashes on another thread, since that takes much too long for a shard. Provided by
- * the runtime, which reports the result to client_auth_verified(). */
+/* Runs the checks that take much too long for a shard, such as those of password hashes. Provided by the runtime, which
+ * passes the user that it finds to login_answer(), on the shard's thread and in a later turn. */
 struct verify_callbacks {
     void *arg;
-    /* Starts a check. Copies both strings. Returns NULL if too many checks are running or memory runs out. */
-    struct verification *(*begin)(void *arg, struct shard *shard, uint64_t cid, const char *hash,
-                                  const char *given);
+    /* Starts a check. Copies the strings, and takes a reference to the user. Returns NULL if too many checks are running
+     * or memory runs out. */
+    struct verification *(*begin)(void *arg, struct shard *shard, uint64_t cid,
+                                  const struct credentials_result *claim);
     /* Cancels a check. There will be no result. */
     void (*abandon)(struct verification *verification);
 };

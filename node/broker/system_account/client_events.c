@@ -64,14 +64,14 @@ static void publish_in_account(struct client *c, const char *account, const char
 void client_events_login(struct client *c)
 {
     /* no_auth_user admits a client before its CONNECT, which may then be refused. */
-    if (!c->is_admitted || c->verification != NULL || c->has_failed_login)
+    if (!c->login.is_admitted || c->login.verification != NULL || c->login.has_failed)
         return;
     c->has_new_login = false;
     if (c->is_logged_in)
         return;
     client_count_login(c);
     if (is_system_open(c))
-        publish_in_account(c, c->account->name, ".CONNECT", client_user_name(c), NULL);
+        publish_in_account(c, c->account->name, ".CONNECT", login_user_name(&c->login), NULL);
 }
 
 static void publish_refusal(struct client *c)
@@ -93,9 +93,9 @@ void client_events_end(struct client *c)
     if (!is_system_open(c))
         return;
     if (c->is_logged_in) {
-        publish_in_account(c, c->account->name, ".DISCONNECT", client_user_name(c),
+        publish_in_account(c, c->account->name, ".DISCONNECT", login_user_name(&c->login),
                            status_reason(c->peer.status));
-    } else if (c->has_failed_login) {
+    } else if (c->login.has_failed) {
         publish_refusal(c);
     }
 }
@@ -165,7 +165,8 @@ static void put_permissions(struct buffer *out, const struct permissions *p)
 /* Like nats-server, does not show a token, although it is all that the user has. */
 static const char *shown_user(const struct client *c)
 {
-    return c->auth != NULL && c->auth->kind == AUTH_TOKEN ? "[REDACTED]" : client_user_name(c);
+    return c->login.user != NULL && c->login.user->kind == AUTH_TOKEN ? "[REDACTED]"
+                                                                      : login_user_name(&c->login);
 }
 
 char *client_events_describe(const struct client *c)
@@ -182,8 +183,8 @@ char *client_events_describe(const struct client *c)
     put_member(&data, "account", c->account->name);
     buffer_put_str(&data, ",");
     put_member(&data, "account_name", c->account->name);
-    if (c->permissions != NULL)
-        put_permissions(&data, c->permissions);
+    if (c->login.permissions != NULL)
+        put_permissions(&data, c->login.permissions);
     buffer_put_str(&data, "}");
     if (!data.has_failed)
         text = server_event_write_data(&source, buffer_bytes(&data));

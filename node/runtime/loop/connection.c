@@ -48,13 +48,12 @@ static void note_events(struct connection *conn, int events)
 
 static bool is_password_checked(const struct connection *conn)
 {
-    const struct client *client = client_of(conn->peer);
+    const struct login *login = login_of(conn->peer);
 
-    return client != NULL && client->verification != NULL;
+    return login != NULL && login->verification != NULL;
 }
 
-/* While a client's password is being checked, its input is kept. Read a little of it, to notice when the client
- * leaves. */
+/* While a peer's password is being checked, its input is kept. Read a little of it, to notice when the peer leaves. */
 static bool accepts_input(const struct connection *conn)
 {
     if (conn->peer->is_paused || peer_is_ending(conn->peer))
@@ -260,7 +259,7 @@ bool connection_must_wait_for_room(const struct connection *conn)
     const struct shard_messages *shard_messages = &conn->worker->shard.shard_messages;
     const struct client *client = client_of(conn->peer);
 
-    if (client != NULL && !client->is_admitted)
+    if (client != NULL && !client->login.is_admitted)
         return false;
     return shard_messages_is_congested(shard_messages) &&
            shard_messages_must_wait(shard_messages, leaf_or_client_account(conn->peer));

@@ -6,7 +6,6 @@
 #include "lib/net/tls/stream.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"
-#include "node/broker/client/client_auth.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_cert_auth.h"
@@ -115,10 +114,8 @@ static bool await_upgrade(struct connection *conn)
 static bool finish_handshake(struct connection *conn)
 {
     keepalive_end_handshake(conn->peer, conn->worker->shard.now_ns);
-    if (conn->peer->type == PEER_CLIENT)
-        client_auth_await_connect(client_of(conn->peer));
-    else if (conn->peer->type == PEER_LEAF)
-        leaf_session_await_greeting(leaf_of(conn->peer));
+    if (login_of(conn->peer) != NULL)
+        login_end_handshake(conn->peer);
     else
         membership_await_greeting(route_of(conn->peer));
     handshake_end(conn);
@@ -219,7 +216,7 @@ static void show_certificate(struct connection *conn)
     if (certificate.len == 0)
         return;
     if (client != NULL)
-        client_auth_show_certificate(client, certificate);
+        login_show_certificate(conn->peer, certificate);
     else if (conn->peer->type == PEER_ROUTE)
         route_cert_auth_check(route_of(conn->peer), certificate);
 }

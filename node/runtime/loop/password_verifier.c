@@ -3,9 +3,8 @@
 #include "lib/base/clock.h"
 #include "lib/base/secret.h"
 #include "lib/net/address.h"
-#include "node/broker/client/client_auth.h"
-#include "node/broker/leafnode/leaf.h"
-#include "node/broker/session/leaf_session.h"
+#include "node/auth/credentials.h"
+#include "node/broker/login/login.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/runtime/loop/connection.h"
@@ -20,7 +19,8 @@ struct verification {
     struct password_thread *thread;
     struct worker *worker;
     uint64_t cid;
-    bool is_abandoned; /* the client has disconnected */
+    bool is_abandoned;       /* the client has disconnected */
+    const struct user *user; /* the answer, if the password is right */
     char *hash;
     char *given;
 };
@@ -32,6 +32,7 @@ static struct verification *verification_of(struct password_check *check)
 
 static void verification_free(struct verification *v)
 {
+    user_unref(v->user);
     free(v->hash);
     secret_free(v->given);
     free(v);
@@ -67,14 +68,10 @@ static void refuse_others_if_blocked(const struct verification *v)
 static void report_verdict(struct worker *worker, struct command *command)
 {
     struct verification *v = (struct verification *)command;
-    struct peer *p = shard_find(&worker->shard, v->cid);
 
-    if (!v->is_abandoned && p != NULL) {
+    if (!v->is_abandoned) {
         worker->shard.now_ns = clock_now_ns();
-        if (p->type == PEER_LEAF)
-            leaf_session_verified(leaf_of(p), status_of(v->check.result));
-        else
-            client_auth_verified(&worker->shard, v->cid, status_of(v->check.result));
+        login_answer(&worker->shard, v->cid, status_of(v->check.result), v->user);
         refuse_others_if_blocked(v);
     }
     verification_free(v);
@@ -90,7 +87,7 @@ static void post_verdict(struct password_check *check)
 /* --- new passwords, on the worker's thread ---------------------------------------------------- */
 
 static struct verification *verification_new(struct password_thread *thread, struct worker *worker,
-                                             uint64_t cid, const char *hash, const char *given)
+                                             uint64_t cid, const struct credentials_result *claim)
 {
     struct verification *v = calloc(1, sizeof *v);
 
@@ -100,8 +97,9 @@ static struct verification *verification_new(struct password_thread *thread, str
     v->thread = thread;
     v->worker = worker;
     v->cid = cid;
-    v->hash = bytes_dup(bytes_of_str(hash));
-    v->given = bytes_dup(bytes_of_str(given));
+    v->user = user_ref(claim->user);
+    v->hash = bytes_dup(bytes_of_str(claim->hash));
+    v->given = bytes_dup(bytes_of_str(claim->given));
     v->check.hash = v->hash;
     v->check.given = v->given;
     v->check.done = post_verdict;
@@ -112,11 +110,11 @@ static struct verification *verification_new(struct password_thread *thread, str
 }
 
 static struct verification *begin_verification(void *arg, struct shard *shard, uint64_t cid,
-                                               const char *hash, const char *given)
+                                               const struct credentials_result *claim)
 {
     struct password_thread *thread = &((struct password_verifier *)arg)->thread;
     struct worker *worker = (struct worker *)shard; /* its first member */
-    struct verification *v = verification_new(thread, worker, cid, hash, given);
+    struct verification *v = verification_new(thread, worker, cid, claim);
 
     if (v == NULL ||
         password_thread_add(thread, &v->check, address_network(shard_find(shard, cid)->ip)))

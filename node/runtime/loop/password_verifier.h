@@ -1,4 +1,4 @@
-/* password_verifier: checks the passwords of clients against bcrypt hashes, on a thread of its own.
+/* password_verifier: checks the passwords of clients and leaf nodes against bcrypt hashes, on its own thread.
  *
  * Shards queue a check through their password_verifier. lib/login/password_thread.h does it, and posts the result to
  * the worker that asked. If the client disconnects while its check waits, the check is cancelled. A password that has

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "node/auth/auth.h"
+#include "node/broker/client/client_protocol.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <assert.h>
@@ -70,20 +71,23 @@ void fake_leafs_begin(void)
 
 void fake_leafs_need_no_login(void)
 {
-    static struct auth anyone = {.kind = AUTH_OPEN};
+    static struct auth anyone = {.kind = AUTH_OPEN,
+                                 .sole = {.name = "", .password = "", .nkey = "", .account = "$G"}};
 
     fixture.options.leaf_auth = &anyone;
 }
 
 static struct leaf *open_leaf(const struct leaf_dialled *dialled)
 {
-    struct leaf *leaf = leaf_session_open(&leafnodes,
-                                          &(struct peer_setup){.shard = fixture.shards[0],
-                                                               .cid = fixture_next_cid(),
-                                                               .ip = "192.0.2.9",
-                                                               .port = 7777,
-                                                               .now_ns = fixture.now_ns},
-                                          dialled);
+    struct leaf *leaf = leaf_session_open(
+        &leafnodes,
+        &(struct peer_setup){.shard = fixture.shards[0],
+                             .cid = fixture_next_cid(),
+                             .ip = "192.0.2.9",
+                             .port = 7777,
+                             .transport = client_protocols[fixture.port_kind].transport,
+                             .now_ns = fixture.now_ns},
+        dialled);
 
     if (leaf != NULL && !fixture_attend(&leaf->peer)) {
         peer_free(&leaf->peer);

@@ -281,6 +281,7 @@ struct client *join_saying(unsigned shard, const char *connect)
                                                   .ip = "192.0.2.7",
                                                   .port = 5555,
                                                   .has_handshake = fixture.has_handshake,
+                                                  .port_kind = fixture.port_kind,
                                                   .now_ns = fixture.now_ns});
     if (c == NULL)
         return NULL;

@@ -51,10 +51,11 @@ struct fixture {
     struct fake_ring rings[FIXTURE_SHARDS_MAX][FIXTURE_SHARDS_MAX]; /* from, to */
     uint64_t now_ns;
     enum fixture_pieces pieces;
-    bool is_still;        /* records wait until fixture_carry() */
-    void (*closed)(void); /* called at the end of fixture_close(); or NULL */
-    bool has_handshake;   /* new clients begin with a TLS or WebSocket handshake */
-    bool info_is_due;     /* INFO has changed: tell clients at the end of the turn */
+    bool is_still;            /* records wait until fixture_carry() */
+    void (*closed)(void);     /* called at the end of fixture_close(); or NULL */
+    bool has_handshake;       /* new clients begin with a TLS or WebSocket handshake */
+    enum port_kind port_kind; /* of new clients; leaf nodes use its transport */
+    bool info_is_due;         /* INFO has changed: tell clients at the end of the turn */
     uint64_t seed;
     uint32_t records; /* carried so far */
     size_t longest;   /* longest record */

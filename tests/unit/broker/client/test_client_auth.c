@@ -4,7 +4,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/login/password.h"
-#include "node/auth/auth.h"
+#include "node/auth/credentials.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/fixture.h"
@@ -62,6 +62,7 @@ struct verification {
     struct shard *shard;
     uint64_t cid;
     enum status verdict;
+    const struct user *user;
     bool is_abandoned;
 };
 
@@ -70,7 +71,7 @@ static unsigned check_count;
 static bool is_full;
 
 static struct verification *begin_check(void *arg, struct shard *shard, uint64_t cid,
-                                        const char *hash, const char *given)
+                                        const struct credentials_result *claim)
 {
     (void)arg;
     if (is_full)
@@ -78,20 +79,25 @@ static struct verification *begin_check(void *arg, struct shard *shard, uint64_t
     checks[check_count] = (struct verification){
         .shard = shard,
         .cid = cid,
-        .verdict = password_fits_hash(hash, given) ? STATUS_OK : STATUS_NOT_AUTHORIZED};
+        .user = user_ref(claim->user),
+        .verdict =
+            password_fits_hash(claim->hash, claim->given) ? STATUS_OK : STATUS_NOT_AUTHORIZED};
     return &checks[check_count++];
 }
 
 static void abandon_check(struct verification *v)
 {
     v->is_abandoned = true;
+    user_unref(v->user);
 }
 
 static void finish_checks(void)
 {
     for (unsigned i = 0; i < check_count; i++) {
-        if (!checks[i].is_abandoned)
-            client_auth_verified(checks[i].shard, checks[i].cid, checks[i].verdict);
+        if (checks[i].is_abandoned)
+            continue;
+        login_answer(checks[i].shard, checks[i].cid, checks[i].verdict, checks[i].user);
+        user_unref(checks[i].user);
     }
     check_count = 0;
 }
@@ -204,7 +210,7 @@ Test(client_auth, timeout_begins_after_the_handshake)
     c = connect_client(0);
     pass(60);
     cr_expect_not(peer_is_closing(&c->peer));
-    client_auth_await_connect(c);
+    login_end_handshake(&c->peer);
     pass(1.9);
     cr_expect_str_eq(heard(c), "");
     pass(0.2);
@@ -269,8 +275,19 @@ Test(client_auth, no_auth_user_applies_before_connect)
     c = connect_client(0);
     say(c, "PING\r\n");
     cr_expect_str_eq(heard(c), "PONG\r\n");
-    cr_expect_str_eq(c->user->name, "ali");
+    cr_expect_str_eq(c->login.user->name, "ali");
     say(c, "CONNECT {\"user\":\"eve\",\"pass\":\"x\"}\r\n");
+    cr_expect_str_eq(heard(c), VIOLATION);
+}
+
+Test(client_auth, naming_the_no_auth_user_does_not_replace_its_password)
+{
+    struct client *c;
+
+    open(ALI "\nno_auth_user: ali");
+    c = connect_client(0);
+    say(c, "CONNECT {\"verbose\":false,\"user\":\"ali\"}\r\n");
+    reload(ALI);
     cr_expect_str_eq(heard(c), VIOLATION);
 }
 
@@ -301,7 +318,7 @@ Test(client_auth, full_account_of_no_auth_user_does_not_block_others)
          "SHOP { users: [ { user: ali, password: ali } ] } }\nno_auth_user: any");
     allow_one_client("GUESTS");
     connect_client(0);
-    cr_expect_str_eq(log_in(1, "ali")->user->name, "ali");
+    cr_expect_str_eq(log_in(1, "ali")->login.user->name, "ali");
     c = connect_client(1);
     say(c, "CONNECT {}\r\n");
     cr_expect_str_eq(heard(c), FULL);
@@ -462,8 +479,8 @@ Test(client_auth, reload_during_check_can_remove_the_user)
     c = connect_client(0);
     say(c, CONNECT);
     reload(ALI);
-    cr_expect_str_eq(heard(c), VIOLATION);
     finish_checks();
+    cr_expect_str_eq(heard(c), VIOLATION);
     cr_expect(peer_is_closing(&c->peer));
 }
 
@@ -486,7 +503,7 @@ Test(client_auth, reload_during_check_updates_no_auth_user_permissions)
     say(other, "PUB foo.a 0\r\n\r\nPUB foo.b 0\r\n\r\n");
     cr_expect_str_eq(heard(guest), "MSG foo.a 1 0\r\n\r\n");
     finish_checks();
-    cr_expect_str_eq(guest->user->name, "ali");
+    cr_expect_str_eq(guest->login.user->name, "ali");
 }
 
 /* --- permissions */

@@ -23,19 +23,15 @@ static bool is_asked_for_credentials(struct client *c)
 /* Some clients send credentials only if INFO asks for them. */
 Test(no_auth_user, auth_required_is_off_if_no_auth_user_applies)
 {
-    struct client *by_websocket;
-
     configure(SYSTEM_USER("admin"));
     cr_expect(is_asked_for_credentials(join_saying(0, NULL)));
     configure(NO_AUTH_USER("any"));
     cr_expect_not(is_asked_for_credentials(join_saying(0, NULL)));
     configure("authorization { users: [ { user: any, password: x,"
               " allowed_connection_types: [STANDARD] } ] }\nno_auth_user: any");
-    by_websocket = join_saying(0, NULL);
-    cr_expect_not(is_asked_for_credentials(by_websocket));
-    by_websocket->port_kind = PORT_WEBSOCKET;
-    client_send_info(by_websocket);
-    cr_expect(is_asked_for_credentials(by_websocket));
+    cr_expect_not(is_asked_for_credentials(join_saying(0, NULL)));
+    fixture.port_kind = PORT_WEBSOCKET;
+    cr_expect(is_asked_for_credentials(join_saying(0, NULL)));
 }
 
 Test(no_auth_user, reload_keeps_clients_without_credentials_while_new_ones_may_connect)

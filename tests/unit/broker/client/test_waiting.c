@@ -373,5 +373,5 @@ Test(waiting, client_that_closes_during_reloads_keeps_its_user_and_rules)
     configure("authorization { users: [ {user: eve, password: x}, {user: tom, password: x} ] }");
     publish("p.a", "1");
     cr_expect_str_eq(heard(late), "-ERR 'Authorization Violation'\r\n");
-    cr_expect_str_eq(client_user_name(late), "ali");
+    cr_expect_str_eq(login_user_name(&late->login), "ali");
 }

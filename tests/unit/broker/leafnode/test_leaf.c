@@ -1,6 +1,6 @@
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
-#include "node/auth/rate_limit.h"
+#include "node/auth/credentials.h"
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
@@ -188,13 +188,15 @@ Test(leaf_session, address_with_failed_logins_has_to_wait)
 /* --- password checks on another thread --- */
 
 static struct verification {
+    const struct user *user;
     bool is_abandoned;
 } check;
 
 static struct verification *begin_check(void *arg, struct shard *shard, uint64_t cid,
-                                        const char *hash, const char *given)
+                                        const struct credentials_result *claim)
 {
-    (void)arg, (void)shard, (void)cid, (void)hash, (void)given;
+    (void)arg, (void)shard, (void)cid;
+    check.user = claim->user;
     check.is_abandoned = false;
     return &check;
 }
@@ -222,11 +224,11 @@ Test(leaf_session, interest_waits_for_the_password_check)
 {
     struct leaf *leaf = leaf_with_hashed_password();
 
-    leaf_session_verified(leaf, STATUS_OK);
+    login_answer(fixture.shards[0], leaf->peer.cid, STATUS_OK, check.user);
     fake_leaf_say(leaf, "");
     cr_expect_eq(link_interest_count(&leaf->link), 1);
     leaf = leaf_with_hashed_password();
-    leaf_session_verified(leaf, STATUS_NOT_AUTHORIZED);
+    login_answer(fixture.shards[0], leaf->peer.cid, STATUS_NOT_AUTHORIZED, check.user);
     cr_expect_eq(leaf->peer.status, STATUS_NOT_AUTHORIZED);
     leaf = leaf_with_hashed_password();
     fixture_part(&leaf->peer);
@@ -759,6 +761,7 @@ static unsigned count_passed(struct leaf *leaf, struct client *to,
 
     rate_limit_init(&limit, limits);
     atomic_store(&fixture.broker.global.rate_limit, &limit);
+    turn_set_options(fixture.shards[0], &fixture.options);
     fake_leaf_say(leaf, "LMSG news 1\r\n1\r\nLMSG news 1\r\n2\r\n"
                         "LMSG news 1\r\n3\r\nLMSG news 1\r\n4\r\n");
     return count_of(heard(to), "MSG news");
@@ -775,15 +778,14 @@ Test(leaf_session, rate_limit_of_the_account_counts_messages_from_leaf_nodes)
                                   .messages_per_second = 10, .messages_burst = 2, .drops = true}),
                  2);
     cr_expect(!leaf->peer.is_suspended);
-    /* the third one begins the wait */
     cr_expect_eq(
         count_passed(leaf, a,
                      &(struct rate_limit_limits){.messages_per_second = 10, .messages_burst = 2}),
-        3);
+        2);
     cr_expect(leaf->peer.is_suspended);
     pass(1);
     fake_leaf_say(leaf, "PING\r\n");
-    cr_expect_str_eq(heard(a), "MSG news 1 1\r\n4\r\n");
+    cr_expect_str_eq(heard(a), "MSG news 1 1\r\n3\r\nMSG news 1 1\r\n4\r\n");
     atomic_store(&fixture.broker.global.rate_limit, NULL);
 }
 
@@ -927,7 +929,7 @@ Test(leaf_session, reload_closes_a_leaf_node_that_waits_for_its_login)
     fake_leaf_say(leaf, "CONNECT {\"name\":\"a\",\"user\":\"site\",\"pass\":\"secret\"}\r\n");
     cr_expect(!leaf->peer.is_closing);
     configure("leaf_users: [ { user: shop, password: other } ]");
-    cr_expect_eq(leaf->peer.status, STATUS_ACCOUNT_CHANGED);
+    cr_expect_eq(leaf->peer.status, STATUS_NOT_AUTHORIZED);
 }
 
 /* --- lack of memory --------------------------------------------------------------------------- */

@@ -1,52 +1,57 @@
-#include "node/broker/client/client_rate_limit.h"
+#include "node/broker/login/login_rate_limit.h"
 
 #include "lib/base/log.h"
-#include "node/auth/auth.h"
-#include "node/broker/client/client.h"
+#include "node/auth/rate_limit.h"
+#include "node/broker/account/account.h"
+#include "node/broker/login/login.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
 
 enum { USER_LIMIT, ACCOUNT_LIMIT, LIMIT_COUNT };
 
-struct client_rate_limit {
+struct paid_message {
     struct rate_limit *reserved[LIMIT_COUNT]; /* limits that have counted the message; or NULL */
     size_t bytes;                             /* size of the message */
     bool is_paid; /* the message is counted, and may pass after the wait */
 };
 
-static void find_limits(const struct client *c, struct rate_limit *out[LIMIT_COUNT])
+static void find_limits(struct peer *p, struct rate_limit *out[LIMIT_COUNT])
 {
-    out[USER_LIMIT] = c->user == NULL ? NULL : c->user->rate_limit;
-    out[ACCOUNT_LIMIT] = atomic_load(&c->account->rate_limit);
+    const struct user *user = login_of(p)->user;
+    const struct account *account = p->kind->account_of(p);
+
+    out[USER_LIMIT] = user == NULL ? NULL : user->rate_limit;
+    out[ACCOUNT_LIMIT] = account == NULL ? NULL : atomic_load(&account->rate_limit);
 }
 
 /* --- limits that drop messages --------------------------------------------------------------- */
 
-static void log_excess(const struct client *c, struct rate_limit *rate_limit, bool is_user_limit)
+static void log_excess(struct peer *p, struct rate_limit *rate_limit, bool is_user_limit)
 {
-    uint64_t count = rate_limit_note_excess(rate_limit, c->peer.shard->now_ns);
+    uint64_t count = rate_limit_note_excess(rate_limit, p->shard->now_ns);
 
     if (count == 0)
         return;
     log_event(LOG_INFO, "quota.exceeded", "of=%s account=\"%s\" user=\"%.100s\" %s=%llu",
-              is_user_limit ? "user" : "account", c->account->name, client_user_name(c),
-              rate_limit->drops ? "dropped" : "held", (unsigned long long)count);
+              is_user_limit ? "user" : "account", p->kind->account_of(p)->name,
+              login_user_name(login_of(p)), rate_limit->drops ? "dropped" : "held",
+              (unsigned long long)count);
 }
 
-bool client_rate_limit_spend(struct client *c, size_t bytes)
+bool login_rate_limit_spend(struct peer *p, size_t bytes)
 {
-    struct shard *shard = c->peer.shard;
+    struct shard *shard = p->shard;
     struct rate_limit *limits[LIMIT_COUNT];
 
-    find_limits(c, limits);
+    find_limits(p, limits);
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (limits[i] == NULL || !limits[i]->drops ||
             rate_limit_take(limits[i], shard->now_ns, 1, bytes) == 0)
             continue;
         if (i == ACCOUNT_LIMIT && limits[USER_LIMIT] != NULL && limits[USER_LIMIT]->drops)
             rate_limit_give_back(limits[USER_LIMIT], 1, bytes);
-        log_excess(c, limits[i], i == USER_LIMIT);
+        log_excess(p, limits[i], i == USER_LIMIT);
         return false;
     }
     return true;
@@ -54,7 +59,7 @@ bool client_rate_limit_spend(struct client *c, size_t bytes)
 
 /* --- limits that delay messages -------------------------------------------------------------- */
 
-static void return_tokens(struct client_rate_limit *state)
+static void return_tokens(struct paid_message *state)
 {
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (state->reserved[i] != NULL)
@@ -63,13 +68,13 @@ static void return_tokens(struct client_rate_limit *state)
 }
 
 /* Counts the message in each limit that delays, and returns the longest wait. */
-static uint64_t reserve_tokens(struct client *c, size_t bytes,
+static uint64_t reserve_tokens(struct peer *p, size_t bytes,
                                struct rate_limit *reserved[LIMIT_COUNT])
 {
-    uint64_t now_ns = c->peer.shard->now_ns;
+    uint64_t now_ns = p->shard->now_ns;
     uint64_t longest_ns = 0;
 
-    find_limits(c, reserved);
+    find_limits(p, reserved);
     for (int i = 0; i < LIMIT_COUNT; i++) {
         uint64_t wait_ns;
 
@@ -78,31 +83,31 @@ static uint64_t reserve_tokens(struct client *c, size_t bytes,
         if (reserved[i] == NULL)
             continue;
         wait_ns = rate_limit_reserve(reserved[i], now_ns, 1, bytes);
-        if (wait_ns > CLIENT_RATE_LIMIT_WAIT_MIN_NS)
-            log_excess(c, reserved[i], i == USER_LIMIT);
+        if (wait_ns > LOGIN_RATE_LIMIT_WAIT_MIN_NS)
+            log_excess(p, reserved[i], i == USER_LIMIT);
         longest_ns = wait_ns > longest_ns ? wait_ns : longest_ns;
     }
     return longest_ns;
 }
 
-bool client_rate_limit_allows(struct client *c, size_t bytes)
+bool login_rate_limit_allows(struct peer *p, size_t bytes)
 {
-    struct shard *shard = c->peer.shard;
+    struct shard *shard = p->shard;
     struct rate_limit *reserved[LIMIT_COUNT];
-    struct client_rate_limit *state = c->client_rate_limit;
+    struct paid_message *state = login_of(p)->paid;
     uint64_t wait_ns;
 
     if (state != NULL && state->is_paid) {
         state->is_paid = false;
         return true;
     }
-    wait_ns = reserve_tokens(c, bytes, reserved);
-    if (wait_ns <= CLIENT_RATE_LIMIT_WAIT_MIN_NS)
+    wait_ns = reserve_tokens(p, bytes, reserved);
+    if (wait_ns <= LOGIN_RATE_LIMIT_WAIT_MIN_NS)
         return true;
     if (state == NULL)
-        state = c->client_rate_limit = calloc(1, sizeof *state);
-    if (state == NULL || !peer_suspend_until(&c->peer, shard->now_ns + wait_ns)) {
-        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        state = login_of(p)->paid = calloc(1, sizeof *state);
+    if (state == NULL || !peer_suspend_until(p, shard->now_ns + wait_ns)) {
+        peer_close(p, STATUS_OUT_OF_MEMORY);
         return false;
     }
     memcpy(state->reserved, reserved, sizeof reserved);
@@ -112,32 +117,34 @@ bool client_rate_limit_allows(struct client *c, size_t bytes)
     return false;
 }
 
-/* --- creation and removal -------------------------------------------------------------------- */
+/* --- changes --------------------------------------------------------------------------------- */
 
-void client_rate_limit_end(struct client *c)
+void login_rate_limit_end(struct peer *p)
 {
-    struct client_rate_limit *state = c->client_rate_limit;
+    struct login *login = login_of(p);
 
-    if (c->peer.resume_due_ns != 0)
-        peer_resume(&c->peer);
-    if (state != NULL && state->is_paid)
-        return_tokens(state);
-    free(state);
-    c->client_rate_limit = NULL;
+    if (login->paid != NULL && login->paid->is_paid) {
+        return_tokens(login->paid);
+        if (p->resume_due_ns != 0)
+            peer_resume(p);
+    }
+    free(login->paid);
+    login->paid = NULL;
 }
 
-void client_rate_limit_begin(struct client *c)
+void login_rate_limit_reset(struct peer *p)
 {
+    struct login *login = login_of(p);
     struct rate_limit *limits[LIMIT_COUNT];
 
-    client_rate_limit_end(c);
-    find_limits(c, limits);
-    c->peer.has_delaying_limit = false;
-    c->has_dropping_limit = false;
+    login_rate_limit_end(p);
+    find_limits(p, limits);
+    p->has_delaying_limit = false;
+    login->has_dropping_limit = false;
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (limits[i] != NULL && limits[i]->drops)
-            c->has_dropping_limit = true;
+            login->has_dropping_limit = true;
         else if (limits[i] != NULL)
-            c->peer.has_delaying_limit = true;
+            p->has_delaying_limit = true;
     }
 }

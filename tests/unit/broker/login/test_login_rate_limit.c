@@ -1,6 +1,6 @@
 /* How rate limits delay and drop the messages of clients. tests/unit/auth/test_rate_limit.c covers the limits
  * themselves. */
-#include "node/broker/client/client_rate_limit.h"
+#include "node/broker/login/login_rate_limit.h"
 
 #include "node/auth/auth.h"
 #include "node/auth/rate_limit.h"
@@ -16,7 +16,7 @@ static void open_two_shards(void)
     fixture_open(2);
 }
 
-TestSuite(client_rate_limit, .init = open_two_shards, .fini = fixture_close);
+TestSuite(login_rate_limit, .init = open_two_shards, .fini = fixture_close);
 
 /* Sets the rate limit of account "shop". Clients must join it afterwards. */
 static struct account *limit_shop(const struct rate_limit_limits *limits)
@@ -47,7 +47,7 @@ static int count_messages(struct client *c)
     return (int)count_of(heard(c), "MSG foo ");
 }
 
-Test(client_rate_limit, delays_messages_above_the_limit)
+Test(login_rate_limit, delays_messages_above_the_limit)
 {
     struct client *to;
     struct client *from;
@@ -76,7 +76,7 @@ Test(client_rate_limit, delays_messages_above_the_limit)
     cr_expect_eq(count_messages(to), 5);
 }
 
-Test(client_rate_limit, is_shared_fairly_and_does_not_affect_other_accounts)
+Test(login_rate_limit, is_shared_fairly_and_does_not_affect_other_accounts)
 {
     struct client *other = join(0);
     struct client *to;
@@ -100,7 +100,7 @@ Test(client_rate_limit, is_shared_fairly_and_does_not_affect_other_accounts)
     cr_expect_eq(count_messages(other), 100);
 }
 
-Test(client_rate_limit, drops_messages_above_the_limit_if_configured)
+Test(login_rate_limit, drops_messages_above_the_limit_if_configured)
 {
     struct client *to;
     struct client *from;
@@ -124,7 +124,7 @@ Test(client_rate_limit, drops_messages_above_the_limit_if_configured)
     cr_expect_eq(count_messages(to), 5);
 }
 
-Test(client_rate_limit, message_dropped_by_the_user_limit_does_not_use_the_account_limit)
+Test(login_rate_limit, message_dropped_by_the_user_limit_does_not_use_the_account_limit)
 {
     struct rate_limit of_user;
     struct user ali = {.name = "ali", .nkey = "", .rate_limit = &of_user};
@@ -133,16 +133,16 @@ Test(client_rate_limit, message_dropped_by_the_user_limit_does_not_use_the_accou
     rate_limit_init(&of_user, &(struct rate_limit_limits){.messages_per_second = 4, .drops = true});
     limit_shop(&(struct rate_limit_limits){.messages_per_second = 5, .drops = true});
     from = join_shop(0);
-    from->user = &ali;
+    from->login.user = &ali;
     client_set_checked(from);
     publish(from, 10);
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_RATE_LIMIT], 6);
     publish(join_shop(0), 10);
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_RATE_LIMIT], 6 + 9);
-    from->user = NULL;
+    from->login.user = NULL;
 }
 
-Test(client_rate_limit, disconnect_returns_reserved_tokens)
+Test(login_rate_limit, disconnect_returns_reserved_tokens)
 {
     struct client *from;
 
@@ -159,7 +159,7 @@ Test(client_rate_limit, disconnect_returns_reserved_tokens)
 }
 
 /* Happens after a reload, or when the client changes its user. */
-Test(client_rate_limit, removing_the_limit_ends_the_wait)
+Test(login_rate_limit, removing_the_limit_ends_the_wait)
 {
     struct client *from;
     struct account *shop = limit_shop(&(struct rate_limit_limits){.messages_per_second = 1});
@@ -175,7 +175,7 @@ Test(client_rate_limit, removing_the_limit_ends_the_wait)
     cr_expect_not(from->peer.has_delaying_limit);
 }
 
-Test(client_rate_limit, protocol_errors_are_still_reported)
+Test(login_rate_limit, protocol_errors_are_still_reported)
 {
     struct client *c = join_shop(0);
 
@@ -184,7 +184,7 @@ Test(client_rate_limit, protocol_errors_are_still_reported)
     cr_expect_str_eq(heard(c), "-ERR 'no responders requires headers support'\r\n");
 }
 
-Test(client_rate_limit, out_of_memory_closes_only_the_publisher)
+Test(login_rate_limit, out_of_memory_closes_only_the_publisher)
 {
     struct client *from;
 
@@ -213,7 +213,7 @@ static struct client *subscriber_with_limits(const char *of_user, const char *of
     return bob;
 }
 
-Test(client_rate_limit, message_that_the_account_drops_does_not_count_for_the_user)
+Test(login_rate_limit, message_that_the_account_drops_does_not_count_for_the_user)
 {
     struct client *bob = subscriber_with_limits(DROPS(1, 4), DROPS(100, 2));
     struct client *ali = join_as(0, "ali");
@@ -225,7 +225,7 @@ Test(client_rate_limit, message_that_the_account_drops_does_not_count_for_the_us
     cr_expect_eq(count_messages(bob), 2);
 }
 
-Test(client_rate_limit, limit_that_drops_does_not_delay_beside_one_that_does)
+Test(login_rate_limit, limit_that_drops_does_not_delay_beside_one_that_does)
 {
     struct client *bob = subscriber_with_limits(DROPS(1, 4), "max_messages_per_second: 1000");
     struct client *ali = join_as(0, "ali");

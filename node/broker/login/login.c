@@ -1,0 +1,297 @@
+#include "node/broker/login/login.h"
+
+#include "lib/nats/connect.h"
+#include "node/auth/certificate.h"
+#include "node/auth/credentials.h"
+#include "node/broker/login/login_rate_limit.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/shard.h"
+
+static const struct auth *auth_of(const struct peer *p)
+{
+    return p->kind->login->auth_of(p->shard->options);
+}
+
+static void free_certificate(struct login *login)
+{
+    certificate_free(login->certificate);
+    login->certificate = NULL;
+}
+
+/* Returns <user>, or NULL if it may not use this type of connection. */
+static const struct user *if_allowed(const struct login *login, const struct user *user)
+{
+    return user != NULL && user_allows_connection(user, login->type) ? user : NULL;
+}
+
+/* Returns <user> as the current configuration has it, or NULL. */
+static const struct user *find_current(struct peer *p, const struct user *user)
+{
+    const struct auth *auth = auth_of(p);
+
+    if (user == NULL || auth == NULL)
+        return NULL;
+    return if_allowed(login_of(p), auth_find_again(auth, user));
+}
+
+/* --- before CONNECT --------------------------------------------------------------------------- */
+
+bool login_is_required(struct peer *p)
+{
+    return auth_of(p) != NULL && auth_asks(auth_of(p));
+}
+
+bool login_begin(struct peer *p, enum connection_type type, bool needs_nonce)
+{
+    struct login *login = login_of(p);
+
+    login->type = (uint8_t)type;
+    needs_nonce |= login_is_required(p) && auth_has_nkeys(auth_of(p));
+    return !needs_nonce || nonce_make(login->nonce);
+}
+
+static void start_timeout(struct peer *p, uint64_t now_ns)
+{
+    keepalive_expect(p, now_ns + (uint64_t)p->kind->login->timeout_ns(p->shard->options));
+}
+
+void login_expect_connect(struct peer *p)
+{
+    if (p->is_in_handshake)
+        keepalive_expect(p, KEEPALIVE_LATER);
+    else
+        start_timeout(p, p->started_ns);
+}
+
+void login_end_handshake(struct peer *p)
+{
+    if (p->admit_due_ns != 0)
+        start_timeout(p, p->shard->now_ns);
+}
+
+void login_show_certificate(struct peer *p, struct bytes der)
+{
+    struct login *login = login_of(p);
+
+    if (login_is_required(p) && auth_of(p)->maps_certificates && login->certificate == NULL)
+        login->certificate = certificate_read(der);
+}
+
+bool login_find_default_user(struct peer *p, const struct user **user)
+{
+    const struct auth *auth = auth_of(p);
+
+    if (!login_is_required(p)) {
+        *user = auth == NULL ? NULL : &auth->sole;
+        return true;
+    }
+    *user = if_allowed(login_of(p), auth->no_auth_user);
+    return *user != NULL;
+}
+
+/* --- CONNECT ---------------------------------------------------------------------------------- */
+
+enum status login_refuse(struct peer *p)
+{
+    const struct login_rules *rules = p->kind->login;
+    const struct connect_options *connect = rules->connect_of(p);
+    const char *user = connect == NULL         ? NULL
+                       : connect->user != NULL ? connect->user
+                                               : connect->nkey;
+    struct login *login = login_of(p);
+    struct shard *shard = p->shard;
+    char certified[256] = "";
+
+    if (login->certificate != NULL)
+        certificate_show(login->certificate, certified, sizeof certified);
+    log_window_event(rules->refusal_window, rules->refusal_level, rules->refusal_event,
+                     "cid=%llu ip=%s port=%u user=\"%.100s\" certificate=\"%s\"",
+                     (unsigned long long)p->cid, p->ip, p->port, user == NULL ? "" : user,
+                     certified);
+    login->has_failed = true;
+    address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
+                                shard->now_ns);
+    return STATUS_NOT_AUTHORIZED;
+}
+
+/* True if its address has too many failed logins. Then nobody learns whether the password is right. */
+static bool is_blocked(struct peer *p)
+{
+    struct shard *shard = p->shard;
+    bool is_allowed = address_limits_allow_login(&shard->broker->address_limits, shard->options,
+                                                 p->network, shard->now_ns);
+
+    login_of(p)->has_failed |= !is_allowed;
+    return !is_allowed;
+}
+
+/* The timeout stops meanwhile. */
+static enum status start_verification(struct peer *p, const struct credentials_result *claim)
+{
+    const struct verify_callbacks *callbacks = &p->shard->password_verifier;
+    struct login *login = login_of(p);
+
+    if (callbacks->begin != NULL)
+        login->verification = callbacks->begin(callbacks->arg, p->shard, p->cid, claim);
+    if (login->verification == NULL)
+        return STATUS_VERIFIER_FULL;
+    peer_suspend(p);
+    keepalive_expect(p, 0);
+    return STATUS_OK;
+}
+
+static bool is_same_or_missing(const char *named, const char *stored)
+{
+    return named == NULL || strcmp(named, stored) == 0;
+}
+
+/* A repeated CONNECT may only change other options. */
+static bool keeps_user(const struct user *user, const struct connect_options *connect)
+{
+    if (user == NULL || connect->sig != NULL)
+        return false;
+    if (user->is_mapped && user->nkey[0] == '\0')
+        return true; /* the certificate decides, whatever CONNECT says */
+    return connect->pass == NULL && connect->auth_token == NULL &&
+           is_same_or_missing(connect->user, user->name) &&
+           is_same_or_missing(connect->nkey, user->nkey);
+}
+
+enum status login_check(struct peer *p)
+{
+    const struct login_rules *rules = p->kind->login;
+    const struct connect_options *connect = rules->connect_of(p);
+    struct login *login = login_of(p);
+    struct credentials credentials = {.user = connect->user,
+                                      .password = connect->pass,
+                                      .token = connect->auth_token,
+                                      .nkey = connect->nkey,
+                                      .signature = connect->sig,
+                                      .certificate = login->certificate,
+                                      .nonce = login->nonce,
+                                      .type = login->type};
+    struct credentials_result result;
+
+    if (keeps_user(login->user, connect))
+        return rules->accept(p, login->user);
+    login->has_credentials |= !credentials_are_empty(&credentials) || login->certificate != NULL;
+    if (!login_is_required(p) && login_find_default_user(p, &result.user))
+        return rules->accept(p, result.user);
+    if (is_blocked(p))
+        return STATUS_TOO_MANY_CONNECTIONS;
+    switch (credentials_check(auth_of(p), &credentials, &result)) {
+    case CREDENTIALS_RIGHT:
+        return rules->accept(p, result.user);
+    case CREDENTIALS_HASHED:
+        return start_verification(p, &result);
+    case CREDENTIALS_WRONG:
+        break;
+    }
+    return login_refuse(p);
+}
+
+static enum status apply_answer(struct peer *p, enum status result, const struct user *user)
+{
+    if (is_blocked(p))
+        return STATUS_TOO_MANY_CONNECTIONS;
+    if (result == STATUS_VERIFIER_FULL)
+        return result;
+    user = result == STATUS_OK ? find_current(p, user) : NULL;
+    return user == NULL ? login_refuse(p) : p->kind->login->accept(p, user);
+}
+
+void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user)
+{
+    struct peer *p = shard_find(shard, cid);
+    struct login *login = p == NULL ? NULL : login_of(p);
+    enum status st;
+
+    if (login == NULL || login->verification == NULL)
+        return;
+    login->verification = NULL;
+    peer_resume(p);
+    st = p->is_closing ? STATUS_OK : apply_answer(p, result, user);
+    if (st != STATUS_OK)
+        peer_refuse(p, st);
+}
+
+void login_set_user(struct peer *p, const struct user *user)
+{
+    struct login *login = login_of(p);
+    const struct user *before = login->user;
+    struct account *shared = p->kind->has_interest(p) ? p->kind->account_of(p) : NULL;
+
+    if (shared != NULL)
+        account_write(shared);
+    login->user = user_ref(user);
+    login->permissions = user == NULL ? NULL : user->permissions;
+    if (shared != NULL)
+        account_write_end(shared);
+    login_rate_limit_end(p); /* it may have tokens of <before> */
+    user_unref(before);
+    login->is_admitted = true;
+    free_certificate(login);
+    keepalive_expect(p, 0);
+}
+
+/* --- limits ----------------------------------------------------------------------------------- */
+
+bool login_enter_node(struct peer *p)
+{
+    struct shard *shard = p->shard;
+
+    return !broker_is_full(shard->broker, shard->options) &&
+           address_limits_enter(&shard->broker->address_limits, shard->options, p->network,
+                                shard->now_ns, &login_of(p)->is_counted_by_address);
+}
+
+void login_leave_node(struct peer *p)
+{
+    struct login *login = login_of(p);
+
+    if (login->is_counted_by_address)
+        address_limits_leave(&p->shard->broker->address_limits, p->network, p->shard->now_ns);
+    login->is_counted_by_address = false;
+}
+
+bool login_is_at_subscription_limit(const struct peer *p, uint32_t count)
+{
+    int64_t max = p->shard->options->max_subscriptions;
+    int64_t of_account = atomic_load(&p->kind->account_of(p)->max_subscriptions);
+
+    return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account);
+}
+
+/* --- reload and end --------------------------------------------------------------------------- */
+
+enum status login_find_again(struct peer *p, const struct user **user)
+{
+    const struct login *login = login_of(p);
+    bool is_found;
+
+    if (login_is_required(p) && login->has_credentials && login->verification == NULL) {
+        *user = find_current(p, login->user);
+        is_found = *user != NULL;
+    } else {
+        is_found = login_find_default_user(p, user);
+    }
+    if (!is_found)
+        return STATUS_NOT_AUTHORIZED;
+    if (*user != NULL && login->user != NULL && strcmp((*user)->account, login->user->account) != 0)
+        return STATUS_ACCOUNT_CHANGED;
+    return STATUS_OK;
+}
+
+void login_end(struct peer *p)
+{
+    struct login *login = login_of(p);
+
+    if (login->verification != NULL)
+        p->shard->password_verifier.abandon(login->verification);
+    free_certificate(login);
+    login_rate_limit_end(p);
+    login_leave_node(p);
+    user_unref(login->user);
+    *login = (struct login){0};
+}

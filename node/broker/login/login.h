@@ -1,0 +1,144 @@
+/* login: the user of a client or a leaf node, and the limits that apply to its connection.
+ *
+ * Each kind of connection with users embeds a struct login, and describes itself in a struct login_rules. Everything
+ * else exists once, here: the timeout, the check of credentials, failed logins, the limits of connections, and the check
+ * after a reload.
+ *
+ *     login_begin() --> login_check() --right--------------------------> rules->accept() --> login_set_user()
+ *          |                 |  +--takes long--> login_answer() --user--^
+ *          +-- timeout       +--wrong--> login_refuse()
+ *
+ * A check that takes long, such as that of a bcrypt hash, runs elsewhere (struct verify_callbacks). Its answer is a
+ * user. Meanwhile the peer is suspended.
+ *
+ * A hub that this node has dialled does not log in. Its login stays without a user, and serves the account's rate limit.
+ *
+ * Ownership  Has a reference to its user (node/auth/user.h), so a reload never frees the user of a connection.
+ * Threads    The peer's shard. Any shard may read <user> and <permissions> of a peer with subscriptions, while the
+ *            accounts are locked. */
+#ifndef NATTER_NODE_BROKER_LOGIN_LOGIN_H
+#define NATTER_NODE_BROKER_LOGIN_LOGIN_H
+
+#include "lib/base/log.h"
+#include "node/auth/user.h"
+#include "node/broker/shard/peer.h"
+
+struct auth;
+struct certificate;
+struct connect_options;
+struct paid_message;
+struct verification;
+
+struct login {
+    const struct user *user;               /* NULL: it has not logged in */
+    const struct permissions *permissions; /* of <user>; NULL: no restrictions */
+    struct paid_message *paid;             /* see login_rate_limit.h; NULL until a message waits */
+    struct verification *verification;     /* a check in progress; or NULL */
+    struct certificate *certificate; /* from the TLS handshake, until it has logged in; or NULL */
+    char nonce[16];                  /* sent in INFO, for nkeys to sign; or empty */
+    uint8_t type;                    /* enum connection_type */
+    bool is_admitted;                /* login_set_user() was called */
+    bool has_dropping_limit;         /* see login_rate_limit.h */
+    bool has_credentials;            /* it has sent some, needed or not */
+    bool has_failed;                 /* it was refused */
+    bool is_counted_by_address;      /* see login_enter_node() */
+};
+
+/* The part of a login that differs between the kinds of connection. */
+struct login_rules {
+    size_t offset; /* of struct login, from the peer */
+    /* Returns the users that it can log in as. NULL: anybody may connect. */
+    const struct auth *(*auth_of)(const struct options *options);
+    /* Returns the time for sending CONNECT. */
+    int64_t (*timeout_ns)(const struct options *options);
+    /* Returns its CONNECT. NULL: there is none yet. */
+    const struct connect_options *(*connect_of)(const struct peer *p);
+    /* Its credentials are right: calls login_set_user(), and lets it go on. An error refuses it. */
+    enum status (*accept)(struct peer *p, const struct user *user);
+    const char *refusal_event; /* for the log */
+    enum log_level refusal_level;
+    struct log_window *refusal_window;
+};
+
+/* Returns NULL for kinds of connection without users. */
+static inline struct login *login_of(struct peer *p)
+{
+    return p->kind->login == NULL ? NULL : (struct login *)((char *)p + p->kind->login->offset);
+}
+
+/* The user's name or nkey, for logs and monitoring. "" if there is none. */
+static inline const char *login_user_name(const struct login *login)
+{
+    if (login->user == NULL)
+        return "";
+    return login->user->name[0] != '\0' ? login->user->name : login->user->nkey;
+}
+
+/* --- before CONNECT --- */
+
+/* Call it for a new connection, before its INFO. <needs_nonce>: also make one if no user has an nkey. False if the
+ * system has no random numbers. */
+bool login_begin(struct peer *p, enum connection_type type, bool needs_nonce);
+
+/* Closes the peer unless it logs in in time. During a TLS or WebSocket handshake the time does not run yet: call
+ * login_end_handshake() afterwards. */
+void login_expect_connect(struct peer *p);
+void login_end_handshake(struct peer *p);
+
+/* Stores a certificate (DER) that the TLS library has verified, if verify_and_map needs it. Pass only certificates
+ * whose CA may name users. An unreadable one is treated like none. */
+void login_show_certificate(struct peer *p, struct bytes der);
+
+/* Whether its configuration has users, a password or a token. */
+bool login_is_required(struct peer *p);
+
+/* Finds the user that the peer has without credentials. False if there is none. *user is NULL only without a
+ * configuration. */
+bool login_find_default_user(struct peer *p, const struct user **user);
+
+/* --- CONNECT --- */
+
+/* Checks the credentials in its CONNECT, and returns the result of rules->accept() if they are right. If the peer has a
+ * <verification> afterwards, login_answer() follows.
+ *   STATUS_NOT_AUTHORIZED
+ *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins: see address_limits.h
+ *   STATUS_VERIFIER_FULL         too many checks are running */
+enum status login_check(struct peer *p);
+
+/* Ends the check of the peer <cid>, and accepts or closes the peer. Ignored if the peer is gone.
+ *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
+ *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
+ *   STATUS_NOT_AUTHORIZED
+ *   STATUS_VERIFIER_FULL  the check was not completed */
+void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user);
+
+/* Logs and counts a failed login. Returns STATUS_NOT_AUTHORIZED. */
+enum status login_refuse(struct peer *p);
+
+/* Replaces the user, takes a reference to the new one, and stops the timeout. Call login_rate_limit_reset() once the
+ * peer is in the user's account. */
+void login_set_user(struct peer *p, const struct user *user);
+
+/* --- limits --- */
+
+/* Counts the connection towards max_connections_per_ip. False if it is above that limit or above max_connections, or if
+ * its address has too many failed logins. The caller has added it to the broker's <connections> or <leaf_logins>. */
+bool login_enter_node(struct peer *p);
+
+/* Takes that back. It does nothing the second time. */
+void login_leave_node(struct peer *p);
+
+/* Whether a peer with <count> subscriptions has as many as the node or its account allows. */
+bool login_is_at_subscription_limit(const struct peer *p, uint32_t count);
+
+/* --- reload and end --- */
+
+/* After a reload: finds the user of an admitted peer in the new configuration. The caller then sets it.
+ *   STATUS_NOT_AUTHORIZED   the user is gone, has other credentials, or may not use this type of connection
+ *   STATUS_ACCOUNT_CHANGED  the user has another account */
+enum status login_find_again(struct peer *p, const struct user **user);
+
+/* Call it before the peer is freed, when it has no subscriptions. It cancels a running check. */
+void login_end(struct peer *p);
+
+#endif
