@@ -15,6 +15,7 @@ struct seed_url {
     uint16_t port;
     char *user; /* NULL: none */
     char *password;
+    char *path; /* only for the WebSocket port of a hub: "/bus"; NULL: none */
 };
 
 struct seed_list {

@@ -157,6 +157,7 @@ void seed_url_free(struct seed_url *url)
     free(url->host);
     free(url->user);
     free(url->password);
+    free(url->path);
     *url = (struct seed_url){0};
 }
 
@@ -171,7 +172,7 @@ static bool seed_url_copy(const struct seed_url *from, struct seed_url *to)
 {
     *to = (struct seed_url){.port = from->port};
     if (copy_text(from->host, &to->host) && copy_text(from->user, &to->user) &&
-        copy_text(from->password, &to->password))
+        copy_text(from->password, &to->password) && copy_text(from->path, &to->path))
         return true;
     seed_url_free(to);
     return false;
@@ -208,7 +209,7 @@ static bool is_same_text(const char *a, const char *b)
 bool seed_url_is_equal(const struct seed_url *a, const struct seed_url *b)
 {
     return a->port == b->port && is_same_text(a->host, b->host) && is_same_text(a->user, b->user) &&
-           is_same_text(a->password, b->password);
+           is_same_text(a->password, b->password) && is_same_text(a->path, b->path);
 }
 
 void seed_url_show(const struct seed_url *url, char *out, size_t size)

@@ -480,7 +480,7 @@ bool websocket_stream_begin(struct stream *stream, const struct origin_policy *p
     return true;
 }
 
-bool websocket_stream_connect(struct stream *stream, const char *host)
+bool websocket_stream_connect(struct stream *stream, const char *url)
 {
     struct websocket_state *state = calloc(1, sizeof *state);
 
@@ -489,7 +489,7 @@ bool websocket_stream_connect(struct stream *stream, const char *host)
     state->reader.is_client = true;
     buffer_init(&state->answer, ANSWER_MAX);
     buffer_init(&state->response, ANSWER_MAX);
-    if (!websocket_request(host, state->key, &state->answer) || state->answer.has_failed) {
+    if (!websocket_request(url, state->key, &state->answer) || state->answer.has_failed) {
         buffer_fini(&state->answer);
         free(state);
         return false;

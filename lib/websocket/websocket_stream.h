@@ -33,10 +33,10 @@ bool websocket_stream_begin(struct stream *stream, const struct origin_policy *p
  * STREAM_FAILED with EPROTO: the request was refused, and the response says why. */
 ssize_t websocket_stream_accept(struct stream *stream);
 
-/* Makes the stream a WebSocket of which this program is the client, for leaf nodes. <host> is that of the URL. Then
- * call websocket_stream_accept() as for a server. False if memory or random numbers run out; the stream is unchanged
- * then. */
-bool websocket_stream_connect(struct stream *stream, const char *host);
+/* Makes the stream a WebSocket of which this program is the client, for leaf nodes. For <url>, see websocket_request().
+ * Then call websocket_stream_accept() as for a server. False if memory or random numbers run out; the stream is
+ * unchanged then. */
+bool websocket_stream_connect(struct stream *stream, const char *url);
 
 /* Whether the client's request named the path for leaf nodes. */
 bool websocket_stream_is_leafnode(const struct stream *stream);

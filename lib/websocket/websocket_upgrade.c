@@ -234,8 +234,9 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
 
 #define KEY_BYTES 16
 
-bool websocket_request(const char *host, char key[WEBSOCKET_KEY_SIZE], struct buffer *out)
+bool websocket_request(const char *url, char key[WEBSOCKET_KEY_SIZE], struct buffer *out)
 {
+    int host_len = (int)strcspn(url, "/");
     unsigned char random[KEY_BYTES];
     size_t len;
 
@@ -244,10 +245,10 @@ bool websocket_request(const char *host, char key[WEBSOCKET_KEY_SIZE], struct bu
                               sizeof random) != 0)
         return false;
     buffer_printf(out,
-                  "GET " LEAFNODE_PATH " HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\n"
+                  "GET %s" LEAFNODE_PATH " HTTP/1.1\r\nHost: %.*s\r\nUpgrade: websocket\r\n"
                   "Connection: Upgrade\r\nSec-WebSocket-Key: %s\r\n"
                   "Sec-WebSocket-Version: 13\r\n\r\n",
-                  host, key);
+                  url + host_len, host_len, url, key);
     return true;
 }
 

@@ -45,8 +45,9 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
 
 #define WEBSOCKET_KEY_SIZE 25
 
-/* Appends the request of a leaf node to <out>, and chooses <key>. False: the system has no random numbers. */
-bool websocket_request(const char *host, char key[WEBSOCKET_KEY_SIZE], struct buffer *out);
+/* Appends the request of a leaf node to <out>, and chooses <key>. <url> is "host:port", and then a path if there is
+ * one: "hub:443/bus" asks for /bus/leafnode. False: the system has no random numbers. */
+bool websocket_request(const char *url, char key[WEBSOCKET_KEY_SIZE], struct buffer *out);
 
 /* Checks the whole response. Returns NULL if it accepts the request, or why not: a constant. */
 const char *websocket_check_response(struct bytes response, const char *key);

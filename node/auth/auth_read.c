@@ -280,7 +280,9 @@ static void read_leaf_user_field(struct auth_reading *r, const struct conf_value
 {
     if (auth_is_key(value, "account"))
         read_text(r, value, &user->account);
-    else if (auth_is_key(value, "user username pass password nkey permissions permission limits"))
+    else if (auth_is_key(
+                 value,
+                 "user username pass password nkey permissions permission proxy_required limits"))
         read_user_field(r, value, user);
     else
         auth_error_at_key(r, value);

@@ -54,10 +54,18 @@ struct leaf_remote {
      * before each connection. */
     const char *credentials;
     const char *nkey;
+    struct seed_url proxy; /* an HTTP proxy that leads to the hub; without a host: none */
+    /* Time limits for the steps of connecting; all are above 0. That for TLS is in <tls>. */
+    int64_t dial_timeout_ns;       /* for each address of the hub */
+    int64_t proxy_timeout_ns;      /* instead, for each address of the proxy; and for its answer */
+    int64_t first_info_timeout_ns; /* for the WebSocket upgrade, and for the first INFO */
+    int64_t login_timeout_ns;      /* for the answer to CONNECT */
     struct tls_settings tls;
     bool needs_tls; /* even if the hub does not ask for it */
     bool tls_first; /* TLS begins before the hub's INFO */
     bool by_websocket;
+    bool keeps_order;     /* tries <urls> from the first one on, not at random */
+    bool is_disabled;     /* only while it is read: the options contain no such remotes */
     bool ignores_learned; /* uses only <urls>, and none that the hub names */
     bool is_leaf;         /* the other side is the leaf node, and this node its hub */
 };
@@ -187,6 +195,7 @@ struct options {
     struct tls_settings leafnode_tls;          /* for the port; enabled if there is a certificate */
     int64_t leafnode_tls_first_ns;             /* like tls_first_ns */
     int64_t leafnode_auth_timeout_ns;          /* for the handshake, in both directions */
+    int64_t leafnode_dial_timeout_ns;          /* the default of the remotes */
     int64_t leafnode_reconnect_ns;             /* pause before connecting to a hub again */
     const struct conf_value *leafnode_remotes; /* <leaf_remotes> is built from it */
     struct leaf_remote *leaf_remotes;

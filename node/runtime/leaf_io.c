@@ -5,6 +5,7 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/net/dialler.h"
+#include "lib/net/http/tunnel.h"
 #include "lib/net/interfaces.h"
 #include "lib/settings/settings_url.h"
 #include "node/broker/session/leaf_session.h"
@@ -19,9 +20,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DIAL_NS CLOCK_NS_A_SECOND
-/* After a failed attempt; and up to as much again, at random. */
-#define RETRY_NS_MIN CLOCK_NS_A_SECOND
 #define FAILURES_KEPT 8
 #define LEARNED_MAX 64
 
@@ -39,6 +37,7 @@ struct leaf_dial {
     size_t learned_count;
     ev_timer timer; /* starts the next attempt */
     struct dialler dialler;
+    struct http_tunnel tunnel;        /* follows the dialler if there is a proxy */
     struct user_key key;              /* of the current connection */
     struct tls_context *tls;          /* NULL: not needed so far */
     uint64_t failures[FAILURES_KEPT]; /* digests of those in the log since the last connection */
@@ -155,10 +154,11 @@ static void connect_after(struct leaf_dial *dial, uint64_t pause_ns)
 
 static void fail(struct leaf_dial *dial, const char *reason)
 {
-    struct random *random = &dial->leaf_io->home->shard.random;
+    struct shard *home = &dial->leaf_io->home->shard;
+    uint64_t usual_ns = (uint64_t)home->options->leafnode_reconnect_ns;
 
     log_failure(dial, false, reason);
-    connect_after(dial, RETRY_NS_MIN + random_next(random) % RETRY_NS_MIN);
+    connect_after(dial, usual_ns + random_next(&home->random) % usual_ns);
 }
 
 static void on_closed(void *arg, void *of_leaf, const struct leaf_end *end)
@@ -229,7 +229,7 @@ static struct peer *make_dialled_leaf(void *arg, const struct peer_setup *setup)
     return leaf == NULL ? NULL : &leaf->peer;
 }
 
-static void on_dialled(void *arg, const struct dialler_result *result)
+static void on_hub_reached(void *arg, const struct dialler_result *result)
 {
     struct leaf_dial *dial = arg;
     struct handshake_terms terms = dial_terms(dial);
@@ -239,39 +239,82 @@ static void on_dialled(void *arg, const struct dialler_result *result)
                                      .make = make_dialled_leaf,
                                      .arg = dial,
                                      .terms = begins_with_handshake ? &terms : NULL};
+    char url[ADDRESS_URL_SIZE + SETTINGS_URL_BYTES_MAX];
 
+    if (dial->remote->by_websocket) {
+        const char *path = configured_url(dial)->path;
+        size_t len = address_to_url(dial->host, dial->url.port, url);
+
+        snprintf(url + len, sizeof url - len, "%s", path == NULL ? "" : path);
+        terms.websocket_url = url;
+        terms.upgrade_ns = dial->remote->first_info_timeout_ns;
+    }
     if (result->fd < 0)
         fail(dial, result->error.text);
     else if (!connection_open(dial->leaf_io->home, &setup))
         fail(dial, "out of memory");
 }
 
+static void on_proxy_reached(void *arg, const struct dialler_result *result)
+{
+    struct leaf_dial *dial = arg;
+    struct http_tunnel_request request = {.loop = dial->leaf_io->home->loop,
+                                          .host = dial->host,
+                                          .port = dial->url.port,
+                                          .user = dial->remote->proxy.user,
+                                          .password = dial->remote->proxy.password,
+                                          .timeout_ns = (uint64_t)dial->remote->proxy_timeout_ns,
+                                          .done = on_hub_reached,
+                                          .arg = dial};
+    struct net_error error;
+
+    if (result->fd >= 0) {
+        http_tunnel_start(&dial->tunnel, result, &request);
+        return;
+    }
+    net_error_set(&error, "proxy: %s", result->error.text);
+    fail(dial, error.text);
+}
+
+static void start_dialler(struct leaf_dial *dial)
+{
+    const struct leaf_remote *remote = dial->remote;
+    bool has_proxy = remote->proxy.host != NULL;
+    const struct seed_url *url = has_proxy ? &remote->proxy : &dial->url;
+    struct worker *home = dial->leaf_io->home;
+    struct dialler_request request = {
+        .loop = home->loop,
+        .resolver = dial->leaf_io->resolver,
+        .host = url->host,
+        .port = url->port,
+        .timeout_ns = (uint64_t)(has_proxy ? remote->proxy_timeout_ns : remote->dial_timeout_ns),
+        .first = random_next(&home->shard.random),
+        .done = has_proxy ? on_proxy_reached : on_hub_reached,
+        .arg = dial};
+
+    dialler_start(&dial->dialler, &request);
+}
+
 static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct leaf_dial *dial = timer->data;
+    size_t count = (size_t)dial->remote->urls.count + dial->learned_count;
     struct net_error error;
 
+    (void)loop;
     (void)events;
-    choose_url(dial, leaf_io_next_url(dial->order_seed, dial->url_index,
-                                      (size_t)dial->remote->urls.count + dial->learned_count));
+    choose_url(dial, dial->remote->keeps_order
+                         ? (dial->url_index + 1) % count
+                         : leaf_io_next_url(dial->order_seed, dial->url_index, count));
     user_key_fini(&dial->key);
-    if ((dial->tls == NULL && dial->remote->needs_tls && !load_dial_tls(dial, &error)) ||
-        !leaf_key_load(&dial->key, dial->remote, &error)) {
+    if ((dial->tls != NULL || !dial->remote->needs_tls || load_dial_tls(dial, &error)) &&
+        leaf_key_load(&dial->key, dial->remote, &error))
+        start_dialler(dial);
+    else
         fail(dial, error.text);
-        return;
-    }
-    dialler_start(&dial->dialler, &(struct dialler_request){
-                                      .loop = loop,
-                                      .resolver = dial->leaf_io->resolver,
-                                      .host = dial->url.host,
-                                      .port = dial->url.port,
-                                      .timeout_ns = DIAL_NS,
-                                      .first = random_next(&dial->leaf_io->home->shard.random),
-                                      .done = on_dialled,
-                                      .arg = dial});
 }
 
-/* Starts with any of the URLs. False when out of memory. */
+/* False when out of memory. */
 static bool add_dial(struct leaf_io *leaf_io, const struct leaf_remote *remote)
 {
     struct leaf_dial *dial = calloc(1, sizeof *dial);
@@ -281,7 +324,10 @@ static bool add_dial(struct leaf_io *leaf_io, const struct leaf_remote *remote)
     dial->leaf_io = leaf_io;
     dial->remote = remote;
     dial->order_seed = random_next(&leaf_io->home->shard.random);
-    choose_url(dial, random_below(&leaf_io->home->shard.random, (uint32_t)remote->urls.count));
+    /* the first attempt takes the URL that follows this one */
+    choose_url(dial, remote->keeps_order ? (size_t)remote->urls.count - 1
+                                         : random_below(&leaf_io->home->shard.random,
+                                                        (uint32_t)remote->urls.count));
     ev_timer_init(&dial->timer, connect_to_hub, 0, 0);
     dial->timer.data = dial;
     LIST_ADD(&leaf_io->dials, dial);
@@ -292,6 +338,7 @@ static void stop_dial(struct leaf_dial *dial)
 {
     ev_timer_stop(dial->leaf_io->home->loop, &dial->timer);
     dialler_cancel(&dial->dialler);
+    http_tunnel_cancel(&dial->tunnel);
 }
 
 static void free_dial(struct leaf_dial *dial)
@@ -398,6 +445,7 @@ static void keep_dial(struct leaf_dial *dial, const struct leaf_remote *remote)
     dial->remote = remote;
     dial->url.user = configured_url(dial)->user;
     dial->url.password = configured_url(dial)->password;
+    dial->url.path = configured_url(dial)->path;
     for (struct leaf *leaf = dial->leaf_io->leafnodes.first; leaf != NULL; leaf = leaf->next) {
         if (leaf->dial == dial)
             leaf->remote = remote;

@@ -1,7 +1,8 @@
 /* leaf_io: the sockets of leaf nodes and hubs.
  *
  * It accepts leaf nodes, and connects to the hubs in leafnodes.remotes, for ever. For each hub it tries the URLs one
- * after the other, in random order. node/broker/session/leaf_session.h does the rest.
+ * after the other, usually in random order, and through an HTTP proxy if the remote names one.
+ * node/broker/session/leaf_session.h does the rest.
  *
  * After a reload, connections to hubs whose configuration has not changed stay open.
  *

@@ -5,6 +5,7 @@
 #include "lib/net/http/authorization.h"
 #include "lib/net/http/origin.h"
 #include "lib/net/http/parse.h"
+#include "lib/net/http/tunnel.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -95,6 +96,20 @@ static void parse_stream(struct bytes stream, size_t piece, struct outcome *out)
     http_parse_free(parse);
 }
 
+/* The same bytes as the answer of a proxy. */
+static void read_as_answer(struct bytes stream)
+{
+    enum http_tunnel_verdict verdict = HTTP_TUNNEL_MORE;
+    struct http_tunnel_answer answer = {0};
+    struct net_error error = {.text = ""};
+    size_t used = 0;
+
+    while (verdict == HTTP_TUNNEL_MORE && used < stream.len)
+        verdict = http_tunnel_read(&answer, stream.data[used++], &error);
+    assert((verdict == HTTP_TUNNEL_REFUSED) == (error.text[0] != '\0'));
+    assert(verdict != HTTP_TUNNEL_OPEN || stream.data[used - 1] == '\n');
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct outcome whole;
@@ -104,6 +119,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size < 2)
         return 0;
     stream = bytes_of((const char *)data + 1, size - 1);
+    read_as_answer(stream);
     parse_stream(stream, stream.len, &whole);
     parse_stream(stream, 1 + data[0] % 64, &pieces);
     assert(whole.is_refused == pieces.is_refused);

@@ -20,6 +20,7 @@ static char leaf_lines[1024];
 static int port_holder, websocket_holder;
 static const char *hub2_lines;
 static const char *hub_options = "";
+static const char *websocket_path = "";
 static bool has_tls, by_websocket;
 
 /* <kinds>: of all servers. The first <hubs> belong to the hub, the others are leaf nodes of the first one. */
@@ -51,11 +52,11 @@ static struct cluster *begin_with(const char *kinds, size_t hubs)
              port, hub_options, hub_tls, websocket);
     snprintf(
         leaf_lines, sizeof leaf_lines,
-        "leafnodes { reconnect: 1, remotes: [ { url: \"%s://site:secret@localhost:%u\" %s } ] }",
+        "leafnodes { reconnect: 1, remotes: [ { url: \"%s://site:secret@localhost:%u%s\" %s } ] }",
         !by_websocket ? "nats-leaf"
         : has_tls     ? "wss"
                       : "ws",
-        by_websocket ? websocket_port : port, leaf_tls);
+        by_websocket ? websocket_port : port, websocket_path, leaf_tls);
     for (size_t i = 0; i < SERVERS; i++) {
         bool is_hub = i < hubs;
 
@@ -181,8 +182,10 @@ Test(leafnodes, requests_between_natter_nodes_are_answered_over_tls)
 Test(leafnodes, requests_are_answered_over_encrypted_websocket)
 {
     by_websocket = true;
+    answer_requests(
+        "nats natter natter"); /* a hub of version 2.9 accepts no path before /leafnode */
+    websocket_path = "/bus";
     answer_requests("natter natter nats");
-    answer_requests("nats natter natter");
     answer_requests("natter natter natter");
 }
 
@@ -519,6 +522,12 @@ Test(leafnodes, reload_changes_only_remotes_that_differ)
     cr_expect(node_logs(hub, "leafnode.disconnected"));
     reload(leaf, config, 3);
     await(hub, "leafnode.connected", 2);
+    snprintf(remotes, sizeof remotes,
+             "leafnodes { remotes: [ { url: \"nats://127.0.0.1:%u\", disabled: true } ] }", port);
+    reload(leaf, remotes, 4);
+    await(hub, "leafnode.disconnected", 2);
+    reload(leaf, config, 5);
+    await(hub, "leafnode.connected", 3);
     cr_expect(node_stop(leaf));
     cr_expect(node_stop(hub));
     close(port_holder);

@@ -33,6 +33,8 @@ void sim_leaf_begin(struct sim_node *leaf, struct sim_node *hub)
     prepare(hub);
     leaf->leaf.hubs[at] = (struct sim_hub){.dial.act = on_dial, .leaf = leaf, .node = hub};
     leaf->leaf.remotes[at].account = leaf->options.leafnode_account;
+    leaf->leaf.remotes[at].first_info_timeout_ns = leaf->options.leafnode_auth_timeout_ns;
+    leaf->leaf.remotes[at].login_timeout_ns = leaf->options.leafnode_auth_timeout_ns;
 }
 
 static void dial_again(struct sim_hub *hub, uint64_t pause_ns)

@@ -288,6 +288,18 @@ static enum status on_connect(struct leaf *leaf, const struct route_event *e)
 
 /* --- the handshake with a hub ----------------------------------------------------------------- */
 
+/* Starts the time limit for the other side's next step: CONNECT, the first INFO, or the answer to CONNECT. */
+static void expect_greeting(struct leaf *leaf)
+{
+    const struct shard *shard = leaf->peer.shard;
+    int64_t wait_ns = shard->options->leafnode_auth_timeout_ns;
+
+    if (leaf->remote != NULL)
+        wait_ns = leaf->link.has_connected ? leaf->remote->login_timeout_ns
+                                           : leaf->remote->first_info_timeout_ns;
+    keepalive_expect(&leaf->peer, shard->now_ns + (uint64_t)wait_ns);
+}
+
 /* What follows in the outbox is encrypted. */
 static bool start_tls(struct leaf *leaf)
 {
@@ -345,6 +357,8 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     leaf->proto = info->proto;
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
+    if (!leaf->peer.is_in_handshake)
+        expect_greeting(leaf);
     return STATUS_OK;
 }
 
@@ -584,6 +598,8 @@ static void report_end(struct leaf *leaf)
         end.reason = leaf->failure;
     else if (leaf->peer.status == STATUS_PEER_CLOSED)
         end.reason = "it closed the connection; is this the port for leaf nodes?";
+    else if (leaf->peer.status == STATUS_AUTH_TIMEOUT && !leaf->link.has_connected)
+        end.reason = "it sent no INFO in time; see first_info_timeout and tls.handshake_first";
     else
         end.reason = status_reason(leaf->peer.status);
     callbacks->closed(callbacks->arg, leaf->dial, &end);

@@ -36,7 +36,8 @@ struct handshake {
     bool has_hello;       /* the first TLS record is complete */
     bool by_websocket;    /* a WebSocket upgrade follows */
     bool is_upgrading;    /* and has started */
-    char *host; /* by_websocket: of the URL that was dialled; NULL: the other side dialled */
+    char *url;            /* by_websocket: that was dialled; NULL: the other side dialled */
+    int64_t upgrade_ns;   /* with <url> */
 };
 
 struct tls_offer handshake_offer(const struct handshake_terms *terms)
@@ -102,11 +103,12 @@ static bool await_upgrade(struct connection *conn)
                                    .is_encrypted = conn->stream.transport != NULL};
 
     conn->handshake->is_upgrading = true;
-    set_timeout(conn, (double)options->websocket_timeout_ns / 1e9);
-    if (conn->handshake->host != NULL) {
+    if (conn->handshake->url != NULL) {
+        set_timeout(conn, (double)conn->handshake->upgrade_ns / 1e9);
         peer_mark_dirty(conn->peer); /* to write the request */
-        return websocket_stream_connect(&conn->stream, conn->handshake->host);
+        return websocket_stream_connect(&conn->stream, conn->handshake->url);
     }
+    set_timeout(conn, (double)options->websocket_timeout_ns / 1e9);
     return websocket_stream_begin(&conn->stream, &policy);
 }
 
@@ -403,9 +405,10 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
         .is_optional = terms->is_optional,
         .is_info_held = terms->first_ns != 0,
         .info_after_wait = info_after_wait};
-    if (by_websocket && terms->server_name != NULL) {
-        handshake->host = bytes_dup(bytes_of_str(terms->server_name));
-        if (handshake->host == NULL) {
+    if (terms->websocket_url != NULL) {
+        handshake->upgrade_ns = terms->upgrade_ns;
+        handshake->url = bytes_dup(bytes_of_str(terms->websocket_url));
+        if (handshake->url == NULL) {
             tls_context_unref(handshake->context);
             free(handshake);
             return false;
@@ -431,7 +434,7 @@ void handshake_end(struct connection *conn)
     tls_queue_leave(&handshake->due);
     ev_timer_stop(conn->worker->loop, &handshake->timer);
     tls_context_unref(handshake->context);
-    free(handshake->host);
+    free(handshake->url);
     free(handshake);
     conn->handshake = NULL;
 }

@@ -36,6 +36,9 @@ struct handshake_terms {
     const char *server_name;       /* name expected in the server certificate */
     const char *server_other_name; /* accepted instead; may be NULL */
     const char *server_address;    /* IP address accepted instead of the name; may be NULL */
+    const char
+        *websocket_url; /* for that request: see websocket_request(); NULL without WebSocket */
+    int64_t upgrade_ns; /* time limit for its answer */
 };
 
 /* The TLS fields of INFO. */

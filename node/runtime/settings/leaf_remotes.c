@@ -1,21 +1,21 @@
 #include "node/runtime/settings/leaf_remotes.h"
 
-#include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/nats/subject.h"
+#include "lib/net/http/authorization.h"
 #include "lib/net/tls/context.h"
 #include "lib/settings/option_field.h"
 #include "lib/settings/settings.h"
 #include "lib/settings/settings_url.h"
+#include "lib/settings/settings_value.h"
 #include "node/auth/auth.h"
 #include "node/broker/options.h"
 #include "node/runtime/settings/leaf_key.h"
 
 #include <stdlib.h>
-#include <strings.h>
 
 #define GLOBAL_ACCOUNT "$G"
-#define TLS_TIMEOUT_NS ((int64_t)(2 * CLOCK_NS_A_SECOND)) /* without a block tls */
+#define PROXY_PORT 80 /* of a URL without a port */
 #define NO_ACCOUNT "expected the name of an account in accounts, other than the system account"
 
 static void report(struct reading *r, const struct conf_value *value, const char *problem)
@@ -23,56 +23,125 @@ static void report(struct reading *r, const struct conf_value *value, const char
     reading_report(r, true, value->place, "leafnodes.remotes: %s", problem);
 }
 
-static bool is_key(const struct conf_value *value, const char *const *names)
+/* <names> are separated by blanks. */
+static bool is_key(const struct conf_value *value, const char *names)
 {
-    while (*names != NULL && strcasecmp(value->key, *names) != 0)
-        names++;
-    return *names != NULL;
+    struct bytes name;
+
+    while (next_word(&names, &name)) {
+        if (bytes_equal_nocase(name, value->key))
+            return true;
+    }
+    return false;
 }
 
-/* Whether there is a path behind the host. */
-static bool has_path(struct bytes rest)
+static void read_flag(struct reading *r, const struct conf_value *value, bool *flag)
 {
-    const char *slash = memchr(rest.data, '/', rest.len);
-
-    return slash != NULL && slash != rest.data + rest.len - 1;
+    if (value->kind == CONF_BOOL)
+        *flag = value->boolean;
+    else
+        reading_report(r, true, value->place, "leafnodes.remotes: %s: expected true or false",
+                       conf_shown_key(value));
 }
 
-/* Removes "nats-leaf://" and the like. Returns what is wrong with the URL, or NULL. */
-static const char *take_scheme(struct bytes *rest, struct leaf_remote *remote)
+/* Follows the rules of leafnodes.dial_timeout. 0 remains 0: see choose_timeouts(). */
+static void read_timeout(struct reading *r, const struct conf_value *value, int64_t *ns)
 {
-    struct bytes url = *rest;
-    bool is_encrypted = bytes_skip(rest, "tls://") || bytes_skip(rest, "wss://");
-    bool by_websocket = bytes_start_with(url, bytes_of_str("wss://")) || bytes_skip(rest, "ws://");
+    struct option row = *option_by_name(reading_program(r), "leafnodes.dial_timeout");
+    struct options read = {0};
+    struct value_problem problem = {""};
+    bool is_read;
 
-    if (remote->urls.count > 0 && by_websocket != remote->by_websocket)
-        return "URLs with ws:// or wss:// cannot be mixed with others";
-    if (by_websocket && has_path(*rest))
-        return "natter-node does not support a path in the URL of a WebSocket port";
-    remote->by_websocket = by_websocket;
-    remote->needs_tls |= is_encrypted;
-    if (is_encrypted || by_websocket || bytes_skip(rest, "nats-leaf://") ||
-        bytes_start_with(url, bytes_of_str("nats://")))
+    row.name = value->key;
+    row.default_number = 0;
+    is_read = option_set_from_conf(reading_program(r), &row, &read, value, &problem);
+    if (problem.text[0] != '\0')
+        reading_report(r, !is_read, value->place, "leafnodes.remotes: %s", problem.text);
+    *ns = read.leafnode_dial_timeout_ns;
+}
+
+/* --- URLs ------------------------------------------------------------------------------------- */
+
+/* Removes "scheme://" from *url, and returns the scheme. It is empty if there is none. */
+static struct bytes take_scheme(struct bytes *url)
+{
+    const char *end = memmem(url->data, url->len, "://", 3);
+    struct bytes scheme = bytes_of(url->data, end == NULL ? 0 : (size_t)(end - url->data));
+
+    *url = bytes_after(*url, end == NULL ? 0 : scheme.len + 3);
+    return scheme;
+}
+
+/* Returns what is wrong with the scheme of a hub's URL, or NULL. */
+static const char *apply_scheme(struct bytes scheme, struct leaf_remote *remote)
+{
+    static const struct {
+        const char *name;
+        bool needs_tls;
+        bool by_websocket;
+    } schemes[] = {{"", false, false},         {"nats-leaf", false, false}, {"leaf", false, false},
+                   {"leafnode", false, false}, {"nats", false, false},      {"tls", true, false},
+                   {"ws", false, true},        {"wss", true, true}};
+
+    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
+        if (!bytes_equal_nocase(scheme, schemes[i].name))
+            continue;
+        if (remote->urls.count > 0 && schemes[i].by_websocket != remote->by_websocket)
+            return "URLs with ws:// or wss:// cannot be mixed with others";
+        remote->by_websocket = schemes[i].by_websocket;
+        remote->needs_tls |= schemes[i].needs_tls;
         return NULL;
-    return memmem(url.data, url.len, "://", 3) == NULL
-               ? NULL
-               : "the URL must start with nats-leaf://, tls://, ws:// or wss://";
+    }
+    return "the URL must start with nats-leaf://, tls://, ws:// or wss://";
+}
+
+/* Removes the path from *url, and returns it without slashes at its end. A path with '@' stays: it is probably a part
+ * of the password, and seed_url_read() says so. */
+static struct bytes take_path(struct bytes *url)
+{
+    const char *slash = memchr(url->data, '/', url->len);
+    struct bytes path = bytes_after(*url, slash == NULL ? url->len : (size_t)(slash - url->data));
+
+    if (memchr(path.data, '@', path.len) != NULL)
+        return bytes_of("", 0);
+    url->len -= path.len;
+    while (path.len > 0 && path.data[path.len - 1] == '/')
+        path.len--;
+    return path;
+}
+
+/* Returns what is wrong with <text>, or NULL. */
+static const char *add_url(struct bytes text, struct leaf_remote *remote)
+{
+    const char *problem = apply_scheme(take_scheme(&text), remote);
+    struct bytes path = remote->by_websocket ? take_path(&text) : bytes_of("", 0);
+    struct seed_url url;
+
+    if (problem != NULL)
+        return problem;
+    if (path.len > SETTINGS_URL_BYTES_MAX)
+        return "the URL's path is too long";
+    if (!bytes_is_word(path) || memchr(path.data, '?', path.len) != NULL ||
+        memchr(path.data, '#', path.len) != NULL)
+        return "in the URL's path, write a blank as %20, '?' as %3F and '#' as %23";
+    problem = seed_url_read(text, LEAF_PORT, &url);
+    if (problem != NULL)
+        return problem;
+    url.path = path.len == 0 ? NULL : bytes_dup(path);
+    if ((path.len == 0 || url.path != NULL) && seeds_add(&remote->urls, &url))
+        return NULL;
+    seed_url_free(&url);
+    return "out of memory, or too many URLs";
 }
 
 static void read_url(struct reading *r, const struct conf_value *value, struct leaf_remote *remote)
 {
-    struct bytes text = bytes_of(value->text, value->text_len);
-    struct seed_url url;
-    const char *problem = conf_is_text(value) ? take_scheme(&text, remote) : "expected a URL";
+    const char *problem = conf_is_text(value)
+                              ? add_url(bytes_of(value->text, value->text_len), remote)
+                              : "expected a URL";
 
-    if (problem == NULL)
-        problem = seed_url_read(text, LEAF_PORT, &url);
-    if (problem != NULL) {
+    if (problem != NULL)
         report(r, value, problem);
-    } else if (!seeds_add(&remote->urls, &url)) {
-        seed_url_free(&url);
-        report(r, value, "out of memory, or too many URLs");
-    }
 }
 
 static void read_urls(struct reading *r, const struct conf_value *value, struct leaf_remote *remote)
@@ -84,6 +153,63 @@ static void read_urls(struct reading *r, const struct conf_value *value, struct 
     for (const struct conf_value *item = value->first; item != NULL; item = item->next)
         read_url(r, item, remote);
 }
+
+/* --- the proxy -------------------------------------------------------------------------------- */
+
+/* Returns what is wrong, or NULL. Texts that are not set are empty. */
+static const char *set_proxy(struct seed_url *proxy, struct bytes url, struct bytes user,
+                             struct bytes password)
+{
+    const char *problem;
+
+    if (url.len == 0)
+        return user.len + password.len == 0 ? NULL : "url is missing";
+    if ((user.len == 0) != (password.len == 0))
+        return "set both username and password, or neither";
+    if (user.len > HTTP_CREDENTIAL_MAX || password.len > HTTP_CREDENTIAL_MAX)
+        return "the username or the password is too long";
+    if (!bytes_equal_nocase(take_scheme(&url), "http"))
+        return "the URL must start with http://; to encrypt what passes the proxy, use tls:// or "
+               "wss:// for the hub";
+    problem = seed_url_read(url, PROXY_PORT, proxy);
+    if (problem != NULL || user.len == 0)
+        return problem;
+    free(proxy->user);
+    free(proxy->password);
+    proxy->user = bytes_dup(user);
+    proxy->password = bytes_dup(password);
+    return proxy->user == NULL || proxy->password == NULL ? "out of memory" : NULL;
+}
+
+static void read_proxy(struct reading *r, const struct conf_value *value,
+                       struct leaf_remote *remote)
+{
+    static const char usage[] = "expected { url, username, password, timeout }";
+    struct bytes url = bytes_of("", 0);
+    struct bytes user = url;
+    struct bytes password = url;
+    const char *problem = value->kind == CONF_MAP ? NULL : usage;
+
+    for (const struct conf_value *m = value->first; problem == NULL && m != NULL; m = m->next) {
+        if (is_key(m, "timeout"))
+            read_timeout(r, m, &remote->proxy_timeout_ns);
+        else if (is_key(m, "url") && conf_is_text(m))
+            url = bytes_of(m->text, m->text_len);
+        else if (is_key(m, "username") && conf_is_text(m))
+            user = bytes_of(m->text, m->text_len);
+        else if (is_key(m, "password") && conf_is_text(m))
+            password = bytes_of(m->text, m->text_len);
+        else if (!m->used_as_variable)
+            problem = usage;
+    }
+    seed_url_free(&remote->proxy);
+    if (problem == NULL)
+        problem = set_proxy(&remote->proxy, url, user, password);
+    if (problem != NULL)
+        reading_report(r, true, value->place, "leafnodes.remotes: proxy: %s", problem);
+}
+
+/* --- accounts and subjects -------------------------------------------------------------------- */
 
 bool leaf_remotes_have_account(const struct options *options, const char *name)
 {
@@ -162,6 +288,7 @@ static void read_tls(struct reading *r, const struct conf_value *value, struct l
         report(r, value, "out of memory");
         return;
     }
+    options->leafnode_tls.timeout_ns = 0; /* see choose_timeouts() */
     reading_read_block(r, "leafnodes.tls", value, options);
     free_tls(&remote->tls);
     remote->tls = options->leafnode_tls;
@@ -171,56 +298,43 @@ static void read_tls(struct reading *r, const struct conf_value *value, struct l
     options_free(reading_program(r), options);
 }
 
-/* Reads its files, so that a configuration that passes also works. */
-static void check_tls_files(struct reading *r, const struct conf_value *value,
-                            const struct leaf_remote *remote)
-{
-    struct net_error error;
-    struct tls_context *context =
-        remote->needs_tls ? tls_context_new(TLS_CLIENT, &remote->tls, &error) : NULL;
+/* --- a remote --------------------------------------------------------------------------------- */
 
-    if (remote->needs_tls && context == NULL)
-        reading_report(r, true, value->place, "leafnodes.remotes: tls: %s", error.text);
-    tls_context_unref(context);
-}
-
-/* --- logging in ------------------------------------------------------------------------------- */
-
-/* Reads the file, so that a configuration that passes also works. */
 static void read_key(struct reading *r, const struct conf_value *value, struct leaf_remote *remote,
-                     bool has_jwt)
+                     const char **field)
 {
-    struct user_key key;
-    struct net_error error;
-
-    if (!conf_is_text(value)) {
+    if (!conf_is_text(value))
         report(r, value, "expected the name of a file");
-        return;
-    }
-    if (remote->credentials != NULL || remote->nkey != NULL)
+    else if (remote->credentials != NULL || remote->nkey != NULL)
         report(r, value, "credentials and nkey cannot both be set; choose one");
-    *(has_jwt ? &remote->credentials : &remote->nkey) = value->text;
-    if (!leaf_key_load(&key, remote, &error))
-        report(r, value, error.text);
-    user_key_fini(&key);
+    else
+        *field = value->text;
 }
 
 /* Reports a member that natter does not read. */
 static void report_unread(struct reading *r, const struct conf_value *value)
 {
-    /* natter does the same as with their defaults, or less than nats-server without harm */
-    static const char *const ignored[] = {"compression", "no_randomize", "dont_randomize",
-                                          "jetstream_cluster_migrate", NULL};
+    /* natter does less than nats-server, without harm */
+    static const struct {
+        const char *names;
+        const char *reason;
+    } ignored[] = {
+        {"compression ws_compression ws_compress websocket_compression websocket_compress",
+         "connections to hubs are not compressed"},
+        {"ws_no_masking websocket_no_masking", "frames are always masked, which all hubs accept"},
+        {"jetstream_cluster_migrate js_cluster_migrate", "natter-node keeps no streams"}};
 
-    if (is_key(value, ignored)) {
-        reading_report(r, false, value->key_place,
-                       "leafnodes.remotes: %s is ignored: natter-node chooses a URL at random, and "
-                       "does not compress",
-                       conf_shown_key(value));
-    } else if (!value->used_as_variable) {
+    for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++) {
+        if (is_key(value, ignored[i].names)) {
+            reading_report(r, false, value->key_place, "leafnodes.remotes: %s is ignored: %s",
+                           conf_shown_key(value), ignored[i].reason);
+            return;
+        }
+    }
+    if (!value->used_as_variable) {
         reading_report(r, true, value->key_place,
-                       "leafnodes.remotes: natter-node does not support %s yet; it knows url, "
-                       "urls, account, credentials, nkey, tls, hub, deny_imports and deny_exports",
+                       "leafnodes.remotes: unknown field \"%s\"; docs/guides/leaf-nodes.md lists "
+                       "the options of a remote",
                        conf_shown_key(value));
     }
 }
@@ -228,55 +342,110 @@ static void report_unread(struct reading *r, const struct conf_value *value)
 static void read_member(struct reading *r, const struct options *options,
                         const struct conf_value *value, struct leaf_remote *remote)
 {
-    static const char *const urls[] = {"url", "urls", NULL};
-    static const char *const accounts[] = {"account", "local", NULL};
-    static const char *const imports[] = {"deny_imports", "deny_import", NULL};
-    static const char *const exports[] = {"deny_exports", "deny_export", NULL};
-    static const char *const tls[] = {"tls", NULL};
-    static const char *const hub[] = {"hub", NULL};
-    static const char *const ignore[] = {"ignore_discovered_servers", NULL};
-    static const char *const credentials[] = {"credentials", "creds", NULL};
-    static const char *const nkeys[] = {"nkey", "seed", NULL};
-
-    if (is_key(value, urls))
+    if (is_key(value, "url urls"))
         read_urls(r, value, remote);
-    else if (is_key(value, accounts))
+    else if (is_key(value, "account local"))
         read_account(r, options, value, remote);
-    else if (is_key(value, imports))
+    else if (is_key(value, "deny_imports deny_import"))
         read_subjects(r, value, &remote->denied_imports);
-    else if (is_key(value, exports))
+    else if (is_key(value, "deny_exports deny_export"))
         read_subjects(r, value, &remote->denied_exports);
-    else if (is_key(value, hub) && value->kind == CONF_BOOL)
-        remote->is_leaf = value->boolean;
-    else if (is_key(value, ignore) && value->kind == CONF_BOOL)
-        remote->ignores_learned = value->boolean;
-    else if (is_key(value, tls))
+    else if (is_key(value, "hub"))
+        read_flag(r, value, &remote->is_leaf);
+    else if (is_key(value, "ignore_discovered_servers"))
+        read_flag(r, value, &remote->ignores_learned);
+    else if (is_key(value, "no_randomize dont_randomize"))
+        read_flag(r, value, &remote->keeps_order);
+    else if (is_key(value, "disabled"))
+        read_flag(r, value, &remote->is_disabled);
+    else if (is_key(value, "dial_timeout"))
+        read_timeout(r, value, &remote->dial_timeout_ns);
+    else if (is_key(value, "first_info_timeout"))
+        read_timeout(r, value, &remote->first_info_timeout_ns);
+    else if (is_key(value, "proxy"))
+        read_proxy(r, value, remote);
+    else if (is_key(value, "tls"))
         read_tls(r, value, remote);
-    else if (is_key(value, credentials) || is_key(value, nkeys))
-        read_key(r, value, remote, is_key(value, credentials));
+    else if (is_key(value, "credentials creds"))
+        read_key(r, value, remote, &remote->credentials);
+    else if (is_key(value, "nkey seed"))
+        read_key(r, value, remote, &remote->nkey);
     else
         report_unread(r, value);
 }
 
+static int64_t longer_of(int64_t a_ns, int64_t b_ns)
+{
+    return a_ns > b_ns ? a_ns : b_ns;
+}
+
+/* Sets the limits that are still 0. Dialling takes one round trip, and each later step at most two. So dial_timeout
+ * alone is enough for a slow line. */
+static void choose_timeouts(const struct options *options, struct leaf_remote *remote)
+{
+    int64_t step_ns;
+
+    if (remote->dial_timeout_ns == 0)
+        remote->dial_timeout_ns = options->leafnode_dial_timeout_ns;
+    step_ns = longer_of(2 * remote->dial_timeout_ns, options->leafnode_auth_timeout_ns);
+    if (remote->proxy_timeout_ns == 0)
+        remote->proxy_timeout_ns = step_ns;
+    if (remote->tls.timeout_ns == 0)
+        remote->tls.timeout_ns = step_ns;
+    if (remote->first_info_timeout_ns == 0)
+        remote->first_info_timeout_ns = step_ns;
+    remote->login_timeout_ns = longer_of(step_ns, remote->first_info_timeout_ns);
+}
+
+/* Reads the remote's files, so that a configuration that passes also works. */
+static void check_files(struct reading *r, const struct leaf_remote *remote)
+{
+    struct net_error error;
+    struct user_key key;
+    struct tls_context *context =
+        remote->needs_tls ? tls_context_new(TLS_CLIENT, &remote->tls, &error) : NULL;
+
+    if (remote->needs_tls && context == NULL)
+        reading_report(r, true, remote->source->place, "leafnodes.remotes: tls: %s", error.text);
+    tls_context_unref(context);
+    if (!leaf_key_load(&key, remote, &error))
+        report(r, remote->source, error.text);
+    user_key_fini(&key);
+}
+
+static void free_remote(struct leaf_remote *remote)
+{
+    seeds_clear(&remote->urls);
+    seed_url_free(&remote->proxy);
+    free(remote->account);
+    free(remote->denied_imports);
+    free(remote->denied_exports);
+    free_tls(&remote->tls);
+}
+
 static void read_remote(struct reading *r, struct options *options, const struct conf_value *value)
 {
-    struct leaf_remote *remote = &options->leaf_remotes[options->leaf_remote_count++];
+    struct leaf_remote remote = {.source = value};
 
     if (value->kind != CONF_MAP) {
         report(r, value, "expected a list of { url, account }");
         return;
     }
-    remote->source = value;
-    remote->account = bytes_dup(bytes_of_str(GLOBAL_ACCOUNT));
-    remote->tls.timeout_ns = TLS_TIMEOUT_NS;
+    remote.account = bytes_dup(bytes_of_str(GLOBAL_ACCOUNT));
     for (const struct conf_value *member = value->first; member != NULL; member = member->next)
-        read_member(r, options, member, remote);
-    if (remote->account == NULL)
+        read_member(r, options, member, &remote);
+    if (remote.is_disabled) {
+        free_remote(&remote);
+        return;
+    }
+    choose_timeouts(options, &remote);
+    if (remote.account == NULL)
         report(r, value, "out of memory");
-    else if (remote->urls.count == 0)
+    else if (remote.urls.count == 0)
         report(r, value, "url is missing");
     else
-        check_tls_files(r, value, remote);
+        check_files(r, &remote);
+    options->leaf_remotes[options->leaf_remote_count++] = remote;
 }
 
 /* --- users that leaf nodes log in as ---------------------------------------------------------- */
@@ -357,13 +526,8 @@ void leaf_remotes_build(struct reading *r, struct options *options)
 
 void leaf_remotes_free(struct options *options)
 {
-    for (size_t i = 0; i < options->leaf_remote_count; i++) {
-        seeds_clear(&options->leaf_remotes[i].urls);
-        free(options->leaf_remotes[i].account);
-        free(options->leaf_remotes[i].denied_imports);
-        free(options->leaf_remotes[i].denied_exports);
-        free_tls(&options->leaf_remotes[i].tls);
-    }
+    for (size_t i = 0; i < options->leaf_remote_count; i++)
+        free_remote(&options->leaf_remotes[i]);
     free(options->leaf_remotes);
     options->leaf_remotes = NULL;
     options->leaf_remote_count = 0;

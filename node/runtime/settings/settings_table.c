@@ -443,6 +443,12 @@ static const struct option options_table[] = {
      .is_reloadable = true,
      .help =
          "Time limit for the handshake between a leaf node and its hub. A number means seconds"},
+    {"leafnodes.dial_timeout", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_DURATION,
+     FIELD(leafnode_dial_timeout_ns), .default_number = SECONDS, .min = MILLISECONDS,
+     .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
+     .help = "Time limit for connecting to an address of a hub. It must be longer than a round "
+             "trip. Each later step of the handshake may take twice as long, unless it has a "
+             "limit of its own"},
     {"leafnodes.reconnect", "reconnect_delay reconnect_interval", NULL, NULL, SECTION_LEAFNODES,
      OPTION_DURATION, FIELD(leafnode_reconnect_ns), .default_number = SECONDS, .min = MILLISECONDS,
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
@@ -527,8 +533,10 @@ static const struct unsupported_option unsupported_table[] = {
      "leafnodes.minimum_version",
      .feature = "this option of leaf nodes yet", .instead = "remove it"},
     {"leafnodes.compression", .ignored = "connections to leaf nodes and hubs are not compressed"},
-    {"leafnodes.write_deadline leafnodes.write_timeout leafnodes.dial_timeout",
-     .ignored = "write_deadline applies, and connecting has a limit of one second"},
+    {"leafnodes.write_deadline leafnodes.write_timeout",
+     .ignored = "the write_deadline of clients applies"},
+    {"leafnodes.authorization.proxy_required", .feature = "trusted proxies",
+     .instead = "remove it, and let a firewall admit only the proxy to the port"},
 
     /* logging */
     {"syslog", "s syslog", .ignored = "the node logs to standard error or to log_file"},

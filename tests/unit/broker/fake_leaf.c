@@ -62,8 +62,11 @@ void fake_leafs_begin(void)
         .port = 7422,
         .callbacks = {.closed = note_closed, .learned = note_learned, .encrypt = note_encrypted}};
     fixture.broker.leafnodes = &leafnodes;
-    fake_hub_remote = (struct leaf_remote){.account = options->leafnode_account,
-                                           .urls = {.items = &hub_url, .count = 1}};
+    fake_hub_remote =
+        (struct leaf_remote){.account = options->leafnode_account,
+                             .first_info_timeout_ns = options->leafnode_auth_timeout_ns,
+                             .login_timeout_ns = options->leafnode_auth_timeout_ns,
+                             .urls = {.items = &hub_url, .count = 1}};
     user_key_fini(&fake_hub_key);
     lost_hubs = (struct lost_hubs){0};
     has_used_tls = false;

@@ -72,7 +72,11 @@ Test(settings_leafnodes, wrong_remotes_are_refused)
         {"{ url: h, tls { ca_file: none.pem } }", "cannot read the CA file none.pem"},
         {"{ url: h, tls { timeout: never } }", "leafnodes.tls.timeout: expected a duration"},
         {"{ urls: [ \"wss://h\", h ] }", "URLs with ws:// or wss:// cannot be mixed with others"},
-        {"{ url: \"ws://h/path\" }", "does not support a path in the URL of a WebSocket port"},
+        {"{ url: \"ws://h/a b\" }", "in the URL's path, write a blank as %20"},
+        {"{ url: \"ws://h/a\\r\\nb\" }", "in the URL's path, write a blank as %20"},
+        {"{ url: \"ws://h/a?b\" }", "in the URL's path, write a blank as %20"},
+        {"{ url: \"ws://u:pass/word@h\" }", "in a user or password, write '/' as %2F"},
+        {"{ url: \"leaf://h/path\" }", "remove the text after the port"},
         {"{ url: \"http://h\" }", "the URL must start with nats-leaf://, tls://, ws:// or wss://"},
         {"{ url: h, account: NONE }", "account: expected the name of an account in accounts"},
         {"{ url: h, account: \"$SYS\" }", "account: expected the name of an account in accounts"},
@@ -81,7 +85,14 @@ Test(settings_leafnodes, wrong_remotes_are_refused)
         {"{ url: h, credentials: /dev/null }", "the file in credentials contains no user JWT"},
         {"{ url: h, nkey: /dev/null }", "the file in nkey contains no user seed"},
         {"{ url: h, deny_imports: \"a b\" }", "expected a subject"},
-        {"{ url: h, proxy { url: x } }", "natter-node does not support proxy yet"},
+        {"{ url: h, proxy { url: \"https://p\" } }", "proxy: the URL must start with http://"},
+        {"{ url: h, proxy { username: a, password: b } }", "proxy: url is missing"},
+        {"{ url: h, proxy { url: \"http://p\", username: a } }", "both username and password"},
+        {"{ url: h, proxy { url: \"http://p\", user: a } }", "expected { url, username,"},
+        {"{ url: h, proxy: \"http://p\" }", "expected { url, username,"},
+        {"{ url: h, first_info_timeout: soon }", "first_info_timeout: expected a duration"},
+        {"{ url: h, hub: \"yes\" }", "hub: expected true or false"},
+        {"{ url: h, disabled: true, acount: A }", "unknown field \"acount\""},
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -90,6 +101,65 @@ Test(settings_leafnodes, wrong_remotes_are_refused)
         snprintf(text, sizeof text, "leafnodes { remotes: [ %s ] }", cases[i].remote);
         cr_expect_null(config(text), "%s", text);
         cr_expect_not_null(strstr(err_text, cases[i].problem), "%s: %s", text, err_text);
+    }
+}
+
+Test(settings_leafnodes, urls_have_the_schemes_and_paths_of_nats_server)
+{
+    const struct options *o =
+        config("leafnodes { remotes: [ { urls: [ \"leaf://a\", \"leafnode://b\", \"NATS://c\" ] }\n"
+               "{ urls: [ \"ws://u:p@a:80/bus/7/\", \"ws://b/\" ] } ] }");
+
+    cr_assert_not_null(o, "%s", err_text);
+    cr_expect_eq(o->leaf_remotes[0].urls.count, 3);
+    cr_expect_str_eq(o->leaf_remotes[1].urls.items[0].path, "/bus/7");
+    cr_expect_eq(o->leaf_remotes[1].urls.items[0].port, 80);
+    cr_expect_null(o->leaf_remotes[1].urls.items[1].path);
+}
+
+Test(settings_leafnodes, dial_timeout_extends_the_steps_without_a_limit_of_their_own)
+{
+    const struct options *o =
+        config("leafnodes { dial_timeout: \"5s\", remotes: [ { url: a, tls { insecure: true } }\n"
+               "{ url: b, dial_timeout: \"0.5s\", first_info_timeout: \"3s\" } ] }");
+
+    cr_assert_not_null(o, "%s", err_text);
+    cr_expect_eq(o->leaf_remotes[0].dial_timeout_ns, 5000000000);
+    cr_expect_eq(o->leaf_remotes[0].proxy_timeout_ns, 10000000000);
+    cr_expect_eq(o->leaf_remotes[0].tls.timeout_ns, 10000000000);
+    cr_expect_eq(o->leaf_remotes[0].first_info_timeout_ns, 10000000000);
+    cr_expect_eq(o->leaf_remotes[0].login_timeout_ns, 10000000000);
+    cr_expect_eq(o->leaf_remotes[1].dial_timeout_ns, 500000000);
+    cr_expect_eq(o->leaf_remotes[1].tls.timeout_ns, 2000000000);
+    cr_expect_eq(o->leaf_remotes[1].first_info_timeout_ns, 3000000000);
+    cr_expect_eq(o->leaf_remotes[1].login_timeout_ns, 3000000000);
+}
+
+Test(settings_leafnodes, disabled_remote_is_left_out_and_needs_no_files)
+{
+    const struct options *o =
+        config("leafnodes { remotes: [ { url: a, credentials: none.creds, disabled: true }\n"
+               "{ url: b, disabled: false } ] }");
+
+    cr_assert_not_null(o, "%s", err_text);
+    cr_assert_eq(o->leaf_remote_count, 1);
+    cr_expect_str_eq(o->leaf_remotes[0].urls.items[0].host, "b");
+}
+
+Test(settings_leafnodes, options_of_remotes_without_effect_are_accepted_with_a_warning)
+{
+    static const char *const keys[] = {
+        "compression",        "ws_compression", "ws_compress",          "websocket_compression",
+        "websocket_compress", "ws_no_masking",  "websocket_no_masking", "jetstream_cluster_migrate",
+        "js_cluster_migrate"};
+
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        char text[256];
+
+        snprintf(text, sizeof text, "leafnodes { remotes: [ { url: h, %s: true } ] }", keys[i]);
+        cr_expect_not_null(config(text), "%s", err_text);
+        snprintf(text, sizeof text, "%s is ignored: ", keys[i]);
+        cr_expect_not_null(strstr(err_text, text), "%s", err_text);
     }
 }
 

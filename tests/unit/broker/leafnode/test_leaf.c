@@ -655,6 +655,24 @@ Test(leaf_session, port_of_another_kind_is_recognized)
     cr_expect_eq(hub->peer.status, STATUS_NO_LEAF_PORT, "a route");
 }
 
+Test(leaf_session, each_step_of_a_slow_hub_has_its_own_time_limit)
+{
+    struct leaf *hub;
+
+    fake_hub_remote.first_info_timeout_ns = 5 * (int64_t)CLOCK_NS_A_SECOND;
+    fake_hub_remote.login_timeout_ns = 7 * (int64_t)CLOCK_NS_A_SECOND;
+    hub = fake_hub_is_reached();
+    pass(4);
+    fake_leaf_say(hub, fake_hub_info);
+    pass(6);
+    cr_expect(!hub->peer.is_closing);
+    pass(2);
+    cr_expect_eq(hub->peer.status, STATUS_AUTH_TIMEOUT);
+    hub = fake_hub_is_reached();
+    pass(6);
+    cr_expect_eq(hub->peer.status, STATUS_AUTH_TIMEOUT);
+}
+
 Test(leaf_session, hub_that_advertises_no_address_is_recognized)
 {
     struct leaf *hub = fake_hub_is_reached();
