@@ -103,9 +103,9 @@ static const struct auth *auth_of_clients(const struct options *options)
     return options->auth;
 }
 
-static int64_t timeout_of_clients(const struct options *options)
+static int64_t timeout_of_clients(const struct peer *p)
 {
-    return options->auth->timeout_ns;
+    return p->shard->options->auth->timeout_ns;
 }
 
 static const struct connect_options *connect_of_client(const struct peer *p)

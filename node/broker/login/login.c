@@ -53,7 +53,7 @@ bool login_begin(struct peer *p, enum connection_type type, bool needs_nonce)
 
 static void start_timeout(struct peer *p, uint64_t now_ns)
 {
-    keepalive_expect(p, now_ns + (uint64_t)p->kind->login->timeout_ns(p->shard->options));
+    keepalive_expect(p, now_ns + (uint64_t)p->kind->login->timeout_ns(p));
 }
 
 void login_expect_connect(struct peer *p)

@@ -49,8 +49,8 @@ struct login_rules {
     size_t offset; /* of struct login, from the peer */
     /* Returns the users that it can log in as. NULL: anybody may connect. */
     const struct auth *(*auth_of)(const struct options *options);
-    /* Returns the time for sending CONNECT. */
-    int64_t (*timeout_ns)(const struct options *options);
+    /* Returns the time for sending CONNECT; for a hub, the time for its next INFO. */
+    int64_t (*timeout_ns)(const struct peer *p);
     /* Returns its CONNECT. NULL: there is none yet. */
     const struct connect_options *(*connect_of)(const struct peer *p);
     /* Its credentials are right: calls login_set_user(), and lets it go on. An error refuses it. */

@@ -244,9 +244,15 @@ static enum status accept_leaf_user(struct peer *p, const struct user *user)
     return accept_leaf(leaf_of(p));
 }
 
-static int64_t timeout_of_leafs(const struct options *options)
+/* A hub has one limit for its first INFO, and another for its answer to CONNECT. */
+static int64_t timeout_of_leafs(const struct peer *p)
 {
-    return options->leafnode_auth_timeout_ns;
+    const struct leaf *leaf = (const struct leaf *)p;
+
+    if (leaf->remote == NULL)
+        return p->shard->options->leafnode_auth_timeout_ns;
+    return leaf->link.has_connected ? leaf->remote->login_timeout_ns
+                                    : leaf->remote->first_info_timeout_ns;
 }
 
 static const struct connect_options *connect_of_leaf(const struct peer *p)
@@ -287,18 +293,6 @@ static enum status on_connect(struct leaf *leaf, const struct route_event *e)
 }
 
 /* --- the handshake with a hub ----------------------------------------------------------------- */
-
-/* Starts the time limit for the other side's next step: CONNECT, the first INFO, or the answer to CONNECT. */
-static void expect_greeting(struct leaf *leaf)
-{
-    const struct shard *shard = leaf->peer.shard;
-    int64_t wait_ns = shard->options->leafnode_auth_timeout_ns;
-
-    if (leaf->remote != NULL)
-        wait_ns = leaf->link.has_connected ? leaf->remote->login_timeout_ns
-                                           : leaf->remote->first_info_timeout_ns;
-    keepalive_expect(&leaf->peer, shard->now_ns + (uint64_t)wait_ns);
-}
 
 /* What follows in the outbox is encrypted. */
 static bool start_tls(struct leaf *leaf)
@@ -358,7 +352,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
     if (!leaf->peer.is_in_handshake)
-        expect_greeting(leaf);
+        login_end_handshake(&leaf->peer); /* starts the time for the answer */
     return STATUS_OK;
 }
 
