@@ -129,9 +129,13 @@ struct account *accounts_take(struct accounts *accounts, struct bytes name)
     return account;
 }
 
-/* False when out of memory. */
-static bool apply_configuration(struct account *account, const struct auth_account *configured)
+bool account_configure(struct account *account, const struct auth_account *configured)
 {
+    static const struct auth_account none = {
+        .max_connections = -1, .max_subscriptions = -1, .max_payload = -1, .max_leafnodes = -1};
+
+    if (configured == NULL)
+        configured = &none;
     account_set_limits(account,
                        &(struct account_limits){.max_connections = configured->max_connections,
                                                 .max_subscriptions = configured->max_subscriptions,
@@ -153,8 +157,6 @@ static bool apply_configuration(struct account *account, const struct auth_accou
 /* Clients keep publishing meanwhile, so accounts that stay configured are never reset in between. */
 bool accounts_configure(struct accounts *accounts, const struct auth *auth)
 {
-    static const struct auth_account none = {
-        .max_connections = -1, .max_subscriptions = -1, .max_payload = -1, .max_leafnodes = -1};
     bool is_complete = true;
 
     for (struct account *a = accounts->first; a != NULL; a = accounts_next(a))
@@ -167,11 +169,11 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
         if (account == NULL)
             continue;
         account->is_configured = true;
-        is_complete &= apply_configuration(account, configured);
+        is_complete &= account_configure(account, configured);
     }
     for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
         if (!a->is_configured)
-            is_complete &= apply_configuration(a, &none);
+            is_complete &= account_configure(a, NULL);
     }
     return is_complete;
 }

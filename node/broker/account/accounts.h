@@ -32,6 +32,7 @@
 #define ACCOUNTS_BUCKETS 256
 
 struct auth;
+struct auth_account;
 
 struct accounts {
     struct account_lock *lock; /* NULL with one shard */
@@ -70,10 +71,15 @@ static inline struct account *accounts_next(const struct account *account)
     return atomic_load_explicit(&account->next, memory_order_acquire);
 }
 
-/* Creates the accounts of the configuration, and applies limits, mappings, imports, last_value and rate limits
- * to all accounts. The previous configuration may be freed once every shard has new options
- * (turn.h). Returns false if accounts are missing, because memory ran out or more than ACCOUNTS_MAX
- * have been created since the node started. Any thread, but only one at a time. */
+/* Gives one account its limits, mappings, imports, last_value and rate limit; NULL: none of them. Its clients may keep
+ * publishing meanwhile. The account points into <configured>. The previous one may be freed once each shard has called
+ * turn_set_options(), which also applies the change to existing connections. Returns false if memory runs out. Any
+ * thread, but only one at a time. */
+bool account_configure(struct account *account, const struct auth_account *configured);
+
+/* At the start and for a reload: creates the accounts of the configuration, and calls account_configure() for each
+ * account of the node. Returns false if accounts are missing, because memory ran out or more than ACCOUNTS_MAX have been
+ * created since the node started. */
 bool accounts_configure(struct accounts *accounts, const struct auth *auth);
 
 /* From now on, maintain local_interest for other nodes. Call it before any shard runs. */
