@@ -21,6 +21,7 @@ include(cmake/libraries.cmake) # natter::ev, natter::jansson, natter::xxhash ...
 # Each folder is one target and links only what it may include: the build enforces the map in
 # docs/architecture.md.
 add_subdirectory(lib/base)
+add_subdirectory(lib/json)
 add_subdirectory(lib/login)
 add_subdirectory(lib/nats)
 add_subdirectory(lib/net)

@@ -2,6 +2,7 @@
 
 #include "cli/base/report.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #define POLL_MS 50 /* longest wait before checking whether the server has refused the request */
 
@@ -28,8 +29,7 @@ static enum command_status receive(struct connection *c, const struct answers_re
             continue;
         if (s != NATS_OK)
             return connection_failed(c, s, "wait for answers");
-        answer = json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg),
-                            JSON_ALLOW_NUL, NULL);
+        answer = json_read(bytes_of(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg)));
         bytes += (size_t)natsMsg_GetDataLength(msg);
         natsMsg_Destroy(msg);
         if (json_object_set_new(answer, "rtt_ms",

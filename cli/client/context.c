@@ -4,6 +4,7 @@
 #include "cli/client/credentials.h"
 #include "cli/print/rows.h"
 #include "lib/base/buffer.h"
+#include "lib/json/read.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -297,7 +298,7 @@ bool context_select(const char *name)
 /* The value of a member. NULL if it is missing or empty. */
 static const char *text_of(const json_t *context, const char *member)
 {
-    const char *text = json_string_value(json_object_get(context, member));
+    const char *text = json_read_text_or_null(context, member);
 
     return text != NULL && *text != '\0' ? text : NULL;
 }
@@ -341,7 +342,7 @@ json_t *context_without_secrets(const json_t *context)
     for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++)
         hide(copy, hidden[i], secrets);
     for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
-        const char *url = json_string_value(json_object_get(copy, urls[i]));
+        const char *url = json_read_text_or_null(copy, urls[i]);
         struct buffer shown;
 
         if (url == NULL)

@@ -3,6 +3,7 @@
 #include "cli/base/quantity.h"
 #include "cli/base/report.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -12,24 +13,12 @@
 #define INBOX_PREFIX "_INBOX"
 #define INBOX_PREFIX_MAX 200
 
-const char *tracer_text(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text == NULL ? "" : text;
-}
-
-long long tracer_number(const json_t *object, const char *key)
-{
-    return json_integer_value(json_object_get(object, key));
-}
-
 /* nats-server also sets the hop if the other server does not trace, but adds an error. */
 const char *tracer_next_hop(const json_t *entry)
 {
-    const char *hop = tracer_text(entry, "hop");
+    const char *hop = json_read_text(entry, "hop");
 
-    return *hop != '\0' && *tracer_text(entry, "error") == '\0' ? hop : NULL;
+    return *hop != '\0' && *json_read_text(entry, "error") == '\0' ? hop : NULL;
 }
 
 bool tracer_check_options(const char *inbox_prefix, const struct args_list *headers)
@@ -165,9 +154,9 @@ static const char *hop_of(const json_t *event)
     const char *hop =
         json_string_value(json_array_get(json_object_get(headers, HEADER_PREFIX "Hop"), 0));
 
-    if (strcmp(tracer_text(in, "type"), "in") != 0)
+    if (strcmp(json_read_text(in, "type"), "in") != 0)
         return NULL;
-    if (tracer_number(in, "kind") == 0)
+    if (json_read_signed(in, "kind") == 0)
         return "";
     return hop != NULL && *hop != '\0' ? hop : NULL;
 }
@@ -204,7 +193,7 @@ static natsStatus collect(const struct tracer *t, natsSubscription *sub, uint64_
         s = left_ms > 0 ? natsSubscription_NextMsg(&msg, sub, left_ms) : NATS_TIMEOUT;
         if (s == NATS_OK) {
             size_t len = (size_t)natsMsg_GetDataLength(msg);
-            json_t *event = json_loadb(natsMsg_GetData(msg), len, JSON_ALLOW_NUL, NULL);
+            json_t *event = json_read(bytes_of(natsMsg_GetData(msg), len));
 
             if (json_object_get(trace->events, "") == NULL)
                 trace->waited_ns = clock_now_ns() - sent_ns;

@@ -50,8 +50,4 @@ natsStatus tracer_open_inbox(const struct tracer *t, char inbox[TRACER_INBOX_SIZ
 /* The hop of the event that must follow this entry of an event. NULL if none follows. */
 const char *tracer_next_hop(const json_t *entry);
 
-/* A member of a JSON object; "" or 0 if it is missing or has another type. */
-const char *tracer_text(const json_t *object, const char *key);
-long long tracer_number(const json_t *object, const char *key);
-
 #endif

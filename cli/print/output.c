@@ -4,7 +4,7 @@
 #include "cli/base/report.h"
 #include "cli/base/wrap.h"
 #include "cli/print/headers.h"
-#include "cli/print/json.h"
+#include "cli/print/message_json.h"
 #include "cli/print/screen.h"
 #include "lib/base/buffer.h"
 #include "lib/base/utf8.h"

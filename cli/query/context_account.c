@@ -3,8 +3,8 @@
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
 #include "cli/client/context.h"
-#include "cli/client/tracer.h"
 #include "cli/print/rows.h"
+#include "lib/json/read.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,7 +27,7 @@ static void ask_server(const char *name, int fd)
         connection_open(&connection, &common, &purpose) != COMMAND_DONE)
         return;
     if (answers_about_user(&connection, ASK_MS, &answers) == COMMAND_DONE)
-        dprintf(fd, "%s", tracer_text(rows_find(json_array_get(answers, 0), "data"), "account"));
+        dprintf(fd, "%s", json_read_text(rows_find(json_array_get(answers, 0), "data"), "account"));
     json_decref(answers);
     connection_close(&connection);
 }
@@ -64,9 +64,9 @@ static void find_account(const struct command_common *common, char out[ACCOUNT_S
     if (name == NULL)
         name = context_choose(common, COMMAND_OF_LOOKUPD);
     context = name != NULL ? context_load(name) : NULL;
-    snprintf(out, ACCOUNT_SIZE, "%s", tracer_text(context, "account"));
+    snprintf(out, ACCOUNT_SIZE, "%s", json_read_text(context, "account"));
     /* Without "url", the context's password would go to the server of NATS_URL. */
-    if (*out == '\0' && *tracer_text(context, "url") != '\0') {
+    if (*out == '\0' && *json_read_text(context, "url") != '\0') {
         ask_in_child(name, out);
         if (*out == '\0') {
             report_notice(

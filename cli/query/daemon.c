@@ -3,6 +3,7 @@
 #include "cli/base/report.h"
 #include "cli/client/credentials.h"
 #include "lib/base/system_file.h"
+#include "lib/json/read.h"
 #include "lib/nats/version.h"
 
 #include <ctype.h>
@@ -266,8 +267,8 @@ static CURLcode send_request(struct daemon *d, const struct daemon_request *q)
 /* The "message" in the body of an error. NULL if it did not come from a lookup daemon. */
 static const char *parse_error_message(json_t **document, struct bytes body)
 {
-    *document = json_loadb(body.data, body.len, 0, NULL);
-    return json_string_value(json_object_get(*document, "message"));
+    *document = json_read(body);
+    return json_read_text_or_null(*document, "message");
 }
 
 /* Advice if the daemon refuses the login or the action. NULL for other answers. */

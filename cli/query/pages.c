@@ -1,6 +1,7 @@
 #include "cli/query/pages.h"
 
 #include "cli/base/report.h"
+#include "lib/json/read.h"
 
 #include <inttypes.h>
 
@@ -62,7 +63,7 @@ static bool is_next(const struct pages *p, const json_t *page)
 static bool add_page(struct pages *p, json_t *page)
 {
     json_t *list = json_object_get(page, p->request->list);
-    json_int_t total = json_integer_value(json_object_get(page, "total"));
+    json_int_t total = json_read_signed(page, "total");
     bool is_next_page = is_next(p, page);
     size_t had = p->count;
 
@@ -118,7 +119,7 @@ enum command_status pages_fetch(struct daemon *d, const struct pages_request *q,
 
 void pages_note_rest(const json_t *document, const char *list)
 {
-    json_int_t total = json_integer_value(json_object_get(document, "total"));
+    json_int_t total = json_read_signed(document, "total");
     size_t shown = json_array_size(json_object_get(document, list));
 
     if (total > (json_int_t)shown) {

@@ -5,6 +5,7 @@
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/base/system_file.h"
+#include "lib/json/read.h"
 #include "lib/nats/nkey.h"
 
 #include <curl/curl.h>
@@ -76,8 +77,7 @@ static json_t *fetch(const struct server_source *s, const char *url, struct daem
     if (code != CURLE_OK)
         daemon_explain_curl_error(curl, code, failure);
     else if (http_status == 200)
-        document =
-            json_loadb(buffer_bytes(&body).data, buffer_bytes(&body).len, JSON_ALLOW_NUL, NULL);
+        document = json_read(buffer_bytes(&body));
     if (code == CURLE_OK && !json_is_object(document)) {
         json_decref(document);
         document = NULL;
@@ -145,8 +145,7 @@ static json_t *fetch_page(const struct server_source *s, size_t i, const struct 
 /* The "server" object of the system account, made from /varz. */
 static json_t *describe_server(const json_t *varz)
 {
-    const char *cluster =
-        json_string_value(json_object_get(json_object_get(varz, "cluster"), "name"));
+    const char *cluster = json_read_text_or_null(json_object_get(varz, "cluster"), "name");
 
     return json_pack("{s:O?, s:O?, s:O?, s:s*}", "name", json_object_get(varz, "server_name"), "id",
                      json_object_get(varz, "server_id"), "ver", json_object_get(varz, "version"),
@@ -258,10 +257,8 @@ static void add_answer(const struct server_source *s, const struct server_questi
                        struct answers *a, natsMsg *msg)
 {
     double rtt_ms = (double)(clock_now_ns() - a->sent_ns) / (double)CLOCK_NS_A_MS;
-    json_t *answer =
-        json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg), JSON_ALLOW_NUL, NULL);
-    const char *error =
-        json_string_value(json_object_get(json_object_get(answer, "error"), "description"));
+    json_t *answer = json_read(bytes_of(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg)));
+    const char *error = json_read_text_or_null(json_object_get(answer, "error"), "description");
 
     if (error != NULL && *a->error == '\0')
         snprintf(a->error, sizeof a->error, "%s", error);
@@ -331,8 +328,7 @@ static bool meet_nats_servers(struct server_source *s)
     request(s, &ping, PING_SUBJECT, "", &a);
     s->options = wanted;
     answer = json_array_get(a.list, 0);
-    s->server_count = (size_t)json_integer_value(
-        json_object_get(json_object_get(answer, "statsz"), "active_servers"));
+    s->server_count = (size_t)json_read_signed(json_object_get(answer, "statsz"), "active_servers");
     json_decref(a.list);
     return answer != NULL;
 }

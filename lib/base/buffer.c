@@ -120,6 +120,19 @@ void buffer_take(struct buffer *buffer, size_t len)
     buffer->cap = 0;
 }
 
+char *buffer_finish(struct buffer *buffer)
+{
+    char *text;
+
+    buffer_put(buffer, bytes_of("", 1));
+    assert(buffer->begin == 0);
+    if (buffer->has_failed)
+        buffer_fini(buffer);
+    text = buffer->data;
+    buffer_init(buffer, buffer->max);
+    return text;
+}
+
 void buffer_check(const struct buffer *buffer)
 {
     assert((buffer->data == NULL) == (buffer->cap == 0));

@@ -28,6 +28,12 @@ struct buffer {
 /* Prepares an empty buffer that holds at most <max> bytes. */
 void buffer_init(struct buffer *buffer, size_t max);
 
+/* An empty buffer that writes to the caller's memory, and never allocates. Only append to it. */
+static inline struct buffer buffer_over(char *memory, size_t size)
+{
+    return (struct buffer){.data = memory, .cap = size, .max = size};
+}
+
 /* Frees the memory and clears has_failed. The buffer can be used again. */
 void buffer_fini(struct buffer *buffer);
 
@@ -45,6 +51,10 @@ void buffer_commit(struct buffer *buffer, size_t len); /* <len>: at most what wa
 
 /* Removes the first <len> bytes; there must be that many. */
 void buffer_take(struct buffer *buffer, size_t len);
+
+/* Ends the buffer, and returns its content with a NUL after it, to be freed. NULL after a failure. Nothing may have
+ * been taken from the buffer. */
+char *buffer_finish(struct buffer *buffer);
 
 /* The content. Valid until the next call that changes the buffer. */
 static inline struct bytes buffer_bytes(const struct buffer *buffer)

@@ -1,7 +1,8 @@
 #include "lib/nats/connect.h"
 
 #include "lib/base/secret.h"
-#include "lib/nats/json_line.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -165,12 +166,12 @@ static enum status read_fields(json_t *object, struct connect_options *current,
 enum status connect_read(struct bytes json, struct connect_options *options)
 {
     struct connect_options next = *options;
-    json_error_t error = {.text = ""};
-    json_t *object = json_loadb(json.data, json.len, JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
+    bool lacks_memory;
+    json_t *object = json_read_with(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, &lacks_memory);
     enum status st;
 
     if (object == NULL)
-        return json_line_lacked_memory(&error) ? STATUS_OUT_OF_MEMORY : STATUS_BAD_CONNECT;
+        return lacks_memory ? STATUS_OUT_OF_MEMORY : STATUS_BAD_CONNECT;
     st = read_fields(object, options, &next);
     json_decref(object);
     if (st != STATUS_OK) {
@@ -187,13 +188,22 @@ enum status connect_read(struct bytes json, struct connect_options *options)
 /* Same fields in the same order as nats-server. */
 size_t connect_write_route(const struct route_connect *connect, char *out, size_t cap)
 {
-    const int yes = 1;
-    const int no = 0;
-    json_t *object = json_pack("{sb sb sb ss* ss* sb sb ss ss sb sb sb}", "echo", yes, "verbose",
-                               no, "pedantic", no, "user", connect->user, "pass", connect->pass,
-                               "tls_required", (int)connect->tls_required, "headers", yes, "name",
-                               connect->name, "cluster", connect->cluster, "cluster_dynamic",
-                               (int)connect->cluster_dynamic, "lnoc", yes, "lnocu", yes);
+    struct buffer line = buffer_over(out, cap);
 
-    return json_line_write(bytes_of_str("CONNECT "), object, bytes_of_str("\r\n"), out, cap);
+    buffer_put_str(&line, "CONNECT ");
+    json_put_open(&line, NULL, '{');
+    json_put_flag(&line, "echo", true);
+    json_put_flag(&line, "verbose", false);
+    json_put_flag(&line, "pedantic", false);
+    json_put_exact(&line, "user", connect->user);
+    json_put_exact(&line, "pass", connect->pass);
+    json_put_flag(&line, "tls_required", connect->tls_required);
+    json_put_flag(&line, "headers", true);
+    json_put_exact(&line, "name", connect->name);
+    json_put_exact(&line, "cluster", connect->cluster);
+    json_put_flag(&line, "cluster_dynamic", connect->cluster_dynamic);
+    json_put_flag(&line, "lnoc", true);
+    json_put_flag(&line, "lnocu", true);
+    buffer_put_str(&line, "}\r\n");
+    return line.has_failed ? 0 : line.len;
 }

@@ -70,7 +70,7 @@ struct route_connect {
 };
 
 /* Writes the whole line, from CONNECT to CR LF and without a NUL, and returns its length. Returns
- * 0 if it is longer than <cap>, a string is not UTF-8, or memory is out. Never writes <lang>: the
+ * 0 if it is longer than <cap>, or a string is not UTF-8. Never writes <lang>: the
  * peer would take us for a client. */
 size_t connect_write_route(const struct route_connect *connect, char *out, size_t cap);
 

@@ -1,7 +1,8 @@
 #include "lib/nats/leaf_connect.h"
 
 #include "lib/base/buffer.h"
-#include "lib/nats/json_line.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 
@@ -48,7 +49,7 @@ static enum status read_subjects(const json_t *list, char **out)
 
 static enum status read_own_fields(const json_t *object, struct leaf_connect *connect)
 {
-    const char *account = json_string_value(json_object_get(object, "remote_account"));
+    const char *account = json_read_text_or_null(object, "remote_account");
 
     connect->is_hub = json_is_true(json_object_get(object, "is_hub"));
     if (account != NULL) {
@@ -61,7 +62,6 @@ static enum status read_own_fields(const json_t *object, struct leaf_connect *co
 
 enum status leaf_connect_read(struct bytes json, struct leaf_connect *connect)
 {
-    json_error_t error = {.text = ""};
     json_t *object;
     enum status st;
 
@@ -72,7 +72,7 @@ enum status leaf_connect_read(struct bytes json, struct leaf_connect *connect)
         connect_fini(&connect->common);
         return st;
     }
-    object = json_loadb(json.data, json.len, JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
+    object = json_read_with(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
     st = object == NULL ? STATUS_OUT_OF_MEMORY : read_own_fields(object, connect);
     json_decref(object);
     if (st != STATUS_OK)
@@ -99,7 +99,7 @@ void leaf_permissions_fini(struct leaf_permissions *permissions)
 enum status leaf_permissions_read(const char *json, struct leaf_permissions *permissions)
 {
     struct leaf_permissions next = {0};
-    json_t *object = json == NULL ? json_object() : json_loads(json, 0, NULL);
+    json_t *object = json == NULL ? json_object() : json_read(bytes_of_str(json));
     enum status st = object == NULL
                          ? STATUS_OUT_OF_MEMORY
                          : read_subjects(json_object_get(object, "allow"), &next.allowed);
@@ -171,44 +171,41 @@ size_t leaf_permissions_bytes(const struct leaf_permissions *permissions)
            (permissions->denied == NULL ? 0 : strlen(permissions->denied));
 }
 
-/* NULL: there are none, so that the field is left out, or memory is out. */
-static json_t *list_of(const char *subjects)
-{
-    struct bytes rest = bytes_of_str(subjects == NULL ? "" : subjects);
-    struct bytes subject;
-    json_t *list = NULL;
-
-    while (bytes_take_word(&rest, &subject)) {
-        if (list == NULL)
-            list = json_array();
-        json_array_append_new(list, json_stringn(subject.data, subject.len));
-    }
-    return list;
-}
-
 char *leaf_permissions_write(const struct leaf_permissions *permissions)
 {
-    json_t *object;
-    char *text;
+    struct buffer out;
 
     if (permissions->allowed == NULL && permissions->denied == NULL)
         return NULL;
-    object = json_pack("{so* so*}", "allow", list_of(permissions->allowed), "deny",
-                       list_of(permissions->denied));
-    text = object == NULL ? NULL : json_dumps(object, JSON_COMPACT);
-    json_decref(object);
-    return text;
+    buffer_init(&out, SIZE_MAX);
+    json_put_open(&out, NULL, '{');
+    json_put_words(&out, "allow", permissions->allowed);
+    json_put_words(&out, "deny", permissions->denied);
+    json_put_close(&out, '}');
+    return buffer_finish(&out);
 }
 
 size_t leaf_connect_write(const struct leaf_connect_fields *fields, char *out, size_t cap)
 {
-    json_t *object =
-        json_pack("{ss ss ss ss sb si ss* ss* ss* ss* ss* ss* ss sb so*}", "version",
-                  fields->version, "server_id", fields->server_id, "name", fields->name, "cluster",
-                  fields->cluster, "headers", 1, "protocol", TRACE_PROTOCOL, "user", fields->user,
-                  "pass", fields->pass, "auth_token", fields->token, "jwt", fields->jwt, "nkey",
-                  fields->nkey, "sig", fields->signature, "remote_account", fields->account,
-                  "is_hub", (int)fields->is_hub, "deny_pub", list_of(fields->denied));
+    struct buffer line = buffer_over(out, cap);
 
-    return json_line_write(bytes_of_str("CONNECT "), object, bytes_of_str("\r\n"), out, cap);
+    buffer_put_str(&line, "CONNECT ");
+    json_put_open(&line, NULL, '{');
+    json_put_exact(&line, "version", fields->version);
+    json_put_exact(&line, "server_id", fields->server_id);
+    json_put_exact(&line, "name", fields->name);
+    json_put_exact(&line, "cluster", fields->cluster);
+    json_put_flag(&line, "headers", true);
+    json_put_number(&line, "protocol", TRACE_PROTOCOL);
+    json_put_exact(&line, "user", fields->user);
+    json_put_exact(&line, "pass", fields->pass);
+    json_put_exact(&line, "auth_token", fields->token);
+    json_put_exact(&line, "jwt", fields->jwt);
+    json_put_exact(&line, "nkey", fields->nkey);
+    json_put_exact(&line, "sig", fields->signature);
+    json_put_exact(&line, "remote_account", fields->account);
+    json_put_flag(&line, "is_hub", fields->is_hub);
+    json_put_words(&line, "deny_pub", fields->denied);
+    buffer_put_str(&line, "}\r\n");
+    return line.has_failed ? 0 : line.len;
 }

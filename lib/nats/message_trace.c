@@ -1,7 +1,7 @@
 #include "lib/nats/message_trace.h"
 
 #include "lib/base/clock.h"
-#include "lib/base/json_text.h"
+#include "lib/json/put.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/trace_headers.h"
 
@@ -22,25 +22,11 @@ struct trace_text {
 
 /* --- entries ---------------------------------------------------------------------------------- */
 
-static void put_text(struct buffer *out, const char *name, struct bytes text)
-{
-    if (text.len == 0)
-        return;
-    buffer_printf(out, ",\"%s\":", name);
-    json_text_put(out, text);
-}
-
-static void put_number(struct buffer *out, const char *name, uint64_t number)
-{
-    if (number > 0)
-        buffer_printf(out, ",\"%s\":%llu", name, (unsigned long long)number);
-}
-
 static void put_error(struct buffer *out, const struct trace_entry *e)
 {
-    put_text(out, "error", e->error);
-    put_text(out, "reason", e->reason);
-    put_text(out, "rule", e->rule);
+    json_put_text_if(out, "error", e->error);
+    json_put_text_if(out, "reason", e->reason);
+    json_put_text_if(out, "rule", e->rule);
 }
 
 /* Writes all but the closing brace. */
@@ -53,31 +39,32 @@ static void put_entry(struct buffer *out, const struct trace_entry *e)
                                         [TRACE_EGRESS] = "eg"};
     char time[CLOCK_TEXT_SIZE];
 
-    buffer_put_str(out, "{");
+    json_put_open(out, NULL, '{');
     if (e->step != TRACE_MEMBER) {
         clock_write(e->wall_ns, time);
         time[CLOCK_TEXT_SIZE - 2] = '\0'; /* microseconds follow instead of the Z */
-        buffer_printf(out, "\"type\":\"%s\",\"ts\":\"%s%03uZ\"", types[e->step], time,
-                      (unsigned)(e->wall_ns / CLOCK_NS_A_US % 1000));
+        json_put_str(out, "type", types[e->step]);
+        json_put_name(out, "ts");
+        buffer_printf(out, "\"%s%03uZ\"", time, (unsigned)(e->wall_ns / CLOCK_NS_A_US % 1000));
     }
     if (e->step == TRACE_INGRESS || e->step == TRACE_EGRESS || e->step == TRACE_MEMBER) {
-        buffer_printf(out, "%s\"kind\":%d,\"cid\":%llu", e->step == TRACE_MEMBER ? "" : ",",
-                      (int)e->kind, (unsigned long long)e->cid);
+        json_put_signed(out, "kind", (int)e->kind);
+        json_put_number(out, "cid", e->cid);
     }
-    put_text(out, "name", e->name);
-    put_text(out, "hop", e->hop);
-    put_text(out, "acc", e->account);
-    put_text(out, "subj", e->subject);
-    put_text(out, "from", e->from);
-    put_text(out, "to", e->to);
-    put_text(out, "sub", e->pattern);
-    put_text(out, "queue", e->queue);
-    put_number(out, "pending", e->pending);
-    put_number(out, "dropped", e->dropped);
-    put_number(out, "count", e->count);
+    json_put_text_if(out, "name", e->name);
+    json_put_text_if(out, "hop", e->hop);
+    json_put_text_if(out, "acc", e->account);
+    json_put_text_if(out, "subj", e->subject);
+    json_put_text_if(out, "from", e->from);
+    json_put_text_if(out, "to", e->to);
+    json_put_text_if(out, "sub", e->pattern);
+    json_put_text_if(out, "queue", e->queue);
+    json_put_number_if(out, "pending", e->pending);
+    json_put_number_if(out, "dropped", e->dropped);
+    json_put_number_if(out, "count", e->count);
     put_error(out, e);
     if (e->is_hidden)
-        buffer_put_str(out, ",\"hidden\":true");
+        json_put_flag(out, "hidden", true);
 }
 
 /* Returns NULL without room or memory. */
@@ -91,7 +78,7 @@ static struct trace_text *new_text(struct message_trace *trace, const struct tra
         return NULL;
     buffer_init(&out, (size_t)room);
     put_entry(&out, entry);
-    buffer_put_str(&out, "}");
+    json_put_close(&out, '}');
     if (out.has_failed)
         atomic_store(&trace->room, 0);
     else if (atomic_fetch_sub(&trace->room, (int64_t)out.len + 1) > (int64_t)out.len)
@@ -156,18 +143,16 @@ static void put_headers(struct buffer *out, struct header *headers, size_t count
     for (size_t i = 0; i < count; i++) {
         if (headers[i].name.len == 0)
             continue;
-        buffer_put_str(out, i == 0 ? "" : ",");
-        json_text_put(out, headers[i].name);
+        json_put_text(out, NULL, headers[i].name);
         buffer_put_str(out, ":[");
-        json_text_put(out, headers[i].value);
+        json_put_text(out, NULL, headers[i].value);
         for (size_t same = i + 1; same < count; same++) {
             if (!bytes_equal(headers[same].name, headers[i].name))
                 continue;
-            buffer_put_str(out, ",");
-            json_text_put(out, headers[same].value);
+            json_put_text(out, NULL, headers[same].value);
             headers[same].name.len = 0;
         }
-        buffer_put_str(out, "]");
+        json_put_close(out, ']');
     }
 }
 
@@ -200,11 +185,15 @@ struct message_trace *message_trace_new(const struct trace_request *request,
     trace->is_only = found.is_only;
     atomic_init(&trace->refs, 1);
     buffer_init(&trace->head, SIZE_MAX / 4);
-    buffer_put_str(&trace->head, "\"request\":{\"header\":{");
+    json_put_open(&trace->head, "request", '{');
+    json_put_open(&trace->head, "header", '{');
     put_headers(&trace->head, headers,
                 choose_headers(request->headers, trace,
                                least(event_max / 16, MESSAGE_TRACE_HEADER_BYTES), headers));
-    buffer_printf(&trace->head, "},\"msgsize\":%zu},\"events\":[", request->size);
+    json_put_close(&trace->head, '}');
+    json_put_number(&trace->head, "msgsize", request->size);
+    json_put_close(&trace->head, '}');
+    json_put_open(&trace->head, "events", '[');
     put_entry(&trace->head, ingress);
     atomic_init(&trace->room, (int64_t)event_max - (int64_t)trace->head.len - RESERVED_BYTES);
     return trace;
@@ -220,7 +209,7 @@ void message_trace_refuse(struct message_trace *trace, const struct trace_entry 
 void message_trace_note_unrouted(struct message_trace *trace, struct bytes subject)
 {
     if (atomic_fetch_sub(&trace->room, (int64_t)subject.len + 16) > (int64_t)subject.len + 16)
-        put_text(&trace->head, "unrouted", subject);
+        json_put_text_if(&trace->head, "unrouted", subject);
 }
 
 void message_trace_free(struct message_trace *trace)
@@ -247,20 +236,20 @@ static struct trace_text *reverse(struct trace_text *text)
     return first;
 }
 
-/* Writes the members, or the other entries. <before> precedes the first. Returns whether there were any. */
-static bool put_texts(struct buffer *out, const struct trace_text *text, bool members,
-                      const char *before)
+/* Writes the members, or the other entries. */
+static void put_texts(struct buffer *out, const struct trace_text *text, bool members)
 {
-    bool has_any = false;
-
     for (; text != NULL; text = text->next) {
-        if (text->is_member != members)
-            continue;
-        buffer_put_str(out, has_any ? "," : before);
-        buffer_put(out, bytes_of(text->text, text->len));
-        has_any = true;
+        if (text->is_member == members)
+            json_put_raw(out, NULL, bytes_of(text->text, text->len));
     }
-    return has_any;
+}
+
+static bool has_members(const struct trace_text *text)
+{
+    while (text != NULL && !text->is_member)
+        text = text->next;
+    return text != NULL;
 }
 
 /* Says in the first entry why the message has ended on this server. */
@@ -276,28 +265,27 @@ static void explain_end(struct message_trace *trace)
 
 char *message_trace_write(struct message_trace *trace, const struct event_source *source)
 {
-    char *server = server_event_write(source);
     struct buffer out;
-    char *text = NULL;
 
-    if (server == NULL)
-        return NULL;
     explain_end(trace);
     trace->last = reverse(trace->last);
     buffer_init(&out, SIZE_MAX / 4);
-    buffer_printf(&out, "{\"server\":%s,", server);
-    buffer_put(&out, buffer_bytes(&trace->head));
-    buffer_put_str(&out, "}");
-    put_texts(&out, trace->last, false, ",");
-    buffer_put_str(&out, "]");
-    if (put_texts(&out, trace->last, true, ",\"members\":["))
-        buffer_put_str(&out, "]");
-    put_number(&out, "hops", trace->hops);
-    put_number(&out, "omitted", trace->omitted);
-    buffer_put_str(&out, trace->has_no_routes ? ",\"no_routes\":true}" : "}");
-    if (!out.has_failed && !trace->head.has_failed)
-        text = bytes_dup(buffer_bytes(&out));
-    buffer_fini(&out);
-    free(server);
-    return text;
+    json_put_open(&out, NULL, '{');
+    server_event_put_source(&out, "server", source);
+    json_put_raw(&out, NULL, buffer_bytes(&trace->head));
+    json_put_close(&out, '}');
+    put_texts(&out, trace->last, false);
+    json_put_close(&out, ']');
+    if (has_members(trace->last)) {
+        json_put_open(&out, "members", '[');
+        put_texts(&out, trace->last, true);
+        json_put_close(&out, ']');
+    }
+    json_put_number_if(&out, "hops", trace->hops);
+    json_put_number_if(&out, "omitted", trace->omitted);
+    if (trace->has_no_routes)
+        json_put_flag(&out, "no_routes", true);
+    json_put_close(&out, '}');
+    out.has_failed |= trace->head.has_failed;
+    return buffer_finish(&out);
 }

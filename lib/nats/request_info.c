@@ -1,37 +1,35 @@
 #include "lib/nats/request_info.h"
 
-#include "lib/base/clock.h"
+#include "lib/json/put.h"
 
-#include <jansson.h>
-
-static const char *text_or_null(const char *text)
+/* Services trust these names, so two different ones must not become the same. */
+static void put_text(struct buffer *out, const char *name, const char *text)
 {
-    return text == NULL || text[0] == '\0' ? NULL : text;
-}
-
-static json_t *number_or_null(uint64_t value)
-{
-    return value == 0 ? NULL : json_integer((json_int_t)value);
+    if (text != NULL && text[0] != '\0')
+        json_put_exact(out, name, text);
 }
 
 char *request_info_write(const struct request_info *info)
 {
-    char start[CLOCK_TEXT_SIZE];
-    char *text = NULL;
-    json_t *object;
+    struct buffer out;
 
-    clock_write(info->started_wall_ns, start);
-    object = json_pack("{s:s*,s:s*,s:o*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:o*,s:s*,s:s*,s:s*,s:s*}",
-                       "start", info->started_wall_ns == 0 ? NULL : start, "host",
-                       text_or_null(info->host), "id", number_or_null(info->id), "acc",
-                       text_or_null(info->account), "svc", text_or_null(info->service), "user",
-                       text_or_null(info->user), "name", text_or_null(info->name), "lang",
-                       text_or_null(info->lang), "ver", text_or_null(info->version), "rtt",
-                       number_or_null(info->rtt_ns), "server", text_or_null(info->server),
-                       "cluster", text_or_null(info->cluster), "kind", text_or_null(info->kind),
-                       "client_type", text_or_null(info->client_type));
-    if (object != NULL)
-        text = json_dumps(object, JSON_COMPACT);
-    json_decref(object);
-    return text;
+    buffer_init(&out, SIZE_MAX);
+    json_put_open(&out, NULL, '{');
+    if (info->started_wall_ns != 0)
+        json_put_time(&out, "start", info->started_wall_ns);
+    put_text(&out, "host", info->host);
+    json_put_number_if(&out, "id", info->id);
+    put_text(&out, "acc", info->account);
+    put_text(&out, "svc", info->service);
+    put_text(&out, "user", info->user);
+    put_text(&out, "name", info->name);
+    put_text(&out, "lang", info->lang);
+    put_text(&out, "ver", info->version);
+    json_put_number_if(&out, "rtt", info->rtt_ns);
+    put_text(&out, "server", info->server);
+    put_text(&out, "cluster", info->cluster);
+    put_text(&out, "kind", info->kind);
+    put_text(&out, "client_type", info->client_type);
+    json_put_close(&out, '}');
+    return buffer_finish(&out);
 }

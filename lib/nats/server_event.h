@@ -6,12 +6,12 @@
  *
  * Ownership  Borrows its strings.
  * Threads    One at a time.
- * Cost       Some microseconds and allocations, and one more for each route. Used every few
+ * Cost       Some microseconds and allocations. Used every few
  *            seconds, never for a client's message. */
 #ifndef NATTER_LIB_NATS_SERVER_EVENT_H
 #define NATTER_LIB_NATS_SERVER_EVENT_H
 
-#include "lib/base/bytes.h"
+#include "lib/base/buffer.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -93,6 +93,10 @@ struct event_connections {
     struct event_traffic received_from_leafs;
     uint64_t slow_consumers;
 };
+
+/* Writes the description of the server, as lib/json/put.h does. */
+void server_event_put_source(struct buffer *out, const char *name,
+                             const struct event_source *source);
 
 /* These return a NUL-terminated text on the heap, or NULL when memory is out or a name of the server is not UTF-8. */
 

@@ -1,6 +1,7 @@
 #include "lib/nats/server_info.h"
 
-#include "lib/nats/json_line.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -73,73 +74,6 @@ bool server_info_is_loopback(const char *ip)
 
 /* ---- writing ---- */
 
-/* The line so far, in the caller's memory. */
-struct line {
-    char *out;
-    size_t len;
-    size_t cap;
-    bool has_failed; /* it is too long, a string is not UTF-8, or memory is out */
-};
-
-static void put(struct line *line, struct bytes text)
-{
-    if (text.len > line->cap - line->len) {
-        line->has_failed = true;
-        return;
-    }
-    memcpy(line->out + line->len, text.data, text.len);
-    line->len += text.len;
-}
-
-/* Frees <value>. NULL means that creating it failed. */
-static void put_json(struct line *line, json_t *value)
-{
-    size_t room = line->cap - line->len;
-    size_t len = 0;
-
-    if (value != NULL && room > 0)
-        len = json_dumpb(value, line->out + line->len, room, JSON_COMPACT | JSON_ENCODE_ANY);
-    json_decref(value);
-    line->has_failed |= len == 0 || len > room;
-    line->len += len > room ? 0 : len;
-}
-
-static void put_number(struct line *line, uint64_t number)
-{
-    char text[BYTES_U64_MAX];
-
-    put(line, bytes_of(text, bytes_put_u64(text, number)));
-}
-
-/* Whether it is the same in JSON. */
-static bool is_plain(const char *text)
-{
-    while (*text >= ' ' && *text < 0x7f && *text != '"' && *text != '\\')
-        text++;
-    return *text == '\0';
-}
-
-static void put_text(struct line *line, const char *text)
-{
-    if (!is_plain(text)) {
-        put_json(line, json_string(text));
-        return;
-    }
-    put(line, bytes_of_str("\""));
-    put(line, bytes_of_str(text));
-    put(line, bytes_of_str("\""));
-}
-
-static void put_urls(struct line *line, const struct server_urls *urls)
-{
-    put(line, bytes_of_str("["));
-    for (size_t i = 0; i < urls->count; i++) {
-        put(line, bytes_of_str(i == 0 ? "" : ","));
-        put_text(line, urls->items[i]);
-    }
-    put(line, bytes_of_str("]"));
-}
-
 static bool is_empty(const struct field *f, const void *value)
 {
     switch (f->type) {
@@ -160,32 +94,35 @@ static bool is_empty(const struct field *f, const void *value)
     return true;
 }
 
-static void put_value(struct line *line, const struct field *f, const void *value)
+static void put_urls(struct buffer *line, const char *name, const struct server_urls *urls)
 {
-    int64_t number;
+    json_put_open(line, name, '[');
+    for (size_t i = 0; i < urls->count; i++)
+        json_put_exact(line, NULL, urls->items[i]);
+    json_put_close(line, ']');
+}
 
+static void put_value(struct buffer *line, const struct field *f, const void *value)
+{
     switch (f->type) {
     case TEXT:
-        put_text(line, is_empty(f, value) ? "" : *(const char *const *)value);
+        json_put_exact(line, f->name, is_empty(f, value) ? "" : *(const char *const *)value);
         break;
     case NUMBER:
-        number = *(const int64_t *)value;
-        if (number < 0)
-            put(line, bytes_of_str("-"));
-        put_number(line, number < 0 ? -(uint64_t)number : (uint64_t)number);
+        json_put_signed(line, f->name, *(const int64_t *)value);
         break;
     case ID:
-        put_number(line, *(const uint64_t *)value);
+        json_put_number(line, f->name, *(const uint64_t *)value);
         break;
     case FLAG:
-        put(line, bytes_of_str(*(const bool *)value ? "true" : "false"));
+        json_put_flag(line, f->name, *(const bool *)value);
         break;
     case URLS:
     case URLS_OR_NONE:
-        put_urls(line, value);
+        put_urls(line, f->name, value);
         break;
     case PERMISSIONS:
-        put_json(line, json_loads(*(const char *const *)value, 0, NULL));
+        json_put_raw(line, f->name, bytes_of_str(*(const char *const *)value));
         break;
     }
 }
@@ -193,22 +130,17 @@ static void put_value(struct line *line, const struct field *f, const void *valu
 /* nats-server ends the line with a blank, and some clients expect it. */
 size_t server_info_write(const struct server_info *info, char *out, size_t cap)
 {
-    struct line line = {.out = out, .cap = cap};
-    const char *before = "INFO {\"";
+    struct buffer line = buffer_over(out, cap);
 
+    buffer_put_str(&line, "INFO {");
     for (size_t i = 0; i < FIELD_COUNT; i++) {
         const struct field *f = &fields[i];
         const void *value = (const char *)info + f->offset;
 
-        if (!f->always && is_empty(f, value))
-            continue;
-        put(&line, bytes_of_str(before));
-        put(&line, bytes_of_str(f->name));
-        put(&line, bytes_of_str("\":"));
-        put_value(&line, f, value);
-        before = ",\"";
+        if (f->always || !is_empty(f, value))
+            put_value(&line, f, value);
     }
-    put(&line, bytes_of_str("} \r\n"));
+    buffer_put_str(&line, "} \r\n");
     return line.has_failed ? 0 : line.len;
 }
 
@@ -382,12 +314,12 @@ static bool has_short_names(const struct server_info *info)
 
 enum status server_info_read(struct bytes json, struct server_info *out)
 {
-    json_error_t error = {.text = ""};
-    json_t *object = json_loadb(json.data, json.len, 0, &error);
+    bool lacks_memory;
+    json_t *object = json_read_with(json, 0, &lacks_memory);
     enum status st;
 
     if (object == NULL)
-        return json_line_lacked_memory(&error) ? STATUS_OUT_OF_MEMORY : STATUS_BAD_ARGUMENTS;
+        return lacks_memory ? STATUS_OUT_OF_MEMORY : STATUS_BAD_ARGUMENTS;
     st = read_fields(object, json.len, out);
     json_decref(object);
     if (st == STATUS_OK && !has_short_names(out)) {

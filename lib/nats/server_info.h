@@ -107,7 +107,7 @@ struct server_info {
 };
 
 /* Writes the whole line, from INFO to CR LF and without a NUL, and returns its length. Returns 0
- * if it is longer than <cap>, a string is not UTF-8, or memory is out. */
+ * if it is longer than <cap>, or a string is not UTF-8. */
 size_t server_info_write(const struct server_info *info, char *out, size_t cap);
 
 /* Reads the JSON of an INFO line. Missing and null fields stay empty; unknown fields are ignored.

@@ -1,6 +1,7 @@
 #include "lib/nats/server_request.h"
 
-#include <jansson.h>
+#include "lib/json/read.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -14,7 +15,7 @@ static json_t *load_object(struct bytes payload)
         return json_object();
     if (payload.len > SERVER_REQUEST_BYTES_MAX)
         return NULL;
-    object = json_loadb(payload.data, payload.len, JSON_DECODE_ANY, NULL);
+    object = json_read_with(payload, JSON_DECODE_ANY, NULL);
     if (json_is_object(object))
         return object;
     is_null = json_is_null(object);
@@ -235,7 +236,7 @@ bool server_request_is_from(struct bytes payload, const char *id)
 {
     json_t *object = load_object(payload);
     const json_t *server = json_object_get(object, "server");
-    const char *sender = json_string_value(json_object_get(server, "id"));
+    const char *sender = json_read_text_or_null(server, "id");
     bool is_same = sender != NULL && strcmp(sender, id) == 0;
 
     json_decref(object);

@@ -1,5 +1,7 @@
 #include "lib/nats/traffic_sum.h"
 
+#include "lib/json/read.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,14 +29,14 @@ struct node {
 
 static double read_number(const json_t *object, const char *name)
 {
-    double number = json_number_value(json_object_get(object, name));
+    double number = json_read_real(object, name);
 
     return number > 0 && number <= NUMBER_MAX ? number : 0;
 }
 
 static const char *read_text(const json_t *object, const char *name)
 {
-    const char *text = json_string_value(json_object_get(object, name));
+    const char *text = json_read_text_or_null(object, name);
 
     return text == NULL || strlen(text) > TEXT_MAX ? "" : text;
 }

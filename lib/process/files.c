@@ -1,7 +1,7 @@
 #include "lib/process/files.h"
 
-#include "lib/base/buffer.h"
 #include "lib/base/log.h"
+#include "lib/json/put.h"
 #include "lib/net/interfaces.h"
 
 #include <assert.h>
@@ -68,6 +68,7 @@ static void append_url(struct buffer *out, const struct process_port *port, cons
     char url[ADDRESS_URL_SIZE];
 
     address_to_url(host, port->port, url);
+    json_put_name(out, NULL);
     buffer_printf(out, "\"%s://%s\"", port->scheme, url);
 }
 
@@ -76,14 +77,12 @@ static void append_port(struct buffer *out, const struct process_port *port)
     struct interfaces hosts;
 
     list_addresses(port->host, &hosts);
-    buffer_printf(out, "\"%s\":[", port->name);
+    json_put_open(out, port->name, '[');
     if (hosts.count == 0)
         append_url(out, port, port->host);
-    for (size_t i = 0; i < hosts.count; i++) {
-        buffer_put_str(out, i > 0 ? "," : "");
+    for (size_t i = 0; i < hosts.count; i++)
         append_url(out, port, hosts.ips[i]);
-    }
-    buffer_put_str(out, "]");
+    json_put_close(out, ']');
 }
 
 static bool write_ports(const struct process_files *files, const struct process_port ports[],
@@ -95,14 +94,12 @@ static bool write_ports(const struct process_files *files, const struct process_
 
     assert(count <= PROCESS_PORTS_MAX);
     buffer_init(&text, PORTS_BYTES_MAX);
-    buffer_put_str(&text, "{");
+    json_put_open(&text, NULL, '{');
     for (size_t i = 0; i < count; i++) {
-        if (ports[i].port == 0)
-            continue;
-        buffer_put_str(&text, text.len > 1 ? "," : "");
-        append_port(&text, &ports[i]);
+        if (ports[i].port != 0)
+            append_port(&text, &ports[i]);
     }
-    buffer_put_str(&text, "}");
+    json_put_close(&text, '}');
     format_ports_path(files, path);
     is_written =
         text.has_failed ? log_write_failure(path, ENOMEM) : write_file(path, buffer_bytes(&text));

@@ -1,7 +1,7 @@
 /* /accounts: accounts with subscriptions, and how many subjects and nodes each has. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/api/member_set.h"
 
 #include <stdlib.h>
@@ -75,13 +75,13 @@ static void put_account(struct buffer *out, struct subjects *subjects, const str
     struct counts counts = {.internal = 0};
 
     subjects_with_prefix(subjects, &found->scope, bytes_of("", 0), count_subject, &counts);
-    json_put_comma(out);
-    json_put_text(out, "{\"name\":", found->scope.account);
-    json_put_number(out, ",\"subjects\":", found->subject_count);
-    json_put_number(out, ",\"nodes\":", member_set_count(&counts.nodes));
-    json_put_number(out, ",\"internal_subjects\":", counts.internal);
-    json_put_number(out, ",\"service_instances\":", counts.instances);
-    buffer_put_str(out, "}");
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "name", found->scope.account);
+    json_put_number(out, "subjects", found->subject_count);
+    json_put_number(out, "nodes", member_set_count(&counts.nodes));
+    json_put_number(out, "internal_subjects", counts.internal);
+    json_put_number(out, "service_instances", counts.instances);
+    json_put_close(out, '}');
     if (counts.nodes.has_failed)
         out->has_failed = true;
     member_set_clear(&counts.nodes);
@@ -106,7 +106,8 @@ void api_accounts(struct api_call *call)
         return;
     }
     count = find_accounts(subjects, bytes_of_str(cluster), bytes_of_str(subject), all);
-    buffer_put_str(out, "{\"accounts\":[");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "accounts", '[');
     for (size_t i = 0; i < count; i++) {
         if (page_takes(&page))
             put_account(out, subjects, &all[i]);

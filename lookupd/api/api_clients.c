@@ -1,9 +1,9 @@
 /* /clients: the clients of all nodes, which the daemon asks for them. */
+#include "lib/json/put.h"
 #include "lib/nats/subject.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/client_rows.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stdlib.h>
@@ -75,21 +75,22 @@ static void put_question(struct buffer *out, const struct clients *clients, cons
     /* With a cid and both states, a nats-server looks only at closed clients. */
     if (rows->cid != 0)
         state = node->pages == 0 ? STATE_OPEN : STATE_CLOSED;
-    json_put_str(out, "{\"auth\":true,\"sort\":",
-                 connz_orders[rows->cid != 0 ? CLIENTS_BY_CID : rows->order]);
-    json_put_number(out, ",\"offset\":", offset);
-    json_put_number(
-        out, ",\"limit\":", !needs_all && rows->max < PAGE_CLIENTS ? rows->max : PAGE_CLIENTS);
-    json_put_str(out, ",\"acc\":", clients->account);
-    json_put_str(out, ",\"search\":", rows->search); /* nats-servers ignore it */
+    json_put_open(out, NULL, '{');
+    json_put_flag(out, "auth", true);
+    json_put_str(out, "sort", connz_orders[rows->cid != 0 ? CLIENTS_BY_CID : rows->order]);
+    json_put_number(out, "offset", offset);
+    json_put_number(out, "limit",
+                    !needs_all && rows->max < PAGE_CLIENTS ? rows->max : PAGE_CLIENTS);
+    json_put_str(out, "acc", clients->account);
+    json_put_str(out, "search", rows->search); /* nats-servers ignore it */
     if (state != STATE_OPEN)
-        json_put_number(out, ",\"state\":", state);
+        json_put_number(out, "state", state);
     if (rows->cid != 0)
-        json_put_number(out, ",\"cid\":", rows->cid);
+        json_put_number(out, "cid", rows->cid);
     if (rows->subject[0] != '\0')
-        json_put_str(out, ",\"filter_subject\":", rows->subject);
+        json_put_str(out, "filter_subject", rows->subject);
     if (rows->cid != 0 || rows->subject[0] != '\0')
-        buffer_put_str(out, ",\"subscriptions_detail\":true");
+        json_put_flag(out, "subscriptions_detail", true);
     buffer_put(out, bytes_of("}", 2)); /* with the NUL */
 }
 
@@ -291,19 +292,18 @@ static void ask_nodes(struct api_call *call, const struct parameters *p)
 
 /* --- the answer ------------------------------------------------------------------------------- */
 
-static void put_nodes(struct buffer *out, const char *lead, const struct clients *clients,
+static void put_nodes(struct buffer *out, const char *name, const struct clients *clients,
                       bool has_answered)
 {
-    buffer_put_str(out, lead);
+    json_put_open(out, name, '[');
     for (uint32_t i = 0; i < clients->node_count; i++) {
         const struct node *node = &clients->nodes[i];
 
         if (node->has_answered != has_answered || !node->is_incomplete)
             continue;
-        json_put_comma(out);
-        json_put_str(out, "", node->name);
+        json_put_str(out, NULL, node->name);
     }
-    buffer_put_str(out, "]");
+    json_put_close(out, ']');
 }
 
 void api_clients(struct api_call *call)
@@ -321,17 +321,17 @@ void api_clients(struct api_call *call)
     }
     clients = call->later->state;
     is_search = clients->rows.search[0] != '\0' || p.cid != 0;
-    buffer_put_str(out, "{\"clients\":[");
-    for (uint64_t i = p.page.offset; i < clients->rows.count; i++) {
-        json_put_comma(out);
-        buffer_put(out, clients->rows.rows[i].json);
-    }
-    json_put_number(out, "],\"total\":", is_search ? clients->rows.found : clients->total);
-    json_put_number(out, ",\"offset\":", p.page.offset);
-    json_put_number(out, ",\"limit\":", p.page.limit);
-    put_nodes(out, ",\"missing_nodes\":[", clients, false);
-    put_nodes(out, ",\"incomplete_nodes\":[", clients, true);
-    buffer_put_str(out, "}");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "clients", '[');
+    for (uint64_t i = p.page.offset; i < clients->rows.count; i++)
+        json_put_raw(out, NULL, clients->rows.rows[i].json);
+    json_put_close(out, ']');
+    json_put_number(out, "total", is_search ? clients->rows.found : clients->total);
+    json_put_number(out, "offset", p.page.offset);
+    json_put_number(out, "limit", p.page.limit);
+    put_nodes(out, "missing_nodes", clients, false);
+    put_nodes(out, "incomplete_nodes", clients, true);
+    json_put_close(out, '}');
     if (clients->rows.has_failed)
         out->has_failed = true;
 }

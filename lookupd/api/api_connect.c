@@ -1,7 +1,7 @@
 /* /connect: the best nodes for a client to connect to. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/registry/gate/choice.h"
 #include "lookupd/registry/gate/client_url.h"
 #include "lookupd/registry/members/member.h"
@@ -16,7 +16,7 @@ static void put_urls(struct buffer *out, struct member *const *nodes, size_t cou
             client_url_gather(&nodes[i]->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
 
         for (size_t k = 0; k < url_count; k++) {
-            json_put_comma(out);
+            json_put_name(out, NULL);
             buffer_printf(out, "\"nats://%s\"", urls[k]); /* usable URLs need no escaping */
         }
     }
@@ -25,12 +25,12 @@ static void put_urls(struct buffer *out, struct member *const *nodes, size_t cou
 static void put_nodes(struct buffer *out, struct member *const *nodes, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        json_put_comma(out);
-        json_put_str(out, "{\"id\":", nodes[i]->info.server_id);
-        json_put_str(out, ",\"name\":", member_name(nodes[i]));
-        json_put_str(out, ",\"zone\":", nodes[i]->zone);
-        json_put_str(out, ",\"cluster\":", member_cluster(nodes[i]));
-        buffer_put_str(out, "}");
+        json_put_open(out, NULL, '{');
+        json_put_str(out, "id", nodes[i]->info.server_id);
+        json_put_str(out, "name", member_name(nodes[i]));
+        json_put_str(out, "zone", nodes[i]->zone);
+        json_put_str(out, "cluster", member_cluster(nodes[i]));
+        json_put_close(out, '}');
     }
 }
 
@@ -57,9 +57,12 @@ void api_connect(struct api_call *call)
         call_refuse(call, 503, "NO_NODES");
         return;
     }
-    buffer_put_str(out, "{\"urls\":[");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "urls", '[');
     put_urls(out, best, count);
-    buffer_put_str(out, "],\"nodes\":[");
+    json_put_close(out, ']');
+    json_put_open(out, "nodes", '[');
     put_nodes(out, best, count);
-    buffer_put_str(out, "]}");
+    json_put_close(out, ']');
+    json_put_close(out, '}');
 }

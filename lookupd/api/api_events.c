@@ -1,7 +1,7 @@
 /* /events: a stream of changes, and the format of its events. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 
 #include <stdio.h>
 
@@ -79,7 +79,9 @@ void api_write_reset(const struct registry *registry, struct buffer *out)
 {
     buffer_printf(out, "id: %s-", registry->events.run);
     buffer_put_u64(out, registry->events.last);
-    json_put_time(out, "\nevent: reset\ndata: {\"at\":", registry->wall_ns);
+    buffer_put_str(out, "\nevent: reset\ndata: ");
+    json_put_open(out, NULL, '{');
+    json_put_time(out, "at", registry->wall_ns);
     buffer_put_str(out,
                    ",\"cluster\":\"\",\"reason\":\"some events are no longer known here\"}\n\n");
 }

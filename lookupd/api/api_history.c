@@ -1,7 +1,7 @@
 /* /history: the load of each node in the last ten minutes, or the last hour. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 
 #include <math.h>
 
@@ -64,30 +64,31 @@ static void put_series(struct buffer *out, const struct wish *wish,
     };
 
     for (enum history_series series = 0; series < HISTORY_SERIES; series++) {
-        buffer_printf(out, "\"%s\":[", names[series]);
+        json_put_open(out, names[series], '[');
         for (uint32_t age = wish->count; age-- > 0;) {
-            json_put_comma(out);
+            json_put_name(out, NULL);
             put_value(out, add_samples(wish, first, end, series, age));
         }
-        buffer_put_str(out, series + 1 < HISTORY_SERIES ? "]," : "]}");
+        json_put_close(out, ']');
     }
+    json_put_close(out, '}');
 }
 
 static void put_nodes(struct buffer *out, const struct wish *wish, const char *id)
 {
     struct page page = {.limit = API_LIMIT_MAX};
 
-    buffer_put_str(out, ",\"nodes\":[");
+    json_put_open(out, "nodes", '[');
     for (const struct history_node *node = wish->history->nodes; node != NULL; node = node->next) {
         if (!call_wants(id, node->id) || !page_takes(&page))
             continue;
-        json_put_comma(out);
-        json_put_str(out, "{\"id\":", node->id);
-        json_put_str(out, ",\"name\":", node->name);
-        buffer_put_str(out, ",");
+        json_put_open(out, NULL, '{');
+        json_put_str(out, "id", node->id);
+        json_put_str(out, "name", node->name);
         put_series(out, wish, node, node->next);
     }
-    json_put_number(out, "],\"total\":", page.total);
+    json_put_close(out, ']');
+    json_put_number(out, "total", page.total);
 }
 
 void api_history(struct api_call *call)
@@ -106,15 +107,16 @@ void api_history(struct api_call *call)
         !call_number(call, "sum", flag, &sum) || !call_text(call, "node", id, sizeof id))
         return;
     wish = (struct wish){.history = history, .is_hour = hour == 1, .count = (uint32_t)count};
-    json_put_number(out, "{\"interval_s\":",
+    json_put_open(out, NULL, '{');
+    json_put_number(out, "interval_s",
                     HISTORY_INTERVAL_NS / 1000000000 * (wish.is_hour ? HISTORY_HOUR_STEP : 1));
-    json_put_time(
-        out, ",\"end\":", wish.is_hour ? history_hour_end_wall_ns(history) : history->end_wall_ns);
+    json_put_time(out, "end",
+                  wish.is_hour ? history_hour_end_wall_ns(history) : history->end_wall_ns);
     if (sum == 1) {
-        buffer_put_str(out, ",\"sum\":{");
+        json_put_open(out, "sum", '{');
         put_series(out, &wish, history->nodes, NULL);
     } else {
         put_nodes(out, &wish, id);
     }
-    buffer_put_str(out, "}");
+    json_put_close(out, '}');
 }

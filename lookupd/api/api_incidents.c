@@ -1,11 +1,11 @@
 /* /incidents: what has happened to nodes and clients, the latest first. /daemons: this lookup daemon and the others. */
 #include "lib/base/conf.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lib/nats/version.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/registry/members/incident_json.h"
-#include "lookupd/registry/members/json_read.h"
 
 #include <stdio.h>
 
@@ -156,7 +156,8 @@ void api_incidents(struct api_call *call)
         return;
     incidents_expire(incidents, call->registry->wall_ns);
     first = incidents_find_time(incidents, filter.since_ns);
-    buffer_put_str(out, "{\"incidents\":[");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "incidents", '[');
     for (size_t i = incidents->count; i > first;) {
         const struct incident *incident = incidents->entries[--i].incident;
         char words[WORDS_SIZE];
@@ -164,10 +165,9 @@ void api_incidents(struct api_call *call)
         if (!passes_filter(incident, &filter) || !page_takes(&page))
             continue;
         describe_incident(incident, words);
-        json_put_comma(out);
         incident_json_begin(out, incident);
-        json_put_str(out, ",\"text\":", words);
-        buffer_put_str(out, "}");
+        json_put_str(out, "text", words);
+        json_put_close(out, '}');
     }
     page_end(&page, out);
 }
@@ -176,15 +176,15 @@ void api_incidents(struct api_call *call)
 
 static void put_daemon(struct buffer *out, const struct other_daemon *daemon, const char *state)
 {
-    json_put_comma(out);
-    json_put_str(out, "{\"id\":", daemon->id);
-    json_put_str(out, ",\"name\":", daemon->name);
-    json_put_str(out, ",\"version\":", daemon->version);
-    json_put_str(out, ",\"state\":", state);
-    json_put_number(out, ",\"nodes\":", daemon->nodes);
-    json_put_time(out, ",\"started\":", daemon->started_wall_ns);
-    json_put_time(out, ",\"heard\":", daemon->heard_wall_ns);
-    buffer_put_str(out, "}");
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "id", daemon->id);
+    json_put_str(out, "name", daemon->name);
+    json_put_str(out, "version", daemon->version);
+    json_put_str(out, "state", state);
+    json_put_number(out, "nodes", daemon->nodes);
+    json_put_time(out, "started", daemon->started_wall_ns);
+    json_put_time(out, "heard", daemon->heard_wall_ns);
+    json_put_close(out, '}');
 }
 
 void api_daemons(struct api_call *call)
@@ -198,7 +198,8 @@ void api_daemons(struct api_call *call)
 
     snprintf(self.id, sizeof self.id, "%s", registry->server_id);
     snprintf(self.name, sizeof self.name, "%s", registry->name);
-    buffer_put_str(out, "{\"daemons\":[");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "daemons", '[');
     put_daemon(out, &self, "up");
     for (size_t i = 0; i < registry->daemons.count; i++) {
         const struct other_daemon *daemon = &registry->daemons.items[i];
@@ -206,6 +207,10 @@ void api_daemons(struct api_call *call)
         if (daemons_is_shown(registry, daemon))
             put_daemon(out, daemon, daemons_is_silent(registry, daemon) ? "silent" : "up");
     }
-    json_put_number(out, "],\"incidents\":{\"changes\":", registry->incidents.last);
-    buffer_printf(out, ",\"saved\":%s}}", registry->incidents.is_saved ? "true" : "false");
+    json_put_close(out, ']');
+    json_put_open(out, "incidents", '{');
+    json_put_number(out, "changes", registry->incidents.last);
+    json_put_flag(out, "saved", registry->incidents.is_saved);
+    json_put_close(out, '}');
+    json_put_close(out, '}');
 }

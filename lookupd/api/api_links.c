@@ -1,7 +1,7 @@
 /* /routes and /leafnodes: the connections of nodes to other servers. The daemon asks the nodes for them. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/api/link_rows.h"
 #include "lookupd/registry/members/member.h"
 
@@ -94,7 +94,8 @@ static void ask_nodes(struct api_call *call, bool is_routes, const struct page *
     if (later == NULL)
         return;
     buffer_init(&payload, 16 * CALL_ACCOUNT_SIZE);
-    json_put_str(&payload, "{\"acc\":", account);
+    json_put_open(&payload, NULL, '{');
+    json_put_str(&payload, "acc", account);
     buffer_put(&payload, bytes_of("}", 2)); /* with the NUL */
     for (uint32_t i = 0; i < links->node_count && !payload.has_failed; i++) {
         struct member *m = registry_find_id(call->registry, bytes_of_str(links->nodes[i].id));
@@ -119,10 +120,8 @@ static void put_rows(struct buffer *out, const struct link_rows *rows, struct pa
     for (; rest.len > 0; kept++) {
         struct bytes row = bytes_take_until(&rest, '\n');
 
-        if (!page_takes(page))
-            continue;
-        json_put_comma(out);
-        buffer_put(out, row);
+        if (page_takes(page))
+            json_put_raw(out, NULL, row);
     }
     page->total += rows->count - kept;
 }
@@ -144,14 +143,15 @@ static void list_links(struct api_call *call, bool is_routes)
         return;
     }
     links = call->later->state;
-    buffer_put_str(out, "{\"missing_nodes\":[");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "missing_nodes", '[');
     for (uint32_t i = 0; i < links->node_count; i++) {
         if (links->nodes[i].has_answered)
             continue;
-        json_put_comma(out);
-        json_put_str(out, "", links->nodes[i].name);
+        json_put_str(out, NULL, links->nodes[i].name);
     }
-    buffer_put_str(out, is_routes ? "],\"routes\":[" : "],\"leafnodes\":[");
+    json_put_close(out, ']');
+    json_put_open(out, is_routes ? "routes" : "leafnodes", '[');
     for (uint32_t i = 0; i < links->node_count; i++)
         put_rows(out, &links->nodes[i].rows, &page);
     page_end(&page, out);

@@ -1,7 +1,7 @@
 /* /whoami, /logout: the login of a browser. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 
 #define LOGGED_OUT "Basic bG9nZ2VkLW91dDot" /* the user "logged-out" with the password "-" */
 
@@ -26,11 +26,12 @@ void api_whoami(struct api_call *call)
         call_refuse_login(call, "LOGIN_REQUIRED");
         return;
     }
-    json_put_str(out, "{\"user\":", caller->name);
-    json_put_str(out, ",\"role\":", caller->role == ROLE_OPERATOR ? "operator" : "viewer");
-    buffer_printf(out, ",\"logged_in\":%s,\"has_users\":%s}",
-                  caller->login == LOGIN_RIGHT ? "true" : "false",
-                  caller->has_users ? "true" : "false");
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "user", caller->name);
+    json_put_str(out, "role", caller->role == ROLE_OPERATOR ? "operator" : "viewer");
+    json_put_flag(out, "logged_in", caller->login == LOGIN_RIGHT);
+    json_put_flag(out, "has_users", caller->has_users);
+    json_put_close(out, '}');
 }
 
 /* A page cannot make a browser forget a password, only replace it. So this path accepts nothing but the replacement. */

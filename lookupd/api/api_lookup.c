@@ -1,9 +1,9 @@
 /* /lookup: the nodes with subscribers for a subject, and the matching patterns. */
 #include "lib/base/array.h"
+#include "lib/json/put.h"
 #include "lib/nats/subject.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/api/member_set.h"
 #include "lookupd/registry/members/member.h"
 
@@ -106,10 +106,10 @@ static void free_lookup(struct lookup *lookup)
 
 static void put_queue(struct buffer *out, const struct holding *holding)
 {
-    json_put_comma(out);
-    json_put_text(out, "{\"name\":", holding_queue(holding));
-    json_put_number(out, ",\"members\":", holding->weight);
-    buffer_put_str(out, "}");
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "name", holding_queue(holding));
+    json_put_number(out, "members", holding->weight);
+    json_put_close(out, '}');
 }
 
 /* Writes one subject. <row> begins with its holdings, the one without a queue group first.
@@ -120,13 +120,14 @@ static uint32_t put_interest(struct buffer *out, const struct holding *const *ro
     bool is_plain = row[0]->queue_len == 0;
     uint32_t i = is_plain;
 
-    json_put_comma(out);
-    json_put_text(out, "{\"subject\":", subject_pattern(subject));
-    buffer_put_str(out, is_plain ? ",\"plain\":true" : ",\"plain\":false");
-    buffer_put_str(out, ",\"queues\":[");
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "subject", subject_pattern(subject));
+    json_put_flag(out, "plain", is_plain);
+    json_put_open(out, "queues", '[');
     for (; i < count && row[i]->subject == subject; i++)
         put_queue(out, row[i]);
-    buffer_put_str(out, "]}");
+    json_put_close(out, ']');
+    json_put_close(out, '}');
     return i;
 }
 
@@ -134,18 +135,19 @@ static void put_node(struct buffer *out, const struct registry *registry, const 
 {
     const struct member *m = found->member;
 
-    json_put_comma(out);
-    json_put_str(out, "{\"id\":", m->info.server_id);
-    json_put_str(out, ",\"name\":", member_name(m));
-    json_put_str(out, ",\"cluster\":", member_cluster(m));
-    json_put_str(out, ",\"zone\":", m->zone);
-    json_put_str(out, ",\"state\":", member_state_name(member_state(registry, m)));
-    json_put_urls(out, ",\"client_urls\":", &m->info.connect_urls);
-    buffer_put_str(out, ",\"interest\":[");
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "id", m->info.server_id);
+    json_put_str(out, "name", member_name(m));
+    json_put_str(out, "cluster", member_cluster(m));
+    json_put_str(out, "zone", m->zone);
+    json_put_str(out, "state", member_state_name(member_state(registry, m)));
+    json_put_list(out, "client_urls", m->info.connect_urls.items, m->info.connect_urls.count);
+    json_put_open(out, "interest", '[');
     for (uint32_t i = 0; i < found->holding_count;)
         i += put_interest(out, found->holdings + i, found->holding_count - i);
-    json_put_number(out, "],\"interest_total\":", found->subject_count);
-    buffer_put_str(out, "}");
+    json_put_close(out, ']');
+    json_put_number(out, "interest_total", found->subject_count);
+    json_put_close(out, '}');
 }
 
 /* Lists the nodes in the order in which they joined. */
@@ -154,8 +156,9 @@ static void put_page(struct api_call *call, const struct lookup *lookup, const c
 {
     struct buffer *out = &call->reply->body;
 
-    json_put_str(out, "{\"subject\":", subject);
-    buffer_put_str(out, ",\"nodes\":[");
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "subject", subject);
+    json_put_open(out, "nodes", '[');
     for (const struct member *m = call->registry->members; m != NULL; m = m->next) {
         const struct found *found = find_node(lookup, m);
 

@@ -1,11 +1,12 @@
 /* /nodes: the registered servers, and commands for one of them. */
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
-#include "lookupd/registry/members/json_read.h"
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* --- JSON of a node and of a tombstone -------------------------------------------------------- */
@@ -14,9 +15,12 @@ static void put_counters(struct buffer *out, const char *part,
                          const uint64_t counters[LOAD_COUNTERS])
 {
     for (unsigned i = 0; i < LOAD_COUNTERS; i++) {
-        buffer_printf(out, ",\"%s_%s%s\":", i == LOAD_IN_MSGS || i == LOAD_IN_BYTES ? "in" : "out",
-                      part, i < LOAD_IN_BYTES ? "msgs" : "bytes");
-        buffer_put_u64(out, counters[i]);
+        char name[32];
+
+        snprintf(name, sizeof name, "%s_%s%s",
+                 i == LOAD_IN_MSGS || i == LOAD_IN_BYTES ? "in" : "out", part,
+                 i < LOAD_IN_BYTES ? "msgs" : "bytes");
+        json_put_number(out, name, counters[i]);
     }
 }
 
@@ -26,51 +30,53 @@ static void put_load(struct buffer *out, const struct load *load)
         buffer_put_str(out, ",\"load\":null");
         return;
     }
-    json_put_number(out, ",\"load\":{\"connections\":", load->connections);
-    json_put_number(out, ",\"subscriptions\":", load->subscriptions);
-    buffer_printf(out, ",\"cpu\":%g", load->cpu);
-    json_put_number(out, ",\"mem\":", load->mem_bytes);
-    json_put_number(out, ",\"slow_consumers\":", load->slow_consumers);
+    json_put_open(out, "load", '{');
+    json_put_number(out, "connections", load->connections);
+    json_put_number(out, "subscriptions", load->subscriptions);
+    json_put_real(out, "cpu", load->cpu, 6);
+    json_put_number(out, "mem", load->mem_bytes);
+    json_put_number(out, "slow_consumers", load->slow_consumers);
     put_counters(out, "", load->all);
     put_counters(out, "client_", load->of_clients);
     put_counters(out, "route_", load->of_routes);
-    if (*load->started != '\0')
-        json_put_str(out, ",\"started\":", load->started);
-    json_put_time(out, ",\"at\":", load->at_wall_ns);
-    buffer_put_str(out, "}");
+    json_put_str_if(out, "started", load->started);
+    json_put_time(out, "at", load->at_wall_ns);
+    json_put_close(out, '}');
 }
 
 static void put_node(struct buffer *out, const struct registry *registry, const struct member *m)
 {
-    json_put_str(out, "{\"id\":", m->info.server_id);
-    json_put_str(out, ",\"name\":", member_name(m));
-    json_put_str(out, ",\"cluster\":", member_cluster(m));
-    json_put_str(out, ",\"zone\":", m->zone);
-    json_put_str(out, ",\"version\":", m->info.version);
-    json_put_str(out, ",\"kind\":", member_is_natter(m) ? "natter" : "nats-server");
-    json_put_str(out, ",\"state\":", member_state_name(member_state(registry, m)));
-    json_put_str(out, ",\"remote_address\":", m->remote);
-    json_put_str(out, ",\"route_url\":", m->route_url);
-    json_put_urls(out, ",\"client_urls\":", &m->info.connect_urls);
-    json_put_urls(out, ",\"ws_urls\":", &m->info.ws_connect_urls);
-    json_put_time(out, ",\"since\":", m->since_wall_ns);
-    json_put_number(out, ",\"subjects\":", member_subject_count(m));
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "id", m->info.server_id);
+    json_put_str(out, "name", member_name(m));
+    json_put_str(out, "cluster", member_cluster(m));
+    json_put_str(out, "zone", m->zone);
+    json_put_str(out, "version", m->info.version);
+    json_put_str(out, "kind", member_is_natter(m) ? "natter" : "nats-server");
+    json_put_str(out, "state", member_state_name(member_state(registry, m)));
+    json_put_str(out, "remote_address", m->remote);
+    json_put_str(out, "route_url", m->route_url);
+    json_put_list(out, "client_urls", m->info.connect_urls.items, m->info.connect_urls.count);
+    json_put_list(out, "ws_urls", m->info.ws_connect_urls.items, m->info.ws_connect_urls.count);
+    json_put_time(out, "since", m->since_wall_ns);
+    json_put_number(out, "subjects", member_subject_count(m));
     put_load(out, &m->load);
-    buffer_put_str(out, "}");
+    json_put_close(out, '}');
 }
 
 static void put_tombstone(struct buffer *out, const struct tombstone *t)
 {
-    json_put_str(out, "{\"id\":", t->id);
-    json_put_str(out, ",\"name\":", t->name);
-    json_put_str(out, ",\"cluster\":", t->cluster);
-    json_put_str(out, ",\"zone\":", t->zone);
-    json_put_str(out, ",\"reason\":", t->reason);
-    buffer_printf(out, ",\"lost\":%s,\"missing\":%s", t->is_lost ? "true" : "false",
-                  tombstone_is_missing(t) ? "true" : "false");
-    json_put_time(out, ",\"since\":", t->since_wall_ns);
-    json_put_time(out, ",\"until\":", t->until_wall_ns);
-    buffer_put_str(out, "}");
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "id", t->id);
+    json_put_str(out, "name", t->name);
+    json_put_str(out, "cluster", t->cluster);
+    json_put_str(out, "zone", t->zone);
+    json_put_str(out, "reason", t->reason);
+    json_put_flag(out, "lost", t->is_lost);
+    json_put_flag(out, "missing", tombstone_is_missing(t));
+    json_put_time(out, "since", t->since_wall_ns);
+    json_put_time(out, "until", t->until_wall_ns);
+    json_put_close(out, '}');
 }
 
 /* --- GET /nodes ------------------------------------------------------------------------------- */
@@ -78,14 +84,13 @@ static void put_tombstone(struct buffer *out, const struct tombstone *t)
 static void put_tombstones(struct buffer *out, const struct tombstones *tombstones,
                            const char *cluster)
 {
-    buffer_put_str(out, "\"tombstones\":[");
+    json_put_open(out, "tombstones", '[');
     for (const struct tombstone *t = tombstones->first; t != NULL; t = t->next) {
         if (!call_wants(cluster, t->cluster))
             continue;
-        json_put_comma(out);
         put_tombstone(out, t);
     }
-    buffer_put_str(out, "]");
+    json_put_close(out, ']');
 }
 
 /* Tombstones are few, so every page lists all of them. */
@@ -99,14 +104,13 @@ void api_nodes_list(struct api_call *call)
     if (!call_text(call, "cluster", cluster, sizeof cluster) ||
         !call_text(call, "zone", zone, sizeof zone) || !call_page(call, &page))
         return;
-    buffer_put_str(out, "{");
+    json_put_open(out, NULL, '{');
     put_tombstones(out, &call->registry->tombstones, cluster);
-    buffer_put_str(out, ",\"nodes\":[");
+    json_put_open(out, "nodes", '[');
     for (const struct member *m = call->registry->members; m != NULL; m = m->next) {
         if (!call_wants(cluster, member_cluster(m)) || !call_wants(zone, m->zone) ||
             !page_takes(&page))
             continue;
-        json_put_comma(out);
         put_node(out, call->registry, m);
     }
     page_end(&page, out);

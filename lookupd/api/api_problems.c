@@ -1,7 +1,7 @@
 /* /problems: everything that needs an operator, the most urgent first. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/split.h"
 
@@ -35,15 +35,15 @@ struct problem {
 
 static void put_clients(struct buffer *out, const struct problem *problem)
 {
-    buffer_put_str(out, ",\"clients\":[");
+    json_put_open(out, "clients", '[');
     for (size_t i = 0; i < SLOW_NAMED_MAX && problem->clients[i] != NULL; i++) {
-        json_put_comma(out);
-        json_put_number(out, "{\"cid\":", problem->clients[i]->cid);
-        json_put_str(out, ",\"name\":", problem->clients[i]->texts[INCIDENT_CLIENT]);
-        json_put_str(out, ",\"account\":", problem->clients[i]->texts[INCIDENT_ACCOUNT]);
-        buffer_put_str(out, "}");
+        json_put_open(out, NULL, '{');
+        json_put_number(out, "cid", problem->clients[i]->cid);
+        json_put_str(out, "name", problem->clients[i]->texts[INCIDENT_CLIENT]);
+        json_put_str(out, "account", problem->clients[i]->texts[INCIDENT_ACCOUNT]);
+        json_put_close(out, '}');
     }
-    buffer_put_str(out, "]");
+    json_put_close(out, ']');
 }
 
 static void add_problem(struct problems *problems, const struct problem *problem, const char *text)
@@ -53,16 +53,16 @@ static void add_problem(struct problems *problems, const struct problem *problem
     if (problems->count >= API_LIMIT_MAX)
         return;
     problems->count++;
-    json_put_comma(out);
-    json_put_str(out, "{\"severity\":", problem->severity == CRITICAL ? "critical" : "warning");
-    json_put_str(out, ",\"kind\":", problem->kind);
-    json_put_str(out, ",\"node\":", problem->node);
-    json_put_str(out, ",\"node_id\":", problem->node_id);
-    json_put_str(out, ",\"text\":", text);
-    json_put_time(out, ",\"since\":", problem->since_wall_ns);
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "severity", problem->severity == CRITICAL ? "critical" : "warning");
+    json_put_str(out, "kind", problem->kind);
+    json_put_str(out, "node", problem->node);
+    json_put_str(out, "node_id", problem->node_id);
+    json_put_str(out, "text", text);
+    json_put_time(out, "since", problem->since_wall_ns);
     if (problem->clients[0] != NULL)
         put_clients(out, problem);
-    buffer_put_str(out, "}");
+    json_put_close(out, '}');
 }
 
 /* --- nodes that are gone ---------------------------------------------------------------------- */
@@ -455,15 +455,15 @@ void api_problems(struct api_call *call)
         check_hubs(&problems, m);
         check_memory(&problems, m);
     }
-    buffer_put_str(out, "{\"problems\":[");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "problems", '[');
     for (unsigned i = 0; i < SEVERITIES; i++) {
         struct buffer *text = &problems.texts[i];
 
-        if (text->len > 0)
-            json_put_comma(out);
-        buffer_put(out, buffer_bytes(text));
+        json_put_raw(out, NULL, buffer_bytes(text));
         out->has_failed |= text->has_failed;
         buffer_fini(text);
     }
-    buffer_put_str(out, "]}");
+    json_put_close(out, ']');
+    json_put_close(out, '}');
 }

@@ -1,7 +1,7 @@
 /* /services: the running services and their instances, with the statistics that each instance has sent. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/api/member_set.h"
 #include "lookupd/registry/catalog/subjects.h"
 #include "lookupd/registry/members/member.h"
@@ -64,9 +64,10 @@ static bool refresh_statistics(struct api_call *call, const struct subjects_scop
 
 static void put_average(struct buffer *out, const struct instance_stats *stats)
 {
-    buffer_printf(
-        out, ",\"average_ms\":%.3f",
-        stats->requests == 0 ? 0. : (double)stats->processing_ns / (double)stats->requests / 1e6);
+    json_put_fixed(
+        out, "average_ms",
+        stats->requests == 0 ? 0. : (double)stats->processing_ns / (double)stats->requests / 1e6,
+        3);
 }
 
 /* --- GET /services ---------------------------------------------------------------------------- */
@@ -96,17 +97,17 @@ struct services {
 
 static void put_service(struct buffer *out, struct bytes name, const struct service *service)
 {
-    json_put_comma(out);
-    json_put_text(out, "{\"name\":", name);
-    json_put_text(out, ",\"cluster\":", service->cluster);
-    json_put_number(out, ",\"instances\":", service->instance_count);
-    json_put_number(out, ",\"silent\":", service->silent_count);
-    json_put_number(out, ",\"nodes\":", member_set_count(&service->nodes));
-    json_put_number(out, ",\"requests\":", service->sums.requests);
-    json_put_number(out, ",\"errors\":", service->sums.errors);
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "name", name);
+    json_put_text(out, "cluster", service->cluster);
+    json_put_number(out, "instances", service->instance_count);
+    json_put_number(out, "silent", service->silent_count);
+    json_put_number(out, "nodes", member_set_count(&service->nodes));
+    json_put_number(out, "requests", service->sums.requests);
+    json_put_number(out, "errors", service->sums.errors);
     put_average(out, &service->sums);
-    json_put_time(out, ",\"since\":", service->since_wall_ns);
-    buffer_put_str(out, "}");
+    json_put_time(out, "since", service->since_wall_ns);
+    json_put_close(out, '}');
 }
 
 /* Writes the service that has been collected, and frees it. */
@@ -216,7 +217,8 @@ void api_services_list(struct api_call *call)
         refresh_statistics(call, &scope, SERVICES))
         return;
     services.end = &services.first;
-    buffer_put_str(services.out, "{\"services\":[");
+    json_put_open(services.out, NULL, '{');
+    json_put_open(services.out, "services", '[');
     subjects_with_prefix(&call->registry->subjects, &scope, bytes_of_str(SERVICES),
                          collect_instance, &services);
     write_service(&services);
@@ -233,17 +235,14 @@ struct instance_list {
 
 static void put_statistics(struct buffer *out, const struct instance *instance)
 {
-    json_put_str(out, ",\"status\":",
+    json_put_str(out, "status",
                  instance_status_name(instance == NULL ? INSTANCE_NEW : instance->status));
     if (instance == NULL)
         return;
-    json_put_number(out, ",\"requests\":", instance->stats.requests);
-    json_put_number(out, ",\"errors\":", instance->stats.errors);
+    json_put_number(out, "requests", instance->stats.requests);
+    json_put_number(out, "errors", instance->stats.errors);
     put_average(out, &instance->stats);
-    if (instance->stats.details.len > 0) {
-        buffer_put_str(out, ",");
-        buffer_put(out, instance->stats.details);
-    }
+    json_put_raw(out, NULL, instance->stats.details);
 }
 
 static void put_instance(const struct instance_list *list, struct bytes id,
@@ -253,15 +252,17 @@ static void put_instance(const struct instance_list *list, struct bytes id,
     const struct member *m = holding->member;
     struct buffer *out = list->out;
 
-    json_put_comma(out);
-    json_put_text(out, "{\"id\":", id);
-    json_put_str(out, ",\"cluster\":", member_cluster(m));
-    json_put_str(out, ",\"node\":{\"id\":", m->info.server_id);
-    json_put_str(out, ",\"name\":", member_name(m));
-    json_put_str(out, ",\"zone\":", m->zone);
-    json_put_time(out, "},\"since\":", holding_since_wall_ns(holding));
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "id", id);
+    json_put_str(out, "cluster", member_cluster(m));
+    json_put_open(out, "node", '{');
+    json_put_str(out, "id", m->info.server_id);
+    json_put_str(out, "name", member_name(m));
+    json_put_str(out, "zone", m->zone);
+    json_put_close(out, '}');
+    json_put_time(out, "since", holding_since_wall_ns(holding));
     put_statistics(out, instances_find(list->registry, &name));
-    buffer_put_str(out, "}");
+    json_put_close(out, '}');
 }
 
 /* Lists one entry for each node. An ID used on two nodes is listed twice. */
@@ -296,8 +297,9 @@ void api_services_one(struct api_call *call)
     snprintf(prefix, sizeof prefix, SERVICES "%s.", call->name);
     if (refresh_statistics(call, &scope, prefix))
         return;
-    json_put_str(instances.out, "{\"name\":", call->name);
-    buffer_put_str(instances.out, ",\"instances\":[");
+    json_put_open(instances.out, NULL, '{');
+    json_put_str(instances.out, "name", call->name);
+    json_put_open(instances.out, "instances", '[');
     /* With a '.', the prefix would also match parts of an ID. */
     if (strchr(call->name, '.') == NULL)
         subjects_with_prefix(&call->registry->subjects, &scope, bytes_of_str(prefix), list_instance,

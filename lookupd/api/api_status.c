@@ -1,9 +1,9 @@
 /* /ping, /info, /healthz, /livez, /readyz, /startupz: the state of the daemon itself. */
 #include "lib/base/clock.h"
+#include "lib/json/put.h"
 #include "lib/nats/version.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 
 /* Time since the daemon started. Not by the wall clock, which may have been changed since then. */
 static uint64_t age_ns(const struct registry *registry)
@@ -22,16 +22,17 @@ void api_info(struct api_call *call)
     const struct registry *registry = call->registry;
     struct buffer *out = &call->reply->body;
 
-    json_put_str(out, "{\"version\":", NATTER_VERSION);
-    json_put_str(out, ",\"id\":", registry->server_id);
-    json_put_str(out, ",\"name\":", registry->name);
-    json_put_time(out, ",\"started\":", registry->started_wall_ns);
-    json_put_number(out, ",\"uptime\":", age_ns(registry) / CLOCK_NS_A_SECOND);
-    json_put_number(out, ",\"route_port\":", call->facts->route_port);
-    json_put_number(out, ",\"gate_port\":", call->facts->gate_port);
-    json_put_number(out, ",\"websocket_port\":", call->facts->websocket_port);
-    json_put_number(out, ",\"http_port\":", call->facts->http_port);
-    buffer_put_str(out, "}");
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "version", NATTER_VERSION);
+    json_put_str(out, "id", registry->server_id);
+    json_put_str(out, "name", registry->name);
+    json_put_time(out, "started", registry->started_wall_ns);
+    json_put_number(out, "uptime", age_ns(registry) / CLOCK_NS_A_SECOND);
+    json_put_number(out, "route_port", call->facts->route_port);
+    json_put_number(out, "gate_port", call->facts->gate_port);
+    json_put_number(out, "websocket_port", call->facts->websocket_port);
+    json_put_number(out, "http_port", call->facts->http_port);
+    json_put_close(out, '}');
 }
 
 void api_health(struct api_call *call)

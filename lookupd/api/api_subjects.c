@@ -1,7 +1,7 @@
 /* /subjects: all subjects with subscribers, sorted by name. */
+#include "lib/json/put.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/api/member_set.h"
 #include "lookupd/registry/catalog/subjects.h"
 
@@ -27,11 +27,11 @@ static const struct holding *put_queue(struct buffer *out, const struct holding 
         members += h->weight;
         member_set_add(nodes, h->member);
     }
-    json_put_comma(out);
-    json_put_text(out, "{\"name\":", name);
-    json_put_number(out, ",\"members\":", members);
-    json_put_number(out, ",\"nodes\":", member_set_count(nodes));
-    buffer_put_str(out, "}");
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "name", name);
+    json_put_number(out, "members", members);
+    json_put_number(out, "nodes", member_set_count(nodes));
+    json_put_close(out, '}');
     return h;
 }
 
@@ -40,16 +40,17 @@ static void put_subject(struct buffer *out, const struct subject *subject)
     struct member_set nodes = {.has_failed = false};
     const struct holding *h = subject->holdings;
 
-    json_put_comma(out);
-    json_put_text(out, "{\"subject\":", subject_pattern(subject));
-    json_put_text(out, ",\"cluster\":", subject_cluster(subject));
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "subject", subject_pattern(subject));
+    json_put_text(out, "cluster", subject_cluster(subject));
     for (; h != NULL; h = h->next)
         member_set_add(&nodes, h->member);
-    json_put_number(out, ",\"nodes\":", member_set_count(&nodes));
-    buffer_put_str(out, ",\"queues\":[");
+    json_put_number(out, "nodes", member_set_count(&nodes));
+    json_put_open(out, "queues", '[');
     for (h = subject->holdings; h != NULL;)
         h = holding_queue(h).len == 0 ? h->next : put_queue(out, h, &nodes);
-    buffer_put_str(out, "]}");
+    json_put_close(out, ']');
+    json_put_close(out, '}');
     if (nodes.has_failed)
         out->has_failed = true;
     member_set_clear(&nodes);
@@ -127,7 +128,8 @@ void api_subjects(struct api_call *call)
         !call_page(call, &listing.page))
         return;
     listing.prefix = bytes_of_str(prefix);
-    buffer_put_str(listing.out, "{\"subjects\":[");
+    json_put_open(listing.out, NULL, '{');
+    json_put_open(listing.out, "subjects", '[');
     list_page(&listing, &call->registry->subjects);
     page_end_subjects(&listing.page, call);
 }

@@ -1,10 +1,10 @@
 /* /traffic: the busiest accounts, subjects and clients of all nodes, and messages without subscribers. The daemon asks
  * the nodes. */
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lib/nats/traffic_sum.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
-#include "lookupd/api/json_put.h"
-#include "lookupd/registry/members/json_read.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stdlib.h>
@@ -87,10 +87,12 @@ static void ask_nodes(struct api_call *call, const struct parameters *p)
         return;
     traffic->sum.is_by_bytes = p->is_by_bytes;
     buffer_init(&payload, 16 * CALL_ACCOUNT_SIZE);
-    json_put_str(&payload, "{\"acc\":", p->account);
-    buffer_printf(&payload, ",\"sort\":\"%s\",\"recent\":%s,\"limit\":%zu}",
-                  p->is_by_bytes ? "bytes" : "msgs", p->is_recent ? "true" : "false",
-                  traffic_sum_node_limit((size_t)p->limit));
+    json_put_open(&payload, NULL, '{');
+    json_put_str(&payload, "acc", p->account);
+    json_put_str(&payload, "sort", p->is_by_bytes ? "bytes" : "msgs");
+    json_put_flag(&payload, "recent", p->is_recent);
+    json_put_number(&payload, "limit", traffic_sum_node_limit((size_t)p->limit));
+    json_put_close(&payload, '}');
     buffer_put(&payload, bytes_of("", 1));
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         const struct node_question question = {
@@ -111,16 +113,16 @@ static void put_answer(struct buffer *out, const struct traffic *traffic, size_t
     json_t *result = traffic_sum_result(&traffic->sum, limit);
     char *text = json_dumps(result, JSON_COMPACT | JSON_EMBED | JSON_REAL_PRECISION(9));
 
-    buffer_put_str(out, "{\"missing_nodes\":[");
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "missing_nodes", '[');
     for (uint32_t i = 0; i < traffic->node_count; i++) {
         if (traffic->nodes[i].has_answered)
             continue;
-        json_put_comma(out);
-        json_put_str(out, "", traffic->nodes[i].name);
+        json_put_str(out, NULL, traffic->nodes[i].name);
     }
-    buffer_put_str(out, "],");
-    buffer_put_str(out, text == NULL ? "" : text);
-    buffer_put_str(out, "}");
+    json_put_close(out, ']');
+    json_put_raw(out, NULL, bytes_of_str(text == NULL ? "" : text));
+    json_put_close(out, '}');
     out->has_failed |= text == NULL;
     free(text);
     json_decref(result);

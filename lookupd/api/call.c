@@ -1,6 +1,6 @@
 #include "lookupd/api/call.h"
 
-#include "lookupd/api/json_put.h"
+#include "lib/json/put.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stdio.h>
@@ -13,8 +13,9 @@ void call_refuse(struct api_call *call, int status, const char *message)
     buffer_fini(body);
     call->reply->status = status;
     call->reply->content_type = "application/json";
-    json_put_str(body, "{\"message\":", message);
-    buffer_put_str(body, "}");
+    json_put_open(body, NULL, '{');
+    json_put_str(body, "message", message);
+    json_put_close(body, '}');
 }
 
 void call_refuse_login(struct api_call *call, const char *message)
@@ -134,15 +135,16 @@ bool page_takes(struct page *page)
 
 static void put_page_end(const struct page *page, struct buffer *out)
 {
-    json_put_number(out, "],\"total\":", page->total);
-    json_put_number(out, ",\"offset\":", page->offset);
-    json_put_number(out, ",\"limit\":", page->limit);
+    json_put_close(out, ']');
+    json_put_number(out, "total", page->total);
+    json_put_number(out, "offset", page->offset);
+    json_put_number(out, "limit", page->limit);
 }
 
 void page_end(const struct page *page, struct buffer *out)
 {
     put_page_end(page, out);
-    buffer_put_str(out, "}");
+    json_put_close(out, '}');
 }
 
 bool call_lacks_subjects(const struct api_call *call)
@@ -160,14 +162,13 @@ void page_end_subjects(const struct page *page, const struct api_call *call)
 
     put_page_end(page, out);
     if (call_lacks_subjects(call)) {
-        buffer_put_str(out, ",\"incomplete_nodes\":[");
+        json_put_open(out, "incomplete_nodes", '[');
         for (const struct member *m = call->registry->members; m != NULL; m = m->next) {
             if (m->ignored.since_wall_ns == 0)
                 continue;
-            json_put_comma(out);
-            json_put_str(out, "", member_name(m));
+            json_put_str(out, NULL, member_name(m));
         }
-        buffer_put_str(out, "]");
+        json_put_close(out, ']');
     }
-    buffer_put_str(out, "}");
+    json_put_close(out, '}');
 }

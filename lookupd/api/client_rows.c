@@ -1,8 +1,8 @@
 #include "lookupd/api/client_rows.h"
 
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lib/nats/subject.h"
-#include "lookupd/api/json_put.h"
-#include "lookupd/registry/members/json_read.h"
 
 #include <stdlib.h>
 
@@ -65,13 +65,13 @@ static uint64_t rank_of(const struct client_rows *rows, const json_t *connection
 
 /* --- writing a row ---------------------------------------------------------------------------- */
 
-static void put_text(struct buffer *out, const char *lead, const char *text)
+static void put_text(struct buffer *out, const char *name, const char *text)
 {
     struct bytes shown = bytes_of_str(text);
 
     if (shown.len > TEXT_MAX)
         shown.len = TEXT_MAX;
-    json_put_text(out, lead, shown);
+    json_put_text(out, name, shown);
 }
 
 /* As in nats-server, clients of the global account have no "account". */
@@ -88,7 +88,7 @@ static void put_subscriptions(struct buffer *out, const struct client_rows *rows
     struct bytes subject = bytes_of_str(rows->subject);
     size_t end = out->len + (rows->cid != 0 ? LIST_BYTES_OF_ONE : LIST_BYTES);
 
-    buffer_put_str(out, ",\"subscriptions_list\":[");
+    json_put_open(out, "subscriptions_list", '[');
     for (size_t i = 0; i < json_array_size(list) && out->len < end; i++) {
         const json_t *sub = json_array_get(list, i);
         const char *pattern = json_read_text(sub, "subject");
@@ -96,56 +96,48 @@ static void put_subscriptions(struct buffer *out, const struct client_rows *rows
         if (subject.len > 0 && (subject_check_subscription(bytes_of_str(pattern)) != STATUS_OK ||
                                 !subject_overlap(bytes_of_str(pattern), subject)))
             continue;
-        json_put_comma(out);
-        put_text(out, "{\"subject\":", pattern);
-        put_text(out, ",\"queue\":", json_read_text(sub, "qgroup"));
-        json_put_number(out, ",\"msgs\":", json_read_number(sub, "msgs"));
-        buffer_put_str(out, "}");
+        json_put_open(out, NULL, '{');
+        put_text(out, "subject", pattern);
+        put_text(out, "queue", json_read_text(sub, "qgroup"));
+        json_put_number(out, "msgs", json_read_number(sub, "msgs"));
+        json_put_close(out, '}');
     }
-    buffer_put_str(out, "]");
+    json_put_close(out, ']');
 }
 
 /* Leaves the object open. */
 static void put_facts(struct buffer *out, const json_t *c, const char *node, const char *node_id)
 {
-    static const struct {
-        const char *lead;
-        const char *name;
-    } numbers[] = {{",\"subscriptions\":", "subscriptions"},
-                   {",\"pending_bytes\":", "pending_bytes"},
-                   {",\"in_msgs\":", "in_msgs"},
-                   {",\"out_msgs\":", "out_msgs"},
-                   {",\"in_bytes\":", "in_bytes"},
-                   {",\"out_bytes\":", "out_bytes"}};
+    static const char *const numbers[] = {"subscriptions", "pending_bytes", "in_msgs",
+                                          "out_msgs",      "in_bytes",      "out_bytes"};
 
-    put_text(out, "{\"node\":", node);
-    put_text(out, ",\"node_id\":", node_id);
-    json_put_number(out, ",\"cid\":", json_read_number(c, "cid"));
-    put_text(out, ",\"name\":", json_read_text(c, "name"));
-    put_text(out, ",\"user\":", json_read_text(c, "authorized_user"));
-    put_text(out, ",\"account\":", account_of(c));
-    put_text(out, ",\"ip\":", json_read_text(c, "ip"));
-    json_put_number(out, ",\"port\":", json_read_number(c, "port"));
-    put_text(out, ",\"lang\":", json_read_text(c, "lang"));
-    put_text(out, ",\"version\":", json_read_text(c, "version"));
+    json_put_open(out, NULL, '{');
+    put_text(out, "node", node);
+    put_text(out, "node_id", node_id);
+    json_put_number(out, "cid", json_read_number(c, "cid"));
+    put_text(out, "name", json_read_text(c, "name"));
+    put_text(out, "user", json_read_text(c, "authorized_user"));
+    put_text(out, "account", account_of(c));
+    put_text(out, "ip", json_read_text(c, "ip"));
+    json_put_number(out, "port", json_read_number(c, "port"));
+    put_text(out, "lang", json_read_text(c, "lang"));
+    put_text(out, "version", json_read_text(c, "version"));
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        json_put_number(out, numbers[i].lead, json_read_number(c, numbers[i].name));
-    buffer_printf(out, ",\"rtt_ms\":%.3f", json_read_seconds(c, "rtt") * 1e3);
-    put_text(out, ",\"connected\":", json_read_text(c, "start"));
-    buffer_printf(out, ",\"idle_s\":%.0f", json_read_seconds(c, "idle"));
-    buffer_put_str(out, json_read_number(c, "pending_bytes") > CLIENT_ROWS_PENDING_SLOW
-                            ? ",\"slow\":true"
-                            : ",\"slow\":false");
+        json_put_number(out, numbers[i], json_read_number(c, numbers[i]));
+    json_put_fixed(out, "rtt_ms", json_read_seconds(c, "rtt") * 1e3, 3);
+    put_text(out, "connected", json_read_text(c, "start"));
+    json_put_fixed(out, "idle_s", json_read_seconds(c, "idle"), 0);
+    json_put_flag(out, "slow", json_read_number(c, "pending_bytes") > CLIENT_ROWS_PENDING_SLOW);
     if (json_object_get(c, "waiting_bytes") != NULL) {
-        put_text(out, ",\"slow_rule\":", json_read_text(c, "slow_rule"));
-        json_put_number(out, ",\"waiting_bytes\":", json_read_number(c, "waiting_bytes"));
-        json_put_number(out, ",\"dropped_msgs\":", json_read_number(c, "dropped_msgs"));
+        put_text(out, "slow_rule", json_read_text(c, "slow_rule"));
+        json_put_number(out, "waiting_bytes", json_read_number(c, "waiting_bytes"));
+        json_put_number(out, "dropped_msgs", json_read_number(c, "dropped_msgs"));
     }
     if (json_read_text(c, "tls_version")[0] != '\0')
-        put_text(out, ",\"tls\":", json_read_text(c, "tls_version"));
+        put_text(out, "tls", json_read_text(c, "tls_version"));
     if (json_read_text(c, "stop")[0] != '\0') {
-        put_text(out, ",\"closed\":", json_read_text(c, "stop"));
-        put_text(out, ",\"reason\":", json_read_text(c, "reason"));
+        put_text(out, "closed", json_read_text(c, "stop"));
+        put_text(out, "reason", json_read_text(c, "reason"));
     }
 }
 
@@ -200,7 +192,7 @@ static void add_connection(struct client_rows *rows, const json_t *connection, c
     put_facts(&text, connection, node, node_id);
     if (rows->cid != 0 || rows->subject[0] != '\0')
         put_subscriptions(&text, rows, connection);
-    buffer_put_str(&text, "}");
+    json_put_close(&text, '}');
     row.json = bytes_of(text.has_failed ? NULL : bytes_dup(buffer_bytes(&text)), text.len);
     buffer_fini(&text);
     if (row.json.data == NULL)

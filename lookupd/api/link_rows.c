@@ -1,7 +1,7 @@
 #include "lookupd/api/link_rows.h"
 
-#include "lookupd/api/json_put.h"
-#include "lookupd/registry/members/json_read.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 
 #include <stdlib.h>
 
@@ -17,67 +17,64 @@ struct origin {
 static void begin_row(struct buffer *out, const struct origin *origin, const char *state,
                       const char *kind)
 {
-    json_put_str(out, "{\"node\":", origin->node);
-    json_put_str(out, ",\"node_id\":", origin->node_id);
-    json_put_str(out, ",\"state\":", state);
-    json_put_str(out, ",\"kind\":", kind);
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "node", origin->node);
+    json_put_str(out, "node_id", origin->node_id);
+    json_put_str(out, "state", state);
+    json_put_str(out, "kind", kind);
 }
 
 static void put_remote_down(struct buffer *out, const json_t *remote, const struct origin *origin)
 {
     begin_row(out, origin, "down", "hub");
-    json_put_str(out, ",\"account\":", json_read_text(remote, "account"));
-    json_put_str(out, ",\"address\":", json_read_text(remote, "address"));
+    json_put_str(out, "account", json_read_text(remote, "account"));
+    json_put_str(out, "address", json_read_text(remote, "address"));
     buffer_put_str(out, "}\n");
 }
 
-static void put_address(struct buffer *out, const char *lead, const json_t *link)
+static void put_address(struct buffer *out, const json_t *link)
 {
     const char *ip = json_read_text(link, "ip");
     char address[128];
 
     snprintf(address, sizeof address, strchr(ip, ':') == NULL ? "%s:%llu" : "[%s]:%llu", ip,
              (unsigned long long)json_read_number(link, "port"));
-    json_put_str(out, lead, address);
+    json_put_str(out, "address", address);
 }
 
 /* Writes what routes and leaf connections have in common. */
 static void end_row(struct buffer *out, const json_t *link, const struct origin *origin)
 {
-    static const struct {
-        const char *lead;
-        const char *name;
-    } numbers[] = {
-        {",\"subscriptions\":", "subscriptions"}, {",\"pending_bytes\":", "pending_size"},
-        {",\"dropped_msgs\":", "dropped_msgs"},   {",\"in_msgs\":", "in_msgs"},
-        {",\"out_msgs\":", "out_msgs"},           {",\"in_bytes\":", "in_bytes"},
-        {",\"out_bytes\":", "out_bytes"}};
+    static const char *const counters[] = {"dropped_msgs", "in_msgs", "out_msgs", "in_bytes",
+                                           "out_bytes"};
 
-    put_address(out, ",\"address\":", link);
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        json_put_number(out, numbers[i].lead, json_read_number(link, numbers[i].name));
-    buffer_printf(out, ",\"rtt_ms\":%.3f", json_read_seconds(link, "rtt") * 1e3);
-    json_put_str(out, ",\"connected\":", json_read_text(link, "start"));
-    json_put_str(out, ",\"at\":", origin->now);
+    put_address(out, link);
+    json_put_number(out, "subscriptions", json_read_number(link, "subscriptions"));
+    json_put_number(out, "pending_bytes", json_read_number(link, "pending_size"));
+    for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++)
+        json_put_number(out, counters[i], json_read_number(link, counters[i]));
+    json_put_fixed(out, "rtt_ms", json_read_seconds(link, "rtt") * 1e3, 3);
+    json_put_str(out, "connected", json_read_text(link, "start"));
+    json_put_str(out, "at", origin->now);
     buffer_put_str(out, "}\n");
 }
 
 static void put_leaf(struct buffer *out, const json_t *leaf, const struct origin *origin)
 {
     begin_row(out, origin, "up", json_is_true(json_object_get(leaf, "is_spoke")) ? "hub" : "leaf");
-    json_put_number(out, ",\"id\":", json_read_number(leaf, "id"));
-    json_put_str(out, ",\"name\":", json_read_text(leaf, "name"));
-    json_put_str(out, ",\"account\":", json_read_text(leaf, "account"));
-    json_put_str(out, ",\"remote_account\":", json_read_text(leaf, "remote_account"));
+    json_put_number(out, "id", json_read_number(leaf, "id"));
+    json_put_str(out, "name", json_read_text(leaf, "name"));
+    json_put_str(out, "account", json_read_text(leaf, "account"));
+    json_put_str(out, "remote_account", json_read_text(leaf, "remote_account"));
     end_row(out, leaf, origin);
 }
 
 static void put_route(struct buffer *out, const json_t *route, const struct origin *origin)
 {
     begin_row(out, origin, "up", "route");
-    json_put_number(out, ",\"id\":", json_read_number(route, "rid"));
-    json_put_str(out, ",\"name\":", json_read_text(route, "remote_name"));
-    json_put_str(out, ",\"remote_id\":", json_read_text(route, "remote_id"));
+    json_put_number(out, "id", json_read_number(route, "rid"));
+    json_put_str(out, "name", json_read_text(route, "remote_name"));
+    json_put_str(out, "remote_id", json_read_text(route, "remote_id"));
     end_row(out, route, origin);
 }
 

@@ -1,11 +1,10 @@
 #include "lookupd/visit/visit.h"
 
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lib/nats/headers.h"
-#include "lookupd/api/json_put.h"
-#include "lookupd/registry/members/json_read.h"
 
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -82,7 +81,7 @@ static void take_info(struct visit *visit, struct bytes json, bool is_last)
 
     if (visit->phase != VISIT_NEW)
         return;
-    info = json_loadb(json.data, json.len, 0, NULL);
+    info = json_read(json);
     visit->cid = json_read_number(info, "client_id");
     if (!json_is_object(info))
         visit_fail(visit, "NODE_UNREACHABLE", bytes_of_str("the node sent no valid INFO"));
@@ -147,7 +146,7 @@ static bool read_arguments(struct bytes args, bool has_headers, struct message *
 /* Writes headers as an array of pairs. Those that are cut off are left out. */
 static void put_headers(struct buffer *out, struct bytes headers)
 {
-    buffer_put_str(out, ",\"headers\":[");
+    json_put_open(out, "headers", '[');
     (void)bytes_take_until(&headers, '\n'); /* "NATS/1.0" */
     while (headers.len > 0 && memchr(headers.data, '\n', headers.len) != NULL) {
         struct bytes value = bytes_take_until(&headers, '\n');
@@ -160,25 +159,26 @@ static void put_headers(struct buffer *out, struct bytes headers)
             value = bytes_after(value, 1);
         if (name.len == 0)
             continue;
-        json_put_comma(out);
-        json_put_text(out, "[", name);
-        json_put_text(out, ",", value);
-        buffer_put_str(out, "]");
+        json_put_open(out, NULL, '[');
+        json_put_text(out, NULL, name);
+        json_put_text(out, NULL, value);
+        json_put_close(out, ']');
     }
-    buffer_put_str(out, "]");
+    json_put_close(out, ']');
 }
 
 static void put_message(struct buffer *out, const struct message *m)
 {
     uint64_t payload_bytes = m->all_bytes - m->header_bytes;
 
-    json_put_text(out, "{\"subject\":", m->subject);
-    json_put_text(out, ",\"reply\":", m->reply);
+    json_put_open(out, NULL, '{');
+    json_put_text(out, "subject", m->subject);
+    json_put_text(out, "reply", m->reply);
     put_headers(out, m->headers);
-    json_put_text(out, ",\"payload\":", m->payload);
-    json_put_number(out, ",\"size\":", payload_bytes);
-    buffer_put_str(out, m->payload.len < payload_bytes ? ",\"truncated\":true}"
-                                                       : ",\"truncated\":false}");
+    json_put_text(out, "payload", m->payload);
+    json_put_number(out, "size", payload_bytes);
+    json_put_flag(out, "truncated", m->payload.len < payload_bytes);
+    json_put_close(out, '}');
 }
 
 static void take_reply(struct visit *visit, const struct message *m)
@@ -308,9 +308,11 @@ void visit_next_second(struct visit *visit)
     if (visit->phase != VISIT_LISTENS || count == 0)
         return;
     if (visit->hidden > 0 || is_over) {
-        json_put_number(&visit->events, "event: dropped\ndata: {\"count\":", visit->hidden);
-        buffer_put_str(&visit->events,
-                       is_over ? ",\"or_more\":true}\n\n" : ",\"or_more\":false}\n\n");
+        buffer_put_str(&visit->events, "event: dropped\ndata: ");
+        json_put_open(&visit->events, NULL, '{');
+        json_put_number(&visit->events, "count", visit->hidden);
+        json_put_flag(&visit->events, "or_more", is_over);
+        buffer_put_str(&visit->events, "}\n\n");
     }
     if (is_over) {
         subscribe(visit, &visit->out, quota);

@@ -1,13 +1,13 @@
 #include "lookupd/visit/visit_request.h"
 
 #include "lib/base/random.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/version.h"
-#include "lookupd/api/json_put.h"
 
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 
 #define GREETING_MAX ((size_t)1 << 20)
@@ -31,13 +31,13 @@ static void put_connect(struct buffer *out, struct bytes user, struct bytes pass
                    "\"name\":\"natter-lookupd\",\"lang\":\"" NATTER_LANGUAGE
                    "\",\"version\":\"" NATTER_VERSION "\"");
     if (is_request)
-        buffer_put_str(out, ",\"no_responders\":true");
+        json_put_flag(out, "no_responders", true);
     if (user.len > 0) {
-        json_put_text(out, ",\"user\":", user);
-        json_put_text(out, ",\"pass\":", password);
+        json_put_text(out, "user", user);
+        json_put_text(out, "pass", password);
     }
     if (token.len > 0)
-        json_put_text(out, ",\"auth_token\":", token);
+        json_put_text(out, "auth_token", token);
     buffer_put_str(out, "}\r\n");
 }
 
@@ -187,7 +187,7 @@ static const char *read_body(const json_t *body, enum api_visit kind, struct vis
 
 const char *visit_request_read(struct bytes body, enum api_visit kind, struct visit *out)
 {
-    json_t *json = json_loadb(body.data == NULL ? "" : body.data, body.len, JSON_ALLOW_NUL, NULL);
+    json_t *json = json_read(body);
     const char *error = json_is_object(json) ? read_body(json, kind, out) : "INVALID_BODY";
 
     json_decref(json);

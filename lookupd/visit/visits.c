@@ -2,8 +2,8 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
+#include "lib/json/put.h"
 #include "lib/net/dialler.h"
-#include "lookupd/api/json_put.h"
 #include "lookupd/registry/gate/choice.h"
 #include "lookupd/registry/gate/client_url.h"
 #include "lookupd/registry/members/member.h"
@@ -95,10 +95,10 @@ static void refuse(struct http_exchange *exchange, int status, const char *code,
     struct buffer body;
 
     buffer_init(&body, 4096);
-    json_put_str(&body, "{\"message\":", code);
-    if (text[0] != '\0')
-        json_put_str(&body, ",\"text\":", text);
-    buffer_put_str(&body, "}");
+    json_put_open(&body, NULL, '{');
+    json_put_str(&body, "message", code);
+    json_put_str_if(&body, "text", text);
+    json_put_close(&body, '}');
     send_json(exchange, status, &body);
     buffer_fini(&body);
 }
@@ -109,12 +109,10 @@ static void report_done(const struct visitor *visitor, struct http_exchange *exc
     struct buffer body;
 
     buffer_init(&body, 4096 + reply->len);
-    json_put_str(&body, "{\"node\":", visitor->node);
-    if (reply->len > 0) {
-        buffer_put_str(&body, ",\"reply\":");
-        buffer_put(&body, buffer_bytes(reply));
-    }
-    buffer_put_str(&body, "}");
+    json_put_open(&body, NULL, '{');
+    json_put_str(&body, "node", visitor->node);
+    json_put_raw(&body, "reply", buffer_bytes(reply));
+    json_put_close(&body, '}');
     if (body.has_failed || reply->has_failed)
         refuse(exchange, 503, "OUT_OF_MEMORY", "");
     else
@@ -158,9 +156,11 @@ static void start_stream(struct visitor *visitor, struct http_exchange *exchange
         return;
     }
     buffer_init(&text, 4096);
-    json_put_str(&text, "event: listening\ndata: {\"node\":", visitor->node);
-    json_put_str(&text, ",\"node_id\":", visitor->node_id);
-    json_put_number(&text, ",\"cid\":", visitor->visit.cid);
+    buffer_put_str(&text, "event: listening\ndata: ");
+    json_put_open(&text, NULL, '{');
+    json_put_str(&text, "node", visitor->node);
+    json_put_str(&text, "node_id", visitor->node_id);
+    json_put_number(&text, "cid", visitor->visit.cid);
     buffer_put_str(&text, "}\n\n");
     http_stream_send(visitor->stream, buffer_bytes(&text));
     buffer_fini(&text);
@@ -211,7 +211,9 @@ static void end_listening(struct visitor *visitor, const char *reason)
     if (visitor->has_ended || visitor->stream == NULL)
         return;
     visitor->has_ended = true;
-    json_put_str(&visitor->visit.events, "event: ended\ndata: {\"reason\":", reason);
+    buffer_put_str(&visitor->visit.events, "event: ended\ndata: ");
+    json_put_open(&visitor->visit.events, NULL, '{');
+    json_put_str(&visitor->visit.events, "reason", reason);
     buffer_put_str(&visitor->visit.events, "}\n\n");
     send_events(visitor);
     http_stream_end(visitor->stream);

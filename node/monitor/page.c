@@ -1,7 +1,7 @@
 #include "node/monitor/page.h"
 
 #include "lib/base/clock.h"
-#include "lib/base/json_text.h"
+#include "lib/json/put.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -15,50 +15,49 @@
 
 static void begin_line(struct page *page)
 {
-    if (page->is_compact)
+    size_t len = 1 + 2 * (size_t)page->depth;
+    char *room = page->is_compact ? NULL : buffer_reserve(page->out, len);
+
+    if (room == NULL)
         return;
-    buffer_put_str(page->out, "\n");
-    for (unsigned i = 0; i < page->depth; i++)
-        buffer_put_str(page->out, "  ");
+    memset(room, ' ', len);
+    room[0] = '\n';
+    buffer_commit(page->out, len);
 }
 
-/* Writes what comes before a value: a comma, the indentation and its name. */
-static void begin_value(struct page *page, const char *name)
+/* Writes what comes before a value, with indentation. Returns the buffer for the value. */
+static struct buffer *begin_value(struct page *page, const char *name)
 {
-    if (page->is_begun)
-        buffer_put_str(page->out, ",");
-    if (page->depth > 0 && !page->is_apart)
+    if (page->depth > 0 && !page->is_apart) {
+        json_put_name(page->out, NULL);
         begin_line(page);
+    }
     page->is_apart = false;
     if (name != NULL) {
-        json_text_put(page->out, bytes_of_str(name));
-        buffer_put_str(page->out, page->is_compact ? ":" : ": ");
+        json_put_name(page->out, name);
+        buffer_put(page->out, bytes_of(" ", page->is_compact ? 0 : 1));
     }
-    page->is_begun = true;
+    return page->out;
 }
 
 void page_open(struct page *page, const char *name, char bracket)
 {
-    begin_value(page, name);
-    buffer_put(page->out, bytes_of(&bracket, 1));
+    buffer_put(begin_value(page, name), bytes_of(&bracket, 1));
     page->depth++;
-    page->is_begun = false;
 }
 
 void page_close(struct page *page, char bracket)
 {
     assert(page->depth > 0);
     page->depth--;
-    if (page->is_begun)
+    if (json_put_has_values(page->out))
         begin_line(page);
-    buffer_put(page->out, bytes_of(&bracket, 1));
-    page->is_begun = true;
+    json_put_close(page->out, bracket);
 }
 
 struct page_mark page_mark(const struct page *page)
 {
-    return (struct page_mark){
-        .len = page->out->len, .depth = page->depth, .is_begun = page->is_begun};
+    return (struct page_mark){.len = page->out->len, .depth = page->depth};
 }
 
 void page_cut(struct page *page, const struct page_mark *mark)
@@ -66,52 +65,43 @@ void page_cut(struct page *page, const struct page_mark *mark)
     assert(mark->len <= page->out->len);
     page->out->len = mark->len;
     page->depth = mark->depth;
-    page->is_begun = mark->is_begun;
 }
 
 void page_paste(struct page *page, struct bytes json)
 {
-    begin_value(page, NULL);
-    buffer_put(page->out, json);
+    buffer_put(begin_value(page, NULL), json);
 }
 
 /* --- values ------------------------------------------------------------------------------------ */
 
 void page_text(struct page *page, const char *name, struct bytes text)
 {
-    begin_value(page, name);
-    json_text_put(page->out, text);
+    json_put_text(begin_value(page, name), NULL, text);
 }
 
 void page_str(struct page *page, const char *name, const char *text)
 {
-    page_text(page, name, bytes_of_str(text == NULL ? "" : text));
+    json_put_str(begin_value(page, name), NULL, text);
 }
 
 void page_number(struct page *page, const char *name, uint64_t number)
 {
-    begin_value(page, name);
-    buffer_put_u64(page->out, number);
+    json_put_number(begin_value(page, name), NULL, number);
 }
 
 void page_real(struct page *page, const char *name, double number)
 {
-    begin_value(page, name);
-    buffer_printf(page->out, "%.9g", number);
+    json_put_real(begin_value(page, name), NULL, number, 9);
 }
 
 void page_flag(struct page *page, const char *name, bool flag)
 {
-    begin_value(page, name);
-    buffer_put_str(page->out, flag ? "true" : "false");
+    json_put_flag(begin_value(page, name), NULL, flag);
 }
 
 void page_wall_time(struct page *page, const char *name, uint64_t wall_ns)
 {
-    char text[CLOCK_TEXT_SIZE];
-
-    clock_write(wall_ns, text);
-    page_str(page, name, text);
+    json_put_time(begin_value(page, name), NULL, wall_ns);
 }
 
 void page_uptime(struct page *page, const char *name, uint64_t ns)
@@ -160,8 +150,7 @@ void page_u64_at(struct page *page, const char *name, const void *value)
 
 void page_i64_at(struct page *page, const char *name, const void *value)
 {
-    begin_value(page, name);
-    buffer_printf(page->out, "%lld", (long long)*(const int64_t *)value);
+    json_put_signed(begin_value(page, name), NULL, *(const int64_t *)value);
 }
 
 void page_u16_at(struct page *page, const char *name, const void *value)

@@ -1,4 +1,4 @@
-/* page: writes indented JSON directly into the response.
+/* page: a monitoring page, which is the JSON of lib/json/put.h with indentation.
  *
  *     page_open(page, NULL, '{');                          {
  *     page_str(page, "name", "a node");                      "name": "a node",
@@ -18,7 +18,6 @@
 struct page {
     struct buffer *out;
     unsigned depth;          /* number of open brackets */
-    bool is_begun;           /* the innermost bracket is not empty */
     bool is_apart;           /* the first value is for page_paste(): write nothing before it */
     bool is_compact;         /* on one line, without blanks */
     uint64_t now_ns;         /* by the clock that shards use */
@@ -33,7 +32,6 @@ void page_close(struct page *page, char bracket);
 struct page_mark {
     size_t len;
     unsigned depth;
-    bool is_begun;
 };
 struct page_mark page_mark(const struct page *page);
 void page_cut(struct page *page, const struct page_mark *mark);

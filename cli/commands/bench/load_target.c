@@ -5,9 +5,9 @@
 #include "cli/client/server_url.h"
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
+#include "lib/json/read.h"
 #include "lib/load/fail.h"
 
-#include <jansson.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,7 +36,7 @@ static json_t *read_info(int fd)
         len += (size_t)n;
     }
     if (line != NULL && len > 5)
-        info = json_loadb(line + 5, len - 5, JSON_DISABLE_EOF_CHECK, NULL);
+        info = json_read_with(bytes_of(line + 5, len - 5), JSON_DISABLE_EOF_CHECK, NULL);
     free(line);
     return info;
 }
@@ -100,13 +100,12 @@ static void put_url_login(struct buffer *connect, const char *url)
 static void put_login(struct buffer *connect, struct bytes info_text, const void *login)
 {
     const struct load_target *t = login;
-    json_t *info = json_loadb(info_text.data, info_text.len, JSON_DISABLE_EOF_CHECK, NULL);
+    json_t *info = json_read_with(info_text, JSON_DISABLE_EOF_CHECK, NULL);
 
     if (strchr(t->url, '@') != NULL)
         put_url_login(connect, t->url);
     else
-        credentials_put_login(connect, &t->credentials,
-                              json_string_value(json_object_get(info, "nonce")));
+        credentials_put_login(connect, &t->credentials, json_read_text_or_null(info, "nonce"));
     json_decref(info);
 }
 
@@ -119,12 +118,12 @@ static void report_reason(const char *reason)
 
 static void copy_info(struct load_target *t, const json_t *info, const struct connection *c)
 {
-    const char *name = json_string_value(json_object_get(info, "server_name"));
-    const char *version = json_string_value(json_object_get(info, "version"));
+    const char *name = json_read_text_or_null(info, "server_name");
+    const char *version = json_read_text_or_null(info, "version");
 
     snprintf(t->server_name, sizeof t->server_name, "%s", name != NULL ? name : "");
     snprintf(t->server_version, sizeof t->server_version, "%s", version != NULL ? version : "");
-    t->payload_bytes_max = json_integer_value(json_object_get(info, "max_payload"));
+    t->payload_bytes_max = json_read_signed(info, "max_payload");
     t->trust = (struct tls_trust){
         .host = t->host, .ca = c->tls_ca, .cert = c->tls_cert, .key = c->tls_key};
     t->credentials = c->credentials;

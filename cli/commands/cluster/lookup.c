@@ -3,6 +3,7 @@
 #include "cli/client/outgoing.h"
 #include "cli/print/output.h"
 #include "cli/query/listing.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -71,7 +72,7 @@ static bool note_hidden_subjects(const json_t *document)
 
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         const json_t *node = json_array_get(nodes, i);
-        json_int_t total = json_integer_value(json_object_get(node, "interest_total"));
+        json_int_t total = json_read_signed(node, "interest_total");
         size_t shown = json_array_size(json_object_get(node, "interest"));
 
         if (total > (json_int_t)shown)

@@ -4,6 +4,7 @@
 #include "cli/print/output.h"
 #include "cli/query/pages.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <poll.h>
 #include <stdio.h>
@@ -120,8 +121,8 @@ static enum command_status fetch_by_id(struct daemon *d, const char *node, const
 
 static bool matches_node(const json_t *node, const char *text)
 {
-    const char *id = json_string_value(json_object_get(node, "id"));
-    const char *name = json_string_value(json_object_get(node, "name"));
+    const char *id = json_read_text_or_null(node, "id");
+    const char *name = json_read_text_or_null(node, "name");
 
     return id != NULL &&
            (strncmp(id, text, strlen(text)) == 0 || (name != NULL && strcmp(name, text) == 0));
@@ -138,7 +139,7 @@ static void report_matches(const json_t *nodes, const char *text, size_t count)
         const json_t *node = json_array_get(nodes, i);
 
         if (matches_node(node, text))
-            buffer_printf(&all, " %.*s", shown_len, json_string_value(json_object_get(node, "id")));
+            buffer_printf(&all, " %.*s", shown_len, json_read_text_or_null(node, "id"));
     }
     report_error("'%.100s' matches %zu nodes; write more of the id:%.*s", text, count,
                  BYTES_ARG(buffer_bytes(&all)));
@@ -195,7 +196,7 @@ static enum command_status fetch_node(struct daemon *d, const char *text, const 
 
 static bool is_draining(const json_t *node)
 {
-    const char *state = json_string_value(json_object_get(node, "state"));
+    const char *state = json_read_text_or_null(node, "state");
 
     return state != NULL && strcmp(state, "draining") == 0;
 }
@@ -206,7 +207,7 @@ static enum command_status wait_for_undrain(struct daemon *d, json_t **node)
 {
     uint64_t deadline_ns = clock_now_ns() + UNDRAIN_WAIT_MS * CLOCK_NS_A_MS;
 
-    const char *id = json_string_value(json_object_get(*node, "id"));
+    const char *id = json_read_text_or_null(*node, "id");
 
     while (id != NULL && is_draining(*node) && clock_now_ns() < deadline_ns) {
         json_t *before = *node;
@@ -217,7 +218,7 @@ static enum command_status wait_for_undrain(struct daemon *d, json_t **node)
         json_decref(before);
         if (status != COMMAND_DONE)
             return status;
-        id = json_string_value(json_object_get(*node, "id"));
+        id = json_read_text_or_null(*node, "id");
     }
     return COMMAND_DONE;
 }

@@ -4,6 +4,7 @@
 #include "cli/print/output.h"
 #include "cli/query/server_source.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 #include "lib/nats/subject.h"
 
 #include <ctype.h>
@@ -138,10 +139,10 @@ static struct candidate *make_room(struct candidate list[SHOWN_MAX], int score)
 
 static void describe_client(char out[TEXT_SIZE / 3], const json_t *client, const char *server)
 {
-    const char *name = tracer_text(client, "name");
+    const char *name = json_read_text(client, "name");
 
     snprintf(out, TEXT_SIZE / 3, "client %s%.100s%s(cid %lld) at %.100s", *name != '\0' ? "\"" : "",
-             name, *name != '\0' ? "\" " : "", tracer_number(client, "cid"), server);
+             name, *name != '\0' ? "\" " : "", json_read_signed(client, "cid"), server);
 }
 
 static void compare(struct search *s, const char *pattern, const char *client)
@@ -176,7 +177,7 @@ static void add_closed(struct search *s, const json_t *client, const char *text)
     struct candidate *place;
     int64_t age_ms;
 
-    quantity_read_time(bytes_of_str(tracer_text(client, "stop")), &stop_ms);
+    quantity_read_time(bytes_of_str(json_read_text(client, "stop")), &stop_ms);
     age_ms = now_ms > stop_ms ? now_ms - stop_ms : 0;
     place = make_room(s->closed, age_ms < INT_MAX ? INT_MAX - (int)age_ms : 1);
     if (place == NULL)
@@ -184,13 +185,13 @@ static void add_closed(struct search *s, const json_t *client, const char *text)
     quantity_write_duration(age, age_ms);
     place->is_cause = age_ms < RECENT_MS;
     snprintf(place->text, TEXT_SIZE, "%s, %s ago: %.100s", text, age,
-             tracer_text(client, "reason"));
+             json_read_text(client, "reason"));
 }
 
 static void read_client(struct search *s, const json_t *client, const char *server)
 {
     const json_t *patterns = json_object_get(client, "subscriptions_list");
-    const char *reason = tracer_text(client, "reason");
+    const char *reason = json_read_text(client, "reason");
     char text[TEXT_SIZE / 3];
 
     describe_client(text, client, server);
@@ -213,20 +214,19 @@ static void read_client(struct search *s, const json_t *client, const char *serv
 
 static void read_answer(struct search *s, natsMsg *msg)
 {
-    json_t *answer =
-        json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg), JSON_ALLOW_NUL, NULL);
+    json_t *answer = json_read(bytes_of(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg)));
     const json_t *server = json_object_get(answer, "server");
     const json_t *data = json_object_get(answer, "data");
     const json_t *clients = json_object_get(data, "connections");
 
     if (data != NULL) {
-        json_object_set_new(s->servers, tracer_text(server, "id"),
-                            json_string(tracer_text(server, "name")));
+        json_object_set_new(s->servers, json_read_text(server, "id"),
+                            json_string(json_read_text(server, "name")));
     }
-    if (*tracer_text(json_array_get(clients, 0), "reason") == '\0')
-        s->is_partial |= tracer_number(data, "total") > (long long)json_array_size(clients);
+    if (*json_read_text(json_array_get(clients, 0), "reason") == '\0')
+        s->is_partial |= json_read_signed(data, "total") > (long long)json_array_size(clients);
     for (size_t i = 0; i < json_array_size(clients); i++)
-        read_client(s, json_array_get(clients, i), tracer_text(server, "name"));
+        read_client(s, json_array_get(clients, i), json_read_text(server, "name"));
     json_decref(answer);
 }
 
@@ -305,7 +305,7 @@ static void print_hints(const struct search *s, const json_t *event, const char 
         output_line(2,
                     "- %.100s has no routes to other servers. If the subscriber uses another one, "
                     "'natter server report routes' says why.",
-                    tracer_text(json_object_get(event, "server"), "name"));
+                    json_read_text(json_object_get(event, "server"), "name"));
     }
     if (s->similar[0].score == 0 && json_object_size(s->servers) > 0) {
         output_line(2, "- No subscription in account %.100s is similar%s.", account,

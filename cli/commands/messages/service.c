@@ -7,6 +7,7 @@
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -105,7 +106,7 @@ static bool print_stats(const json_t *answers)
 
         for (size_t j = 0; j < json_array_size(endpoints); j++) {
             json_t *endpoint = json_array_get(endpoints, j);
-            double ns = json_number_value(json_object_get(endpoint, "average_processing_time"));
+            double ns = json_read_real(endpoint, "average_processing_time");
 
             json_array_append_new(rows,
                                   json_pack("{s:O, s:O, s:f}", "instance", instance, "endpoint",

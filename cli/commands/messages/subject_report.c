@@ -1,7 +1,7 @@
 #include "cli/commands/messages/subject_report.h"
 
 #include "cli/base/report.h"
-#include "cli/print/json.h"
+#include "cli/print/message_json.h"
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"

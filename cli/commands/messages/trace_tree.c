@@ -7,6 +7,7 @@
 #include "cli/print/output.h"
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 #include "lib/nats/loss.h"
 
 #include <stdarg.h>
@@ -81,7 +82,7 @@ __attribute__((format(printf, 5, 6))) static void add_line(struct tree *t, unsig
     t->is_cut |= copy == NULL;
     if (copy != NULL) {
         t->lines[t->line_count++] = (struct line){
-            .text = copy, .ts = tracer_text(entry, "ts"), .depth = depth, .mark = mark};
+            .text = copy, .ts = json_read_text(entry, "ts"), .depth = depth, .mark = mark};
     }
 }
 
@@ -104,12 +105,12 @@ __attribute__((format(printf, 2, 3))) static void append(char text[TEXT_SIZE], c
 
 static bool has(const json_t *object, const char *key)
 {
-    return *tracer_text(object, key) != '\0';
+    return *json_read_text(object, key) != '\0';
 }
 
 static bool is(const json_t *object, const char *key, const char *text)
 {
-    return strcmp(tracer_text(object, key), text) == 0;
+    return strcmp(json_read_text(object, key), text) == 0;
 }
 
 /* --- times ----------------------------------------------------------------------------------- */
@@ -156,9 +157,9 @@ static const struct {
 /* Appends why the message does not go on, and notes what to do. */
 static void append_reason(struct tree *t, char text[TEXT_SIZE], const json_t *entry)
 {
-    const char *error = tracer_text(entry, "error");
-    enum loss loss = loss_find(bytes_of_str(tracer_text(entry, "reason")));
-    const char *why = has(entry, "reason") ? tracer_text(entry, "reason") : error;
+    const char *error = json_read_text(entry, "error");
+    enum loss loss = loss_find(bytes_of_str(json_read_text(entry, "reason")));
+    const char *why = has(entry, "reason") ? json_read_text(entry, "reason") : error;
     const char *advice = NULL;
 
     if (!has(entry, "reason") && strstr(error, "Violation for Publish to") != NULL)
@@ -176,7 +177,7 @@ static void append_reason(struct tree *t, char text[TEXT_SIZE], const json_t *en
     }
     append(text, "%.200s", why);
     if (has(entry, "rule"))
-        append(text, " (%.200s)", tracer_text(entry, "rule"));
+        append(text, " (%.200s)", json_read_text(entry, "rule"));
     if (advice != NULL)
         advise(t, advice);
 }
@@ -190,12 +191,12 @@ static bool has_failed(const json_t *entry)
 
 static void append_receiver(char text[TEXT_SIZE], const json_t *entry)
 {
-    const char *name = tracer_text(entry, "name");
+    const char *name = json_read_text(entry, "name");
 
-    switch (tracer_number(entry, "kind")) {
+    switch (json_read_signed(entry, "kind")) {
     case KIND_CLIENT:
         append(text, "client %s%.100s%s(cid %lld)", *name != '\0' ? "\"" : "", name,
-               *name != '\0' ? "\" " : "", tracer_number(entry, "cid"));
+               *name != '\0' ? "\" " : "", json_read_signed(entry, "cid"));
         break;
     case KIND_ROUTE:
         append(text, "route to %.100s", name);
@@ -210,18 +211,19 @@ static void append_receiver(char text[TEXT_SIZE], const json_t *entry)
         append(text, "the server itself");
     }
     if (has(entry, "acc"))
-        append(text, " in account %.100s", tracer_text(entry, "acc"));
+        append(text, " in account %.100s", json_read_text(entry, "acc"));
     if (has(entry, "sub"))
-        append(text, ", subscribed to %.200s", tracer_text(entry, "sub"));
+        append(text, ", subscribed to %.200s", json_read_text(entry, "sub"));
 }
 
 /* Whether much more than this message waits for the receiver. */
 static bool is_behind(const struct visit *v, const json_t *entry)
 {
-    long long pending = tracer_number(entry, "pending");
+    long long pending = json_read_signed(entry, "pending");
 
     return pending >= BEHIND_BYTES &&
-           pending - BEHIND_BYTES >= tracer_number(json_object_get(v->event, "request"), "msgsize");
+           pending - BEHIND_BYTES >=
+               json_read_signed(json_object_get(v->event, "request"), "msgsize");
 }
 
 static void advise_on_jam(struct tree *t)
@@ -235,9 +237,9 @@ static void append_pending(struct tree *t, char text[TEXT_SIZE], const json_t *e
 {
     char size[QUANTITY_SIZE];
 
-    quantity_write_bytes(size, (uint64_t)tracer_number(entry, "pending"));
+    quantity_write_bytes(size, (uint64_t)json_read_signed(entry, "pending"));
     append(text, "; it is behind: %s wait for it", size);
-    if (tracer_number(entry, "kind") != KIND_CLIENT) {
+    if (json_read_signed(entry, "kind") != KIND_CLIENT) {
         advise_on_jam(t);
     } else {
         advise(t, "A subscriber reads too slowly. Its messages are late, and at max_pending the "
@@ -248,13 +250,14 @@ static void append_pending(struct tree *t, char text[TEXT_SIZE], const json_t *e
 static void append_dropped(struct tree *t, char text[TEXT_SIZE], const struct visit *v,
                            const json_t *entry)
 {
-    long long dropped = tracer_number(entry, "dropped");
+    long long dropped = json_read_signed(entry, "dropped");
     char count[QUANTITY_SIZE];
 
     quantity_write_count(count, (uint64_t)dropped);
     append(text, "; full %s of %.100s have dropped %s message%s of this account so far",
-           tracer_number(entry, "kind") == KIND_LEAF ? "leaf connections" : "routes",
-           tracer_text(json_object_get(v->event, "server"), "name"), count, REPORT_PLURAL(dropped));
+           json_read_signed(entry, "kind") == KIND_LEAF ? "leaf connections" : "routes",
+           json_read_text(json_object_get(v->event, "server"), "name"), count,
+           REPORT_PLURAL(dropped));
     advise(t, "A server has dropped messages for another one since it started. 'natter server "
               "report lost' counts them: see whether the number still grows.");
 }
@@ -267,7 +270,8 @@ static bool append_slowness(struct tree *t, char text[TEXT_SIZE], const json_t *
     int64_t ns;
 
     if (t->trace->took_ns < SLOW_HOP_NS ||
-        !measure(tracer_text(entry, "ts"), tracer_text(in, "ts"), &ns) || ns < (int64_t)SLOW_HOP_NS)
+        !measure(json_read_text(entry, "ts"), json_read_text(in, "ts"), &ns) ||
+        ns < (int64_t)SLOW_HOP_NS)
         return false;
     quantity_write_latency(time, (uint64_t)ns);
     append(text, "; it is slow: the message took %s", time);
@@ -287,7 +291,7 @@ static void add_hop(struct tree *t, const struct visit *v, const json_t *entry,
     bool was_after_jam = t->is_after_jam;
     bool is_slow = append_slowness(t, text, entry, in);
 
-    if (tracer_number(entry, "dropped") > 0)
+    if (json_read_signed(entry, "dropped") > 0)
         append_dropped(t, text, v, entry);
     if (event == NULL || v->depth > SERVERS_IN_A_ROW_MAX) {
         add_line(t, v->depth, MARK_UNKNOWN, entry, "%s: no trace from there", text);
@@ -298,8 +302,9 @@ static void add_hop(struct tree *t, const struct visit *v, const json_t *entry,
         return;
     }
     json_object_del(t->unvisited, hop); /* trace->events keeps it */
-    if (!is(in, "subj", v->subject) || !is(in, "acc", tracer_text(v->in, "acc")))
-        append(text, ": %.200s in account %.100s", tracer_text(in, "subj"), tracer_text(in, "acc"));
+    if (!is(in, "subj", v->subject) || !is(in, "acc", json_read_text(v->in, "acc")))
+        append(text, ": %.200s in account %.100s", json_read_text(in, "subj"),
+               json_read_text(in, "acc"));
     add_line(t, v->depth, MARK_NONE, in, "%s", text);
     t->is_after_jam |= is_slow || is_behind(v, entry);
     add_event(t, event, v->depth + 1);
@@ -308,14 +313,14 @@ static void add_hop(struct tree *t, const struct visit *v, const json_t *entry,
 
 static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
 {
-    bool is_client = tracer_number(entry, "kind") == KIND_CLIENT;
+    bool is_client = json_read_signed(entry, "kind") == KIND_CLIENT;
     enum mark mark = has_failed(entry) ? MARK_MISSED : MARK_REACHED;
     char text[TEXT_SIZE] = "";
 
     append_receiver(text, entry);
     if (has(entry, "queue"))
-        append(text, ", for queue group %.200s", tracer_text(entry, "queue"));
-    if (strstr(tracer_text(entry, "error"), "not support message tracing") != NULL) {
+        append(text, ", for queue group %.200s", json_read_text(entry, "queue"));
+    if (strstr(json_read_text(entry, "error"), "not support message tracing") != NULL) {
         append(text, ": that server wants the subject, but does not trace");
         mark = MARK_UNKNOWN;
     } else if (mark == MARK_MISSED) {
@@ -325,7 +330,7 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
     /* After a jam, a server gets everything at once. Its subscribers are not to blame. */
     if (is_behind(v, entry) && !(is_client && t->is_after_jam))
         append_pending(t, text, entry);
-    if (tracer_next_hop(entry) == NULL && tracer_number(entry, "dropped") > 0)
+    if (tracer_next_hop(entry) == NULL && json_read_signed(entry, "dropped") > 0)
         append_dropped(t, text, v, entry);
     if (tracer_next_hop(entry) != NULL)
         add_hop(t, v, entry, text);
@@ -352,17 +357,17 @@ static bool has_word(const char *words, const char *wanted)
 /* Whether the tree shows this member elsewhere: it was chosen, or the server before has listed it. */
 static bool is_shown(const struct visit *v, const json_t *member)
 {
-    long long kind = tracer_number(member, "kind");
-    long long cid = tracer_number(member, "cid");
+    long long kind = json_read_signed(member, "kind");
+    long long cid = json_read_signed(member, "cid");
 
-    if (kind != KIND_CLIENT && kind == tracer_number(v->in, "kind") &&
-        (kind == KIND_ROUTE || cid == tracer_number(v->in, "cid")))
+    if (kind != KIND_CLIENT && kind == json_read_signed(v->in, "kind") &&
+        (kind == KIND_ROUTE || cid == json_read_signed(v->in, "cid")))
         return true;
     for (size_t i = 1; i < json_array_size(v->entries); i++) {
         const json_t *entry = json_array_get(v->entries, i);
 
-        if (tracer_number(entry, "cid") == cid && tracer_number(entry, "kind") == kind &&
-            has_word(tracer_text(entry, "queue"), tracer_text(member, "queue")))
+        if (json_read_signed(entry, "cid") == cid && json_read_signed(entry, "kind") == kind &&
+            has_word(json_read_text(entry, "queue"), json_read_text(member, "queue")))
             return true;
     }
     return false;
@@ -386,7 +391,7 @@ static void add_group(struct tree *t, const struct visit *v, const char *group)
 
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *member = json_array_get(members, i);
-        long long there = tracer_number(member, "count");
+        long long there = json_read_signed(member, "count");
         char text[TEXT_SIZE] = "";
 
         if (!is(member, "queue", group) ||
@@ -398,12 +403,13 @@ static void add_group(struct tree *t, const struct visit *v, const char *group)
                      "not chosen this time in queue group %.200s:", group);
             advise_on_members(t, v);
         }
-        if (tracer_number(member, "kind") == KIND_CLIENT) {
+        if (json_read_signed(member, "kind") == KIND_CLIENT) {
             append_receiver(text, member);
-            append(text, ", at %.100s", tracer_text(json_object_get(v->event, "server"), "name"));
+            append(text, ", at %.100s",
+                   json_read_text(json_object_get(v->event, "server"), "name"));
         } else {
             append(text, "%lld member%s at %.100s", there, REPORT_PLURAL(there),
-                   tracer_text(member, "name"));
+                   json_read_text(member, "name"));
         }
         add_line(t, v->depth + 1, MARK_NONE, NULL, "%s", text);
     }
@@ -418,7 +424,7 @@ static void add_groups(struct tree *t, const struct visit *v)
     json_t *seen = json_object();
 
     for (size_t i = 0; i < json_array_size(members) && json_object_size(seen) < GROUPS_MAX; i++) {
-        const char *group = tracer_text(json_array_get(members, i), "queue");
+        const char *group = json_read_text(json_array_get(members, i), "queue");
 
         if (json_object_get(seen, group) == NULL &&
             json_object_set_new(seen, group, json_true()) == 0)
@@ -439,12 +445,12 @@ static bool is_hidden(const struct visit *v, size_t at)
 {
     const json_t *import = json_array_get(v->entries, at);
 
-    if (strstr(tracer_text(json_object_get(v->event, "server"), "ver"), "natter") != NULL)
+    if (strstr(json_read_text(json_object_get(v->event, "server"), "ver"), "natter") != NULL)
         return json_is_true(json_object_get(import, "hidden"));
     for (size_t i = at + 1; i < json_array_size(v->entries) && i < at + TRACE_TREE_LINES_MAX; i++) {
         const json_t *entry = json_array_get(v->entries, i);
 
-        if (is(entry, "type", "eg") && is(entry, "acc", tracer_text(import, "acc")))
+        if (is(entry, "type", "eg") && is(entry, "acc", json_read_text(import, "acc")))
             return false;
         if (is(import, "type", "si") && (is(entry, "type", "si") || has(entry, "hop")))
             return false;
@@ -460,7 +466,7 @@ static void add_import(struct tree *t, const struct visit *v, size_t at)
 
     add_line(t, v->depth, ends ? MARK_UNKNOWN : MARK_NONE, entry,
              "%s import: %.200s in account %.100s%s", is_service ? "service" : "stream",
-             tracer_text(entry, "to"), tracer_text(entry, "acc"),
+             json_read_text(entry, "to"), json_read_text(entry, "acc"),
              ends ? "; the trace ends here" : "");
     if (ends) {
         advise(t, is_service ? "A trace follows a service import if the export has 'allow_trace: "
@@ -472,14 +478,14 @@ static void add_import(struct tree *t, const struct visit *v, size_t at)
 static void add_stream(struct tree *t, const struct visit *v, const json_t *entry)
 {
     add_line(t, v->depth, has(entry, "error") ? MARK_MISSED : MARK_REACHED, entry,
-             "stream %.100s%s%.200s", tracer_text(entry, "stream"), has(entry, "error") ? ": " : "",
-             tracer_text(entry, "error"));
+             "stream %.100s%s%.200s", json_read_text(entry, "stream"),
+             has(entry, "error") ? ": " : "", json_read_text(entry, "error"));
 }
 
 /* Says what the lines of this server leave out. */
 static void add_rest(struct tree *t, const struct visit *v)
 {
-    long long omitted = tracer_number(v->event, "omitted");
+    long long omitted = json_read_signed(v->event, "omitted");
 
     for (enum mark mark = MARK_REACHED; mark <= MARK_MISSED; mark++) {
         if (v->clients[mark] > TRACE_TREE_CLIENTS_MAX) {
@@ -505,8 +511,8 @@ static void add_end(struct tree *t, const struct visit *v, const json_t *import)
     if (has_failed(v->in)) {
         append_reason(t, text, v->in);
     } else if (import != NULL) {
-        append(text, "nobody in account %.100s subscribes to %.200s", tracer_text(import, "acc"),
-               tracer_text(import, "to"));
+        append(text, "nobody in account %.100s subscribes to %.200s", json_read_text(import, "acc"),
+               json_read_text(import, "to"));
         advise(t, "The import works, but the service is not running, or subscribes to another "
                   "subject.");
     } else {
@@ -524,14 +530,14 @@ static void add_event(struct tree *t, const json_t *event, unsigned depth)
     size_t ends_before = count_ends(t);
 
     v.in = json_array_get(v.entries, 0);
-    v.subject = tracer_text(v.in, "subj");
+    v.subject = json_read_text(v.in, "subj");
     for (size_t i = 1; i < json_array_size(v.entries); i++) {
         const json_t *entry = json_array_get(v.entries, i);
 
         if (is(entry, "type", "sm") && has(entry, "to")) {
-            v.subject = import == NULL ? tracer_text(entry, "to") : v.subject;
+            v.subject = import == NULL ? json_read_text(entry, "to") : v.subject;
             add_line(t, depth, MARK_NONE, entry, "a mapping changes the subject to %.200s",
-                     tracer_text(entry, "to"));
+                     json_read_text(entry, "to"));
         } else if (is(entry, "type", "si") || is(entry, "type", "se")) {
             import = is(entry, "type", "si") ? entry : import;
             add_import(t, &v, i);
@@ -547,7 +553,7 @@ static void add_event(struct tree *t, const json_t *event, unsigned depth)
         add_end(t, &v, import);
     if (has(v.in, "unrouted")) {
         add_line(t, depth, MARK_NONE, NULL, "the option 'unrouted' %s a copy to %.200s",
-                 t->trace->is_delivered ? "sends" : "would send", tracer_text(v.in, "unrouted"));
+                 t->trace->is_delivered ? "sends" : "would send", json_read_text(v.in, "unrouted"));
     }
 }
 
@@ -671,7 +677,7 @@ static bool print_text(struct tree *t, const struct tracer *tracer, const json_t
                     waited);
     }
     if (t->unmatched != NULL && output_flush())
-        near_misses_print(tracer, t->trace, tracer_text(in, "acc"), t->unmatched);
+        near_misses_print(tracer, t->trace, json_read_text(in, "acc"), t->unmatched);
     if (output_flush())
         return true;
     output_explain_failure();
@@ -703,8 +709,8 @@ enum command_status trace_tree_run(struct tracer *tracer, const struct outgoing 
     t.unvisited = json_copy(trace.events);
     t.advice = json_object();
     add_line(&t, 0, MARK_NONE, in, "%.100s: %.200s in account %.100s",
-             tracer_text(json_object_get(first, "server"), "name"), out->subject,
-             tracer_text(in, "acc"));
+             json_read_text(json_object_get(first, "server"), "name"), out->subject,
+             json_read_text(in, "acc"));
     add_event(&t, first, 1);
     status = (is_json ? print_json(&t) : print_text(&t, tracer, in)) ? choose_status(&t, in)
                                                                      : COMMAND_FAILED;

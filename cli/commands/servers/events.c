@@ -7,6 +7,7 @@
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -83,8 +84,7 @@ static void put_client(struct buffer *line, const json_t *client)
     buffer_init(&name, SIZE_MAX);
     put_member(&name, "", client, "name");
     if (name.len == 0)
-        buffer_printf(&name, "client %" JSON_INTEGER_FORMAT,
-                      json_integer_value(json_object_get(client, "id")));
+        buffer_printf(&name, "client %" JSON_INTEGER_FORMAT, json_read_signed(client, "id"));
     if (!output_is_wide())
         table_shorten(&name, NAME_WIDTH);
     buffer_put(line, buffer_bytes(&name));
@@ -163,7 +163,7 @@ static void on_report(struct watcher *w, json_t *data)
 /* A server shuts down or drains. The message is its description. */
 static void on_departure(struct watcher *w, const struct event *event, json_t *server)
 {
-    const char *id = json_string_value(json_object_get(server, "id"));
+    const char *id = json_read_text_or_null(server, "id");
     json_t *data = json_pack("{s:O}", "server", server);
 
     if (id != NULL && json_object_get(w->servers, id) != NULL)
@@ -184,7 +184,7 @@ static void find_lost_servers(struct watcher *w)
     {
         if (connection_is_lost())
             json_object_set_new(known, "heard_ms", json_integer(now_ms()));
-        if (now_ms() - json_integer_value(json_object_get(known, "heard_ms")) < LOST_MS)
+        if (now_ms() - json_read_signed(known, "heard_ms") < LOST_MS)
             continue;
         print_event(w, &lost, known);
         json_object_del(w->servers, id);
@@ -196,7 +196,7 @@ static void find_lost_servers(struct watcher *w)
 static void on_client(struct watcher *w, const struct event *event, json_t *data)
 {
     const char *account = json_string_value(rows_find(data, "client.acc"));
-    const char *reason = json_string_value(json_object_get(data, "reason"));
+    const char *reason = json_read_text_or_null(data, "reason");
 
     if (w->options->account != NULL &&
         (account == NULL || strcmp(account, w->options->account) != 0))
@@ -240,8 +240,7 @@ static void on_message(struct watcher *w, natsMsg *msg)
 
     if (strncmp(subject, "$SYS.REQ.", strlen("$SYS.REQ.")) == 0)
         return;
-    data =
-        json_loadb(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg), JSON_ALLOW_NUL, NULL);
+    data = json_read(bytes_of(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg)));
     if (json_is_object(data))
         on_event(w, subject, data);
     json_decref(data);

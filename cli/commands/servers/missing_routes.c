@@ -1,7 +1,7 @@
 #include "cli/commands/servers/missing_routes.h"
 
-#include "cli/client/tracer.h"
 #include "cli/print/output.h"
+#include "lib/json/read.h"
 
 #include <string.h>
 
@@ -53,15 +53,16 @@ bool missing_routes_print(const json_t *answers)
         const json_t *answer = json_array_get(answers, i);
         const json_t *data = json_object_get(answer, "data");
         const json_t *down = json_object_get(data, "routes_down");
-        const char *name = tracer_text(json_object_get(answer, "server"), "name");
+        const char *name = json_read_text(json_object_get(answer, "server"), "name");
 
         if (json_array_size(json_object_get(data, "routes")) == 0)
             print_alone(name, data);
         for (size_t k = 0; k < json_array_size(down); k++) {
             const json_t *route = json_array_get(down, k);
 
-            output_line(2, "%s cannot reach %s (from %s): %s.", name, tracer_text(route, "address"),
-                        tracer_text(route, "source"), explain(tracer_text(route, "error")));
+            output_line(2, "%s cannot reach %s (from %s): %s.", name,
+                        json_read_text(route, "address"), json_read_text(route, "source"),
+                        explain(json_read_text(route, "error")));
         }
     }
     if (output_flush())

@@ -4,6 +4,7 @@
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "cli/query/server_source.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -211,7 +212,7 @@ static void print_summary(const json_t *answers)
     double sum = 0;
 
     for (size_t i = 0; i < count; i++)
-        sum += json_number_value(json_object_get(json_array_get(answers, i), "rtt_ms"));
+        sum += json_read_real(json_array_get(answers, i), "rtt_ms");
     report_notice("%zu server%s, %.2f ms on average", count, REPORT_PLURAL(count),
                   sum / (double)count);
 }

@@ -1,10 +1,10 @@
 /* natter server account: the imports, exports, mappings and limits of an account. */
 #include "cli/base/report.h"
-#include "cli/client/tracer.h"
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "cli/query/server_source.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <string.h>
@@ -63,7 +63,7 @@ static json_t *find_part(const json_t *answer, const struct part *part)
 
 static bool is_natter(const json_t *answer)
 {
-    return strstr(tracer_text(json_object_get(answer, "server"), "ver"), "natter") != NULL;
+    return strstr(json_read_text(json_object_get(answer, "server"), "ver"), "natter") != NULL;
 }
 
 /* Returns an array as it is. An object gives a row with "key" and "value" for each member, or for each of its items. */
@@ -88,7 +88,7 @@ static json_t *rows_of(json_t *part)
 static bool print_account(const char *name, const json_t *answer)
 {
     bool is_printed = output_line(0, "Account %s at %s", name,
-                                  tracer_text(json_object_get(answer, "server"), "name"));
+                                  json_read_text(json_object_get(answer, "server"), "name"));
 
     for (const struct part *part = parts; is_printed && part < parts + PART_COUNT; part++) {
         json_t *rows = rows_of(find_part(answer, part));
@@ -120,7 +120,8 @@ static void report_differences(const json_t *answers)
 
             if (ours != theirs && !json_equal(ours, theirs)) {
                 report_notice("%s has other %s; --host shows them",
-                              tracer_text(json_object_get(other, "server"), "name"), part->member);
+                              json_read_text(json_object_get(other, "server"), "name"),
+                              part->member);
             }
         }
     }

@@ -5,6 +5,7 @@
 #include "cli/print/rows.h"
 #include "cli/query/server_source.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -182,9 +183,9 @@ static const struct check_limits no_limits;
 
 static void check_varz(struct check *check, const struct check_options *o, const json_t *varz)
 {
-    double cpu = json_number_value(json_object_get(varz, "cpu"));
-    double mem_bytes = json_number_value(json_object_get(varz, "mem"));
-    double slow_count = json_number_value(json_object_get(varz, "slow_consumers"));
+    double cpu = json_read_real(varz, "cpu");
+    double mem_bytes = json_read_real(varz, "mem");
+    double slow_count = json_read_real(varz, "slow_consumers");
 
     check_value(check, "cpu", cpu, "%",
                 (struct check_limits){.warning = o->cpu.warning, .critical = o->cpu.critical},

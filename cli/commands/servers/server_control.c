@@ -1,9 +1,10 @@
 /* natter server kick, reload: requests in the system account that change one server. */
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
-#include "cli/client/tracer.h"
+#include "cli/client/outgoing.h"
 #include "cli/print/rows.h"
 #include "cli/query/server_source.h"
+#include "lib/json/read.h"
 #include "lib/nats/nkey.h"
 
 #include <assert.h>
@@ -35,8 +36,8 @@ static size_t find_servers(const json_t *answers, const char *name, const json_t
         for (size_t i = 0; i < json_array_size(answers); i++) {
             const json_t *server = json_object_get(json_array_get(answers, i), "server");
 
-            if (by_id ? strncmp(tracer_text(server, "id"), name, strlen(name)) == 0
-                      : strcmp(tracer_text(server, "name"), name) == 0) {
+            if (by_id ? strncmp(json_read_text(server, "id"), name, strlen(name)) == 0
+                      : strcmp(json_read_text(server, "name"), name) == 0) {
                 *found = server;
                 count++;
             }
@@ -48,8 +49,8 @@ static size_t find_servers(const json_t *answers, const char *name, const json_t
 static enum command_status send_request(struct server_source *source, const json_t *server,
                                         const struct control *control)
 {
-    const char *name = tracer_text(server, "name");
-    const char *id = tracer_text(server, "id");
+    const char *name = json_read_text(server, "name");
+    const char *id = json_read_text(server, "id");
     char subject[NKEY_TEXT_LEN + 32];
     const struct answers_request request = {
         .subject = subject, .payload = control->payload, .timeout_ms = source->options->timeout_ms};
@@ -64,12 +65,13 @@ static enum command_status send_request(struct server_source *source, const json
     status = answers_collect(&source->connection, &request, &answers);
     error = rows_find(json_array_get(answers, 0), "error");
     if (error != NULL) {
-        report_error("%s cannot %s: %s", name, control->doing, tracer_text(error, "description"));
-        status = strstr(tracer_text(error, "description"), "no such") != NULL ? COMMAND_NOT_FOUND
-                                                                              : COMMAND_FAILED;
+        report_error("%s cannot %s: %s", name, control->doing,
+                     json_read_text(error, "description"));
+        status = strstr(json_read_text(error, "description"), "no such") != NULL ? COMMAND_NOT_FOUND
+                                                                                 : COMMAND_FAILED;
     } else if (status == COMMAND_NO_RESPONDERS) {
         report_error("%s cannot %s: it has version %s, and this request needs 2.10", name,
-                     control->doing, tracer_text(server, "ver"));
+                     control->doing, json_read_text(server, "ver"));
     } else if (status == COMMAND_TIMED_OUT) {
         report_error("%s does not answer in time; it may still %s", name, control->doing);
     } else if (status == COMMAND_DONE) {

@@ -5,6 +5,7 @@
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "cli/query/server_source.h"
+#include "lib/json/read.h"
 #include "lib/nats/loss.h"
 #include "lib/nats/subject.h"
 
@@ -175,7 +176,7 @@ static void add_interest(json_t *rows, json_t *connection, const char *subject)
 
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *sub = json_array_get(list, i);
-        const char *pattern = json_string_value(json_object_get(sub, "subject"));
+        const char *pattern = json_read_text_or_null(sub, "subject");
         json_t *row;
 
         if (pattern == NULL || !subject_overlap(bytes_of_str(pattern), bytes_of_str(subject)))
@@ -196,13 +197,12 @@ static bool is_text(const json_t *value, const char *text)
 /* Adds "address" for "ip" and "port". */
 static void add_address(json_t *row)
 {
-    const char *ip = json_string_value(json_object_get(row, "ip"));
+    const char *ip = json_read_text_or_null(row, "ip");
 
     if (ip != NULL) {
-        json_object_set_new(
-            row, "address",
-            json_sprintf(strchr(ip, ':') == NULL ? "%s:%lld" : "[%s]:%lld", ip,
-                         (long long)json_integer_value(json_object_get(row, "port"))));
+        json_object_set_new(row, "address",
+                            json_sprintf(strchr(ip, ':') == NULL ? "%s:%lld" : "[%s]:%lld", ip,
+                                         (long long)json_read_signed(row, "port")));
     }
 }
 
@@ -214,8 +214,8 @@ static size_t add_connections(json_t *rows, const json_t *answer, const struct r
 
     for (size_t i = 0; i < json_array_size(list); i++) {
         json_t *c = json_array_get(list, i);
-        const char *lang = json_string_value(json_object_get(c, "lang"));
-        const char *version = json_string_value(json_object_get(c, "version"));
+        const char *lang = json_read_text_or_null(c, "lang");
+        const char *version = json_read_text_or_null(c, "version");
 
         if (!is_text(json_object_get(c, "account"), o->account) ||
             !is_text(json_object_get(c, "authorized_user"), o->user))
@@ -419,10 +419,10 @@ static json_t *sum_accounts(const json_t *answers, const char *only)
 
         for (size_t k = 0; k < json_array_size(list); k++) {
             json_t *account = json_array_get(list, k);
-            const char *key = json_string_value(json_object_get(account, "acc"));
+            const char *key = json_read_text_or_null(account, "acc");
 
             if (key == NULL || !is_text(json_object_get(account, "acc"), only) ||
-                json_integer_value(json_object_get(account, "conns")) == 0)
+                json_read_signed(account, "conns") == 0)
                 continue;
             if (json_object_get(sums, key) == NULL)
                 json_object_set_new(sums, key, json_pack("{s:s}", "account", key));
@@ -531,7 +531,7 @@ static json_t *list_routes(const json_t *answers)
 
         for (size_t k = 0; k < json_array_size(list); k++) {
             json_t *route = json_array_get(list, k);
-            const char *id = json_string_value(json_object_get(route, "remote_id"));
+            const char *id = json_read_text_or_null(route, "remote_id");
 
             json_object_set(route, "server", (json_t *)rows_find(answer, "server.name"));
             json_object_set(route, "cluster", (json_t *)rows_find(answer, "server.cluster"));
@@ -541,10 +541,9 @@ static json_t *list_routes(const json_t *answers)
                                     ? find_name(answers, id)
                                     : json_object_get(route, "remote_id"));
             }
-            json_object_set_new(
-                route, "address",
-                json_sprintf("%s:%lld", json_string_value(json_object_get(route, "ip")),
-                             (long long)json_integer_value(json_object_get(route, "port"))));
+            json_object_set_new(route, "address",
+                                json_sprintf("%s:%lld", json_read_text_or_null(route, "ip"),
+                                             (long long)json_read_signed(route, "port")));
             json_array_append(rows, route);
         }
     }
@@ -794,15 +793,15 @@ static bool print_advice(const json_t *rows)
 
     for (size_t i = 0; is_printed && i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
-        const char *reason = json_string_value(json_object_get(row, "reason"));
-        const char *text = json_string_value(json_object_get(row, "text"));
+        const char *reason = json_read_text_or_null(row, "reason");
+        const char *text = json_read_text_or_null(row, "text");
         char lines[512];
 
         if (text[0] == '\0' || json_object_get(seen, reason) != NULL)
             continue;
         json_object_set_new(seen, reason, json_true());
         snprintf(lines, sizeof lines, "\n%s: %s.\n  %s", reason, text,
-                 json_string_value(json_object_get(row, "advice")));
+                 json_read_text_or_null(row, "advice"));
         is_printed = output_wrapped(bytes_of_str(lines), 2);
     }
     json_decref(seen);

@@ -10,6 +10,7 @@
 #include "cli/query/pages.h"
 #include "cli/query/server_source.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -233,7 +234,7 @@ static enum command_status ask_for_traffic(struct top *t, json_t **rows)
     if (status != COMMAND_DONE)
         return status;
     *rows = json_incref(traffic_rows(sum, views[t->view].traffic));
-    t->seconds = json_number_value(json_object_get(sum, "seconds"));
+    t->seconds = json_read_real(sum, "seconds");
     json_decref(sum);
     return status;
 }

@@ -3,6 +3,7 @@
 #include "cli/base/quantity.h"
 #include "cli/print/rows.h"
 #include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -113,17 +114,17 @@ static json_t *make_client(const json_t *server, const json_t *connection)
         {"out_bytes", "out_bytes"},
     };
     static const struct source server_sources[] = {{"server", "name"}};
-    const char *id = json_string_value(json_object_get(server, "id"));
-    const char *ip = json_string_value(json_object_get(connection, "ip"));
-    const char *name = json_string_value(json_object_get(connection, "name"));
-    json_int_t port = json_integer_value(json_object_get(connection, "port"));
+    const char *id = json_read_text_or_null(server, "id");
+    const char *ip = json_read_text_or_null(connection, "ip");
+    const char *name = json_read_text_or_null(connection, "name");
+    json_int_t port = json_read_signed(connection, "port");
     json_t *row = json_object();
     char address[128];
     char key[128];
 
     snprintf(address, sizeof address, "%s:%" JSON_INTEGER_FORMAT, ip != NULL ? ip : "", port);
     snprintf(key, sizeof key, "%s %" JSON_INTEGER_FORMAT, id != NULL ? id : "",
-             json_integer_value(json_object_get(connection, "cid")));
+             json_read_signed(connection, "cid"));
     COPY(row, connection, sources);
     COPY(row, server, server_sources);
     json_object_set_new(row, "key", json_string(key));
@@ -155,7 +156,7 @@ static json_t *index_rows(const json_t *rows)
 
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
-        const char *key = json_string_value(json_object_get(row, "key"));
+        const char *key = json_read_text_or_null(row, "key");
 
         if (key != NULL)
             json_object_set(index, key, row);
@@ -166,8 +167,8 @@ static json_t *index_rows(const json_t *rows)
 /* The seconds between the reports in two rows, or <elapsed_s> if they have no time. */
 static double seconds_between(const json_t *row, const json_t *earlier, double elapsed_s)
 {
-    const char *now = json_string_value(json_object_get(row, "at"));
-    const char *before = json_string_value(json_object_get(earlier, "at"));
+    const char *now = json_read_text_or_null(row, "at");
+    const char *before = json_read_text_or_null(earlier, "at");
     int64_t now_ms;
     int64_t before_ms;
 
@@ -202,7 +203,7 @@ void top_rows_add_rates(json_t *rows, const json_t *before, uint64_t elapsed_ns)
 
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
-        const char *key = json_string_value(json_object_get(row, "key"));
+        const char *key = json_read_text_or_null(row, "key");
         const json_t *earlier = key != NULL ? json_object_get(index, key) : NULL;
         double seconds =
             seconds_between(row, earlier, (double)elapsed_ns / (double)CLOCK_NS_A_SECOND);
@@ -251,6 +252,6 @@ double top_rows_sum(const json_t *rows, const char *member)
     double sum = 0;
 
     for (size_t i = 0; i < json_array_size(rows); i++)
-        sum += json_number_value(json_object_get(json_array_get(rows, i), member));
+        sum += json_read_real(json_array_get(rows, i), member);
     return sum;
 }

@@ -2,6 +2,7 @@
 
 #include "cli/base/report.h"
 #include "cli/print/output.h"
+#include "lib/json/read.h"
 #include "lib/nats/traffic_sum.h"
 
 #include <assert.h>
@@ -58,8 +59,8 @@ json_t *traffic_rows(const json_t *sum, const struct traffic_table *table)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         json_t *name = json_object_get(row, "name");
-        double margin = json_number_value(json_object_get(row, "msgs_margin"));
-        double msgs = json_number_value(json_object_get(row, "msgs"));
+        double margin = json_read_real(row, "msgs_margin");
+        double msgs = json_read_real(row, "msgs");
 
         if (name != NULL)
             json_object_set(row, "client",
@@ -133,7 +134,7 @@ static bool print_tables(const json_t *sum)
 {
     const struct traffic_table *const tables[] = {&traffic_accounts, &traffic_subjects,
                                                   &traffic_clients, &traffic_no_subscribers};
-    double seconds = json_number_value(json_object_get(sum, "seconds"));
+    double seconds = json_read_real(sum, "seconds");
     bool is_printed = true;
 
     if (json_array_size(traffic_rows(sum, &traffic_accounts)) == 0) {
@@ -173,7 +174,7 @@ static enum command_status run_traffic(const void *options)
     server_source_close(&source);
     if (status != COMMAND_DONE)
         return status;
-    disabled = json_integer_value(json_object_get(sum, "disabled_nodes"));
+    disabled = json_read_signed(sum, "disabled_nodes");
     if (disabled > 0)
         report_notice("no_traffic_stats is set on %lld server%s", (long long)disabled,
                       REPORT_PLURAL(disabled));

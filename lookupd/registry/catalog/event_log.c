@@ -1,9 +1,8 @@
 #include "lookupd/registry/catalog/event_log.h"
 
 #include "lib/base/buffer.h"
-#include "lib/base/clock.h"
-#include "lib/base/json_text.h"
 #include "lib/base/random.h"
+#include "lib/json/put.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -46,17 +45,14 @@ void event_log_fini(struct event_log *log)
 static char *render_event(struct bytes cluster, struct bytes data, uint64_t wall_ns)
 {
     struct buffer text;
-    char at[CLOCK_TEXT_SIZE];
     char *copy = NULL;
 
     buffer_init(&text, EVENT_LOG_DATA_MAX);
-    clock_write(wall_ns, at);
-    buffer_printf(&text, "{\"at\":\"%s\",\"cluster\":", at);
-    json_text_put(&text, cluster);
-    if (data.len > 0)
-        buffer_put_str(&text, ",");
-    buffer_put(&text, data);
-    buffer_put_str(&text, "}");
+    json_put_open(&text, NULL, '{');
+    json_put_time(&text, "at", wall_ns);
+    json_put_text(&text, "cluster", cluster);
+    json_put_raw(&text, NULL, data);
+    json_put_close(&text, '}');
     if (!text.has_failed)
         copy = bytes_dup(buffer_bytes(&text));
     buffer_fini(&text);

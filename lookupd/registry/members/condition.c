@@ -1,6 +1,6 @@
 #include "lookupd/registry/members/condition.h"
 
-#include "lookupd/registry/members/json_read.h"
+#include "lib/json/read.h"
 
 static uint64_t first_expiry(const json_t *varz)
 {

@@ -1,9 +1,9 @@
 #include "lookupd/registry/members/daemons.h"
 
-#include "lib/base/json_text.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lib/nats/version.h"
 #include "lookupd/registry/members/incident_json.h"
-#include "lookupd/registry/members/json_read.h"
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -21,25 +21,23 @@
 static void begin_message(struct buffer *json, const struct registry *registry,
                           const struct other_daemon *to)
 {
-    char started[CLOCK_TEXT_SIZE];
-
-    clock_write(registry->started_wall_ns, started);
     buffer_init(json, SERVER_INFO_LOOKUPD_PAYLOAD_MAX);
-    buffer_printf(json, "{\"id\":\"%s\",\"version\":\"%s\",\"started\":\"%s\",\"nodes\":%u,",
-                  registry->server_id, NATTER_VERSION, started, registry->member_count);
-    buffer_printf(json, "\"last\":%llu,\"name\":", (unsigned long long)registry->incidents.last);
-    json_text_put(json, bytes_of_str(registry->name));
-    if (to != NULL) {
-        buffer_put_str(json, ",\"to\":");
-        json_text_put(json, bytes_of_str(to->id));
-    }
+    json_put_open(json, NULL, '{');
+    json_put_str(json, "id", registry->server_id);
+    json_put_str(json, "version", NATTER_VERSION);
+    json_put_time(json, "started", registry->started_wall_ns);
+    json_put_number(json, "nodes", registry->member_count);
+    json_put_number(json, "last", registry->incidents.last);
+    json_put_str(json, "name", registry->name);
+    if (to != NULL)
+        json_put_str(json, "to", to->id);
 }
 
 static void send_message(struct member *member, struct buffer *json)
 {
     struct buffer line;
 
-    buffer_put_str(json, "}");
+    json_put_close(json, '}');
     buffer_init(&line, SERVER_SESSION_OUT_MAX);
     buffer_printf(&line, "RMSG %s " SERVER_INFO_LOOKUPD_SUBJECT " %zu\r\n",
                   member->session->registry->options->system_account, json->len);
@@ -68,7 +66,7 @@ static void ask_for_incidents(struct member *member, const struct other_daemon *
     struct buffer json;
 
     begin_message(&json, member->session->registry, daemon);
-    buffer_printf(&json, ",\"after\":%llu", (unsigned long long)daemon->seen);
+    json_put_number(&json, "after", daemon->seen);
     send_message(member, &json);
 }
 
@@ -82,7 +80,6 @@ static void send_incidents(struct member *member, const struct other_daemon *dae
 {
     const struct incidents *incidents = &member->session->registry->incidents;
     uint64_t upto = incidents->last;
-    const char *comma = "";
     struct buffer json;
 
     for (size_t i = 0; i < incidents->count; i++) {
@@ -92,18 +89,17 @@ static void send_incidents(struct member *member, const struct other_daemon *dae
             upto = incident->number + DAEMONS_BATCH - 1;
     }
     begin_message(&json, member->session->registry, daemon);
-    buffer_printf(&json, ",\"upto\":%llu,\"incidents\":[", (unsigned long long)upto);
+    json_put_number(&json, "upto", upto);
+    json_put_open(&json, "incidents", '[');
     for (size_t i = 0; i < incidents->count; i++) {
         const struct incident *incident = incidents->entries[i].incident;
 
         if (incident->number > upto || !is_offered(incident, member, after))
             continue;
-        buffer_put_str(&json, comma);
         incident_json_begin(&json, incident);
-        buffer_put_str(&json, "}");
-        comma = ",";
+        json_put_close(&json, '}');
     }
-    buffer_put_str(&json, "]");
+    json_put_close(&json, ']');
     send_message(member, &json);
 }
 

@@ -1,8 +1,7 @@
 #include "lookupd/registry/members/events.h"
 
-#include "lib/base/buffer.h"
-#include "lib/base/json_text.h"
 #include "lib/base/log.h"
+#include "lib/json/put.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -33,21 +32,13 @@ static void add_node_event(struct registry *registry, const struct member *membe
     add_event(registry, &scope, type, data);
 }
 
-static void put_field(struct buffer *data, const char *field, struct bytes text)
-{
-    buffer_put_str(data, data->len > 0 ? ",\"" : "\"");
-    buffer_put_str(data, field);
-    buffer_put_str(data, "\":");
-    json_text_put(data, text);
-}
-
 static void put_node(struct buffer *data, const struct member *member)
 {
-    buffer_put_str(data, data->len > 0 ? ",\"node\":{\"id\":" : "\"node\":{\"id\":");
-    json_text_put(data, bytes_of_str(member->info.server_id));
-    put_field(data, "name", bytes_of_str(member_name(member)));
-    put_field(data, "zone", bytes_of_str(member->zone));
-    buffer_put_str(data, "}");
+    json_put_open(data, "node", '{');
+    json_put_str(data, "id", member->info.server_id);
+    json_put_str(data, "name", member_name(member));
+    json_put_str(data, "zone", member->zone);
+    json_put_close(data, '}');
 }
 
 /* --- nodes ------------------------------------------------------------------------------------ */
@@ -75,7 +66,7 @@ void events_left(struct registry *registry, const struct member *member, const c
               reason, status_reason(member->session->status), registry->member_count - 1);
     begin_event(&data);
     put_node(&data, member);
-    put_field(&data, "reason", bytes_of_str(reason));
+    json_put_str(&data, "reason", reason);
     add_node_event(registry, member, "node.left", &data);
 }
 
@@ -88,7 +79,7 @@ void events_changed(struct registry *registry, const struct member *member)
               member_name(member), member->info.server_id, member_cluster(member), state);
     begin_event(&data);
     put_node(&data, member);
-    put_field(&data, "state", bytes_of_str(state));
+    json_put_str(&data, "state", state);
     add_node_event(registry, member, "node.changed", &data);
 }
 
@@ -107,7 +98,7 @@ static void begin_interest_event(const struct change *change, struct buffer *dat
 {
     begin_event(data);
     if (!bytes_equal_str(change->subject->account, REGISTRY_GLOBAL_ACCOUNT))
-        put_field(data, "account", change->subject->account);
+        json_put_text(data, "account", change->subject->account);
 }
 
 static void add_interest_event(const struct change *change, const char *type, struct buffer *data)
@@ -123,8 +114,8 @@ static void add_service_event(const struct change *change, struct bytes name, st
     struct buffer data;
 
     begin_interest_event(change, &data);
-    put_field(&data, "service", name);
-    put_field(&data, "id", id);
+    json_put_text(&data, "service", name);
+    json_put_text(&data, "id", id);
     put_node(&data, change->member);
     add_interest_event(change, change->is_added ? "service.added" : "service.removed", &data);
 }
@@ -144,9 +135,8 @@ static void add_subject_event(const struct change *change, struct bytes queue)
     struct buffer data;
 
     begin_interest_event(change, &data);
-    put_field(&data, "subject", change->subject->pattern);
-    if (queue.len > 0)
-        put_field(&data, "queue", queue);
+    json_put_text(&data, "subject", change->subject->pattern);
+    json_put_text_if(&data, "queue", queue);
     add_interest_event(change, change->is_added ? "subject.added" : "subject.removed", &data);
 }
 
@@ -175,6 +165,6 @@ void events_reset(struct registry *registry, const struct member *member)
     struct buffer data;
 
     begin_event(&data);
-    put_field(&data, "reason", bytes_of_str("a node with too many subjects to list has left"));
+    json_put_str(&data, "reason", "a node with too many subjects to list has left");
     add_node_event(registry, member, "reset", &data);
 }

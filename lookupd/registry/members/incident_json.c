@@ -1,7 +1,7 @@
 #include "lookupd/registry/members/incident_json.h"
 
-#include "lib/base/json_text.h"
-#include "lookupd/registry/members/json_read.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lookupd/registry/members/lost_nodes.h"
 
 #define LINE_BYTES_MAX 8192
@@ -15,20 +15,13 @@ static const char *const text_names[INCIDENT_TEXTS] = {
 
 void incident_json_begin(struct buffer *out, const struct incident *incident)
 {
-    char at[CLOCK_TEXT_SIZE];
-
-    clock_write(incident->at_ns, at);
-    buffer_printf(out, "{\"at\":\"%s\",\"kind\":\"%s\"", at, incident_kind_name(incident->kind));
-    for (size_t i = 0; i < INCIDENT_TEXTS; i++) {
-        if (incident->texts[i][0] == '\0')
-            continue;
-        buffer_printf(out, ",\"%s\":", text_names[i]);
-        json_text_put(out, bytes_of_str(incident->texts[i]));
-    }
-    if (incident->cid != 0)
-        buffer_printf(out, ",\"cid\":%llu", (unsigned long long)incident->cid);
-    if (incident->nodes != 0)
-        buffer_printf(out, ",\"nodes\":%u", incident->nodes);
+    json_put_open(out, NULL, '{');
+    json_put_time(out, "at", incident->at_ns);
+    json_put_str(out, "kind", incident_kind_name(incident->kind));
+    for (size_t i = 0; i < INCIDENT_TEXTS; i++)
+        json_put_str_if(out, text_names[i], incident->texts[i]);
+    json_put_number_if(out, "cid", incident->cid);
+    json_put_number_if(out, "nodes", incident->nodes);
 }
 
 bool incident_json_read(const json_t *object, struct incident *out)

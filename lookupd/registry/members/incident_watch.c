@@ -1,7 +1,7 @@
 #include "lookupd/registry/members/incident_watch.h"
 
+#include "lib/json/read.h"
 #include "lib/nats/status.h"
-#include "lookupd/registry/members/json_read.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 

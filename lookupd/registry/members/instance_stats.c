@@ -3,10 +3,9 @@
  *     {"type":"io.nats.micro.v1.stats_response","name":"adder","version":"1.0.0",
  *      "endpoints":[{"name":"sum","subject":"sum","num_requests":7,"num_errors":1,
  *                    "last_error":"400:not a number","processing_time":1200000}]} */
-#include "lib/base/buffer.h"
-#include "lib/base/json_text.h"
+#include "lib/json/put.h"
+#include "lib/json/read.h"
 #include "lookupd/registry/members/instances.h"
-#include "lookupd/registry/members/json_read.h"
 
 #define DETAILS_MAX ((size_t)16 << 10)
 #define TEXT_MAX 256 /* bytes of each text that is kept */
@@ -20,20 +19,13 @@ static const char *read_error(const json_t *endpoint)
                                  : json_read_text(endpoint, "last_error");
 }
 
-static void put_text(struct buffer *out, const char *lead, const char *text)
+static void put_text(struct buffer *out, const char *name, const char *text)
 {
     struct bytes shown = bytes_of_str(text);
 
     if (shown.len > TEXT_MAX)
         shown.len = TEXT_MAX;
-    buffer_put_str(out, lead);
-    json_text_put(out, shown);
-}
-
-static void put_number(struct buffer *out, const char *lead, uint64_t number)
-{
-    buffer_put_str(out, lead);
-    buffer_put_u64(out, number);
+    json_put_text(out, name, shown);
 }
 
 static void put_endpoint(struct buffer *out, const json_t *endpoint, struct instance_stats *sums)
@@ -45,12 +37,14 @@ static void put_endpoint(struct buffer *out, const json_t *endpoint, struct inst
     sums->requests += requests;
     sums->errors += errors;
     sums->processing_ns += processing_ns;
-    put_text(out, "{\"name\":", json_read_text(endpoint, "name"));
-    put_text(out, ",\"subject\":", json_read_text(endpoint, "subject"));
-    put_number(out, ",\"requests\":", requests);
-    put_number(out, ",\"errors\":", errors);
-    buffer_printf(out, ",\"average_ms\":%.3f}",
-                  requests == 0 ? 0. : (double)processing_ns / (double)requests / 1e6);
+    json_put_open(out, NULL, '{');
+    put_text(out, "name", json_read_text(endpoint, "name"));
+    put_text(out, "subject", json_read_text(endpoint, "subject"));
+    json_put_number(out, "requests", requests);
+    json_put_number(out, "errors", errors);
+    json_put_fixed(out, "average_ms",
+                   requests == 0 ? 0. : (double)processing_ns / (double)requests / 1e6, 3);
+    json_put_close(out, '}');
 }
 
 static void read_stats(const json_t *answer, struct instance_stats *out)
@@ -60,17 +54,17 @@ static void read_stats(const json_t *answer, struct instance_stats *out)
     struct buffer details;
 
     buffer_init(&details, DETAILS_MAX);
-    put_text(&details, "\"version\":", json_read_text(answer, "version"));
-    buffer_put_str(&details, ",\"endpoints\":[");
+    put_text(&details, "version", json_read_text(answer, "version"));
+    json_put_open(&details, "endpoints", '[');
     for (size_t i = 0; i < json_array_size(endpoints) && i < INSTANCES_ENDPOINTS_MAX; i++) {
         const json_t *endpoint = json_array_get(endpoints, i);
 
         if (read_error(endpoint)[0] != '\0')
             last_error = read_error(endpoint);
-        buffer_put_str(&details, i == 0 ? "" : ",");
         put_endpoint(&details, endpoint, out);
     }
-    put_text(&details, "],\"last_error\":", last_error);
+    json_put_close(&details, ']');
+    put_text(&details, "last_error", last_error);
     if (!details.has_failed)
         out->details.data = bytes_dup(buffer_bytes(&details));
     if (out->details.data != NULL)

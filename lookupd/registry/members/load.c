@@ -1,6 +1,6 @@
 #include "lookupd/registry/members/load.h"
 
-#include "lookupd/registry/members/json_read.h"
+#include "lib/json/read.h"
 
 #include <stdlib.h>
 
@@ -69,7 +69,7 @@ static void divide_traffic(struct load *load, const struct load *last, const jso
 
 static struct load read_statsz(const json_t *statsz, const struct load *last, uint64_t now_wall_ns)
 {
-    double cpu = json_number_value(json_object_get(statsz, "cpu"));
+    double cpu = json_read_real(statsz, "cpu");
     const char *started = json_read_text(statsz, "start");
     struct load load = {.at_wall_ns = now_wall_ns,
                         .connections = json_read_number(statsz, "connections"),

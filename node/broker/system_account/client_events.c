@@ -1,6 +1,6 @@
 #include "node/broker/system_account/client_events.h"
 
-#include "lib/base/json_text.h"
+#include "lib/json/put.h"
 #include "node/auth/auth.h"
 #include "node/auth/permissions.h"
 #include "node/broker/client/client.h"
@@ -102,12 +102,6 @@ void client_events_end(struct client *c)
 
 /* --- $SYS.REQ.USER.INFO ------------------------------------------------------------------------ */
 
-static void put_member(struct buffer *out, const char *name, const char *text)
-{
-    buffer_printf(out, "\"%s\":", name);
-    json_text_put(out, bytes_of_str(text));
-}
-
 /* Writes "subject queue" for an entry that names a queue group. */
 static void put_entry(struct buffer *out, const struct permission_entry *entry)
 {
@@ -118,48 +112,42 @@ static void put_entry(struct buffer *out, const struct permission_entry *entry)
     if (entry->queue.len > 0)
         buffer_put_str(&text, " ");
     buffer_put(&text, entry->queue);
-    json_text_put(out, buffer_bytes(&text));
+    json_put_text(out, NULL, buffer_bytes(&text));
     out->has_failed |= text.has_failed;
     buffer_fini(&text);
 }
 
-/* Returns whether there was anything to write. */
-static bool put_list(struct buffer *out, const char *name, const struct permission_list *list,
-                     bool is_first)
+static void put_list(struct buffer *out, const char *name, const struct permission_list *list)
 {
     if (list->count == 0)
-        return false;
-    buffer_printf(out, "%s\"%s\":[", is_first ? "" : ",", name);
-    for (uint32_t i = 0; i < list->count; i++) {
-        if (i > 0)
-            buffer_put_str(out, ",");
+        return;
+    json_put_open(out, name, '[');
+    for (uint32_t i = 0; i < list->count; i++)
         put_entry(out, &list->entries[i]);
-    }
-    buffer_put_str(out, "]");
-    return true;
+    json_put_close(out, ']');
 }
 
 static void put_lists(struct buffer *out, const char *name, const struct permission_list *allow,
                       const struct permission_list *deny)
 {
-    bool has_allow;
-
-    buffer_printf(out, "\"%s\":{", name);
-    has_allow = put_list(out, "allow", allow, true);
-    put_list(out, "deny", deny, !has_allow);
-    buffer_put_str(out, "}");
+    json_put_open(out, name, '{');
+    put_list(out, "allow", allow);
+    put_list(out, "deny", deny);
+    json_put_close(out, '}');
 }
 
 static void put_permissions(struct buffer *out, const struct permissions *p)
 {
-    buffer_put_str(out, ",\"permissions\":{");
+    json_put_open(out, "permissions", '{');
     put_lists(out, "publish", &p->publish_allow, &p->publish_deny);
-    buffer_put_str(out, ",");
     put_lists(out, "subscribe", &p->subscribe_allow, &p->subscribe_deny);
-    if (p->has_responses)
-        buffer_printf(out, ",\"responses\":{\"max\":%lld,\"ttl\":%lld}",
-                      (long long)p->responses_max, (long long)p->responses_expires_ns);
-    buffer_put_str(out, "}");
+    if (p->has_responses) {
+        json_put_open(out, "responses", '{');
+        json_put_signed(out, "max", p->responses_max);
+        json_put_signed(out, "ttl", p->responses_expires_ns);
+        json_put_close(out, '}');
+    }
+    json_put_close(out, '}');
 }
 
 /* Like nats-server, does not show a token, although it is all that the user has. */
@@ -177,15 +165,13 @@ char *client_events_describe(const struct client *c)
     char *text = NULL;
 
     buffer_init(&data, SIZE_MAX);
-    buffer_put_str(&data, "{");
-    put_member(&data, "user", shown_user(c));
-    buffer_put_str(&data, ",");
-    put_member(&data, "account", c->account->name);
-    buffer_put_str(&data, ",");
-    put_member(&data, "account_name", c->account->name);
+    json_put_open(&data, NULL, '{');
+    json_put_str(&data, "user", shown_user(c));
+    json_put_str(&data, "account", c->account->name);
+    json_put_str(&data, "account_name", c->account->name);
     if (c->login.permissions != NULL)
         put_permissions(&data, c->login.permissions);
-    buffer_put_str(&data, "}");
+    json_put_close(&data, '}');
     if (!data.has_failed)
         text = server_event_write_data(&source, buffer_bytes(&data));
     buffer_fini(&data);

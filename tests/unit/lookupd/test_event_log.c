@@ -76,9 +76,8 @@ Test(event_log, cluster_name_is_escaped)
     const struct event_scope scope = {bytes_of("a\"\n\xff", 4), bytes_of("", 0)};
 
     event_log_add(&events, "node.joined", &scope, bytes_of_str(""), A_MOMENT_NS);
-    cr_expect_str_eq(
-        event_log_find(&events, 1)->data,
-        "{\"at\":\"2026-11-30T22:55:26.123Z\",\"cluster\":\"a\\\"\\u000a\xef\xbf\xbd\"}");
+    cr_expect_str_eq(event_log_find(&events, 1)->data,
+                     "{\"at\":\"2026-11-30T22:55:26.123Z\",\"cluster\":\"a\\\"\\n\xef\xbf\xbd\"}");
     cr_expect_str_eq(event_log_find(&events, 1)->cluster, "a\"\n\xff");
 }
 

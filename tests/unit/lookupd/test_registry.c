@@ -340,7 +340,7 @@ Test(registry, events_are_valid_json_whatever_servers_send)
 {
     struct server *a = server_registers_with("a", "shop", ",\"zone\":\"\\\"\\n\"");
 
-    cr_expect_eq(count_of(new_events(), "\"zone\":\"\\\"\\u000a\""), 1);
+    cr_expect_eq(count_of(new_events(), "\"zone\":\"\\\"\\n\""), 1);
     says(a, "RS+ $G b\xff\"c\r\n");
     cr_expect_str_eq(new_events(), "subject.added shop {\"subject\":\"b\xef\xbf\xbd\\\"c\"}\n");
 }

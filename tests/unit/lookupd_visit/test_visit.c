@@ -209,7 +209,7 @@ Test(visit, listener_receives_messages_in_any_pieces)
         "event: message\ndata: {\"subject\":\"a.b\",\"reply\":\"\",\"headers\":[],"
         "\"payload\":\"tea\",\"size\":3,\"truncated\":false}\n\n"
         "event: message\ndata: {\"subject\":\"a.c\",\"reply\":\"r\","
-        "\"headers\":[[\"Shop\",\"eu\"],[\"X\",\"\"]],\"payload\":\"\\u000d\\u000a\",\"size\":2,"
+        "\"headers\":[[\"Shop\",\"eu\"],[\"X\",\"\"]],\"payload\":\"\\r\\n\",\"size\":2,"
         "\"truncated\":false}\n\n";
 
     for (size_t step = 1; step < 40; step++) {

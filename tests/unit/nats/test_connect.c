@@ -305,17 +305,13 @@ Test(connect, failed_allocation_changes_nothing)
     cr_expect_gt(rounds, 5);
 }
 
-Test(connect, node_line_is_not_written_without_memory)
+Test(connect, node_line_is_written_without_memory)
 {
-    size_t len = 0;
-    int rounds = 0;
+    size_t len;
 
-    while (len == 0 && rounds < 100) {
-        json_set_alloc_funcs(failing_malloc, free);
-        allocations_left = rounds++;
-        len = connect_write_route(&node, line, sizeof line);
-        json_set_alloc_funcs(malloc, free);
-    }
+    json_set_alloc_funcs(failing_malloc, free);
+    allocations_left = 0;
+    len = connect_write_route(&node, line, sizeof line);
+    json_set_alloc_funcs(malloc, free);
     cr_expect_gt(len, 0);
-    cr_expect_gt(rounds, 5);
 }

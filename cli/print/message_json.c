@@ -1,4 +1,4 @@
-#include "cli/print/json.h"
+#include "cli/print/message_json.h"
 
 #include "cli/print/headers.h"
 #include "lib/base/bytes.h"

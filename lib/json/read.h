@@ -1,8 +1,10 @@
-/* json_read: reads the JSON that nodes and micro-services send.
+/* json_read: parses JSON into a tree of jansson, and reads its members.
+ *
+ * The JSON comes from other programs. So the functions for members accept any <object>, also NULL.
  *
  * Threads   Any. */
-#ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_JSON_READ_H
-#define NATTER_LOOKUPD_REGISTRY_MEMBERS_JSON_READ_H
+#ifndef NATTER_LIB_JSON_READ_H
+#define NATTER_LIB_JSON_READ_H
 
 #include "lib/base/bytes.h"
 
@@ -15,10 +17,32 @@ static inline json_t *json_read(struct bytes text)
     return text.len == 0 ? NULL : json_loadb(text.data, text.len, JSON_ALLOW_NUL, NULL);
 }
 
+/* The same with jansson's <flags>, for protocol lines. If it returns NULL, *lacks_memory says why. That pointer may be
+ * NULL. */
+json_t *json_read_with(struct bytes text, size_t flags, bool *lacks_memory);
+
+/* 0 if the member is missing, or no integer. */
+static inline json_int_t json_read_signed(const json_t *object, const char *name)
+{
+    return json_integer_value(json_object_get(object, name));
+}
+
+/* 0 if the member is missing, or no number. */
+static inline double json_read_real(const json_t *object, const char *name)
+{
+    return json_number_value(json_object_get(object, name));
+}
+
+/* NULL if the member is missing, or no string. Valid as long as the object. */
+static inline const char *json_read_text_or_null(const json_t *object, const char *name)
+{
+    return json_string_value(json_object_get(object, name));
+}
+
 /* 0 if the number is negative or missing, or <object> is no JSON object. */
 static inline uint64_t json_read_number(const json_t *object, const char *name)
 {
-    json_int_t value = json_integer_value(json_object_get(object, name));
+    json_int_t value = json_read_signed(object, name);
 
     return value > 0 ? (uint64_t)value : 0;
 }
@@ -26,7 +50,7 @@ static inline uint64_t json_read_number(const json_t *object, const char *name)
 /* "" if the text is missing, or <object> is no JSON object. Valid as long as the object. */
 static inline const char *json_read_text(const json_t *object, const char *name)
 {
-    const char *text = json_string_value(json_object_get(object, name));
+    const char *text = json_read_text_or_null(object, name);
 
     return text == NULL ? "" : text;
 }

@@ -1,4 +1,4 @@
-#include "lookupd/registry/members/json_read.h"
+#include "lib/json/read.h"
 
 #include "lib/base/conf.h"
 
@@ -6,6 +6,18 @@
 
 #define COUNT_MAX 1000 /* years or days */
 #define NS_A_SECOND UINT64_C(1000000000)
+
+/* jansson has an error code for each syntax error, so an unknown error means that memory ran out. */
+json_t *json_read_with(struct bytes text, size_t flags, bool *lacks_memory)
+{
+    json_error_t error = {.text = ""};
+    json_t *value = json_loadb(text.len == 0 ? "" : text.data, text.len, flags, &error);
+    enum json_error_code code = json_error_code(&error);
+
+    if (lacks_memory != NULL)
+        *lacks_memory = code == json_error_unknown || code == json_error_out_of_memory;
+    return value;
+}
 
 double json_read_seconds(const json_t *object, const char *name)
 {

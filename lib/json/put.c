@@ -1,0 +1,200 @@
+#include "lib/json/put.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/utf8.h"
+
+static void put_char(struct buffer *out, char c)
+{
+    char *room = buffer_reserve(out, 1);
+
+    if (room == NULL)
+        return;
+    *room = c;
+    out->len++;
+}
+
+static bool is_plain(char c)
+{
+    return c >= ' ' && c < 0x7f && c != '"' && c != '\\';
+}
+
+/* Appends the first character of <text>, which is not plain. Returns its length in <text>, or 0 if it is not UTF-8. */
+static size_t put_special(struct buffer *out, struct bytes text)
+{
+    static const char digits[] = "0123456789abcdef";
+    static const char letters[0x80] = {['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
+                                       ['\n'] = 'n', ['\r'] = 'r',  ['\t'] = 't'};
+    uint32_t point;
+    size_t len = utf8_read(text, &point);
+
+    if (len == 0) {
+        buffer_put_str(out, "\xef\xbf\xbd"); /* U+FFFD */
+    } else if (point >= sizeof letters) {
+        buffer_put(out, bytes_of(text.data, len));
+    } else if (letters[point] != '\0') {
+        put_char(out, '\\');
+        put_char(out, letters[point]);
+    } else {
+        buffer_put_str(out, "\\u00");
+        put_char(out, digits[point >> 4]);
+        put_char(out, digits[point & 15]);
+    }
+    return len;
+}
+
+/* Returns whether <text> is UTF-8. */
+static bool put_string(struct buffer *out, struct bytes text)
+{
+    bool is_utf8 = true;
+
+    put_char(out, '"');
+    while (text.len > 0) {
+        size_t len = 0;
+
+        while (len < text.len && is_plain(text.data[len]))
+            len++;
+        if (len > 0)
+            buffer_put(out, bytes_of(text.data, len));
+        else
+            len = put_special(out, text);
+        is_utf8 = is_utf8 && len > 0;
+        text = bytes_after(text, len > 0 ? len : 1);
+    }
+    put_char(out, '"');
+    return is_utf8;
+}
+
+bool json_put_has_values(const struct buffer *out)
+{
+    int last = out->len == 0 ? ' ' : out->data[out->begin + out->len - 1];
+
+    return last != '{' && last != '[' && last != ':' && last != ',' && last != ' ' && last != '\n';
+}
+
+void json_put_name(struct buffer *out, const char *name)
+{
+    if (json_put_has_values(out))
+        put_char(out, ',');
+    if (name != NULL) {
+        put_string(out, bytes_of_str(name));
+        put_char(out, ':');
+    }
+}
+
+void json_put_open(struct buffer *out, const char *name, char bracket)
+{
+    json_put_name(out, name);
+    put_char(out, bracket);
+}
+
+void json_put_close(struct buffer *out, char bracket)
+{
+    put_char(out, bracket);
+}
+
+void json_put_text(struct buffer *out, const char *name, struct bytes text)
+{
+    json_put_name(out, name);
+    put_string(out, text);
+}
+
+void json_put_str(struct buffer *out, const char *name, const char *text)
+{
+    json_put_text(out, name, bytes_of_str(text == NULL ? "" : text));
+}
+
+void json_put_exact(struct buffer *out, const char *name, const char *text)
+{
+    if (text == NULL)
+        return;
+    json_put_name(out, name);
+    if (!put_string(out, bytes_of_str(text)))
+        out->has_failed = true;
+}
+
+void json_put_number(struct buffer *out, const char *name, uint64_t number)
+{
+    json_put_name(out, name);
+    buffer_put_u64(out, number);
+}
+
+void json_put_signed(struct buffer *out, const char *name, int64_t number)
+{
+    json_put_name(out, name);
+    if (number < 0)
+        put_char(out, '-');
+    buffer_put_u64(out, number < 0 ? -(uint64_t)number : (uint64_t)number);
+}
+
+void json_put_flag(struct buffer *out, const char *name, bool flag)
+{
+    json_put_raw(out, name, bytes_of_str(flag ? "true" : "false"));
+}
+
+void json_put_time(struct buffer *out, const char *name, uint64_t wall_ns)
+{
+    char text[CLOCK_TEXT_SIZE];
+
+    clock_write(wall_ns, text);
+    json_put_str(out, name, text);
+}
+
+void json_put_fixed(struct buffer *out, const char *name, double number, int decimals)
+{
+    json_put_name(out, name);
+    buffer_printf(out, "%.*f", decimals, number);
+}
+
+void json_put_real(struct buffer *out, const char *name, double number, int digits)
+{
+    json_put_name(out, name);
+    buffer_printf(out, "%.*g", digits, number);
+}
+
+void json_put_text_if(struct buffer *out, const char *name, struct bytes text)
+{
+    if (text.len > 0)
+        json_put_text(out, name, text);
+}
+
+void json_put_str_if(struct buffer *out, const char *name, const char *text)
+{
+    if (text != NULL)
+        json_put_text_if(out, name, bytes_of_str(text));
+}
+
+void json_put_number_if(struct buffer *out, const char *name, uint64_t number)
+{
+    if (number > 0)
+        json_put_number(out, name, number);
+}
+
+void json_put_list(struct buffer *out, const char *name, const char *const *texts, size_t count)
+{
+    json_put_open(out, name, '[');
+    for (size_t i = 0; i < count; i++)
+        json_put_str(out, NULL, texts[i]);
+    json_put_close(out, ']');
+}
+
+void json_put_words(struct buffer *out, const char *name, const char *words)
+{
+    struct bytes rest = bytes_of_str(words == NULL ? "" : words);
+    struct bytes word;
+
+    if (!bytes_take_word(&rest, &word))
+        return;
+    json_put_open(out, name, '[');
+    do
+        json_put_text(out, NULL, word);
+    while (bytes_take_word(&rest, &word));
+    json_put_close(out, ']');
+}
+
+void json_put_raw(struct buffer *out, const char *name, struct bytes json)
+{
+    if (json.len == 0)
+        return;
+    json_put_name(out, name);
+    buffer_put(out, json);
+}
