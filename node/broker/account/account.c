@@ -221,22 +221,12 @@ void account_change_weight(struct account *account, struct subscription *sub,
     list_if_changed(account);
 }
 
-enum status account_add(struct account *account, struct subscription *sub)
-{
-    return account_add_from(account, sub, &own_client);
-}
-
-void account_remove(struct account *account, struct subscription *sub)
-{
-    account_remove_from(account, sub, &own_client);
-}
-
 enum status account_subscribe(struct account *account, struct subscription *sub)
 {
     enum status st;
 
     account_write(account);
-    st = account_add(account, sub);
+    st = account_add_from(account, sub, &own_client);
     account_write_end(account);
     return st;
 }
@@ -244,7 +234,7 @@ enum status account_subscribe(struct account *account, struct subscription *sub)
 void account_unsubscribe(struct account *account, struct subscription *sub)
 {
     account_write(account);
-    account_remove(account, sub);
+    account_remove_from(account, sub, &own_client);
     account_write_end(account);
 }
 

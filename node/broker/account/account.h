@@ -229,10 +229,6 @@ void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, 
 void leaf_view_tell_configured(struct leaf_view *view, const struct account *account,
                                bool is_added);
 
-/* The same, for callers that hold the lock for writing. */
-enum status account_add(struct account *account, struct subscription *sub);
-void account_remove(struct account *account, struct subscription *sub);
-
 /* Tells other nodes that this node itself receives messages to <pattern>, or no longer does. False when out of memory,
  * or without a cluster. Only withdraw what was announced. */
 bool account_announce(struct account *account, struct bytes pattern);

@@ -20,7 +20,8 @@ struct subscription {
     struct peer *peer;
     union {
         uint64_t delivered; /* messages so far; never above a non-zero <deliver_max> */
-        const struct stream_import *stream_import; /* for imported subscriptions */
+        const struct stream_import
+            *stream_import; /* of an imported one; NULL for a leaf connection's own */
         uint64_t
             origin; /* route: the cluster of leaf nodes behind the other node (interest_origin()); 0: none */
     };

@@ -2,13 +2,13 @@
 
 #include "lib/nats/route_url.h"
 #include "node/auth/auth.h"
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/replay.h"
-#include "node/broker/client/stream_import.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
@@ -209,7 +209,7 @@ static void note_new_interest(const struct client *c)
     shard->has_system_changes |= c->account == &shard->broker->system;
 }
 
-void client_count_subscription_bytes(struct client *c, int64_t bytes)
+static void count_subscription_bytes(struct client *c, int64_t bytes)
 {
     c->subscription_bytes += (uint64_t)bytes;
     atomic_fetch_add_explicit(&c->account->subscription_bytes, (uint64_t)bytes,
@@ -227,14 +227,35 @@ size_t client_memory_bytes(const struct client *c)
            (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
 }
 
+static struct importer importer_of(struct client *c)
+{
+    return (struct importer){.peer = &c->peer,
+                             .account = c->account,
+                             .accounts = &c->peer.shard->broker->accounts,
+                             .imported = &c->stream_imports,
+                             .subscription_bytes = &c->subscription_bytes};
+}
+
+enum status client_rebuild_imports(struct client *c)
+{
+    struct importer importer = importer_of(c);
+
+    c->peer.shard->has_new_interest = true;
+    return stream_import_rebuild(&importer, &c->subs);
+}
+
 void client_drop_subscription(struct client *c, struct subscription *sub)
 {
     if (c->waiting != NULL) {
         replay_forget(c, sub);
         waiting_forget(c, sub);
     }
-    client_count_subscription_bytes(c, -(int64_t)subscription_bytes(sub));
-    stream_import_remove(c, sub);
+    count_subscription_bytes(c, -(int64_t)subscription_bytes(sub));
+    if (table_count(&c->stream_imports) > 0) {
+        struct importer importer = importer_of(c);
+
+        stream_import_remove(&importer, sub);
+    }
     table_remove(&c->subs, bytes_hash(subscription_sid(sub)), sub);
     account_unsubscribe(c->account, sub);
     note_new_interest(c);
@@ -259,8 +280,12 @@ enum status client_add_subscription(struct client *c, const struct subscription_
         subscription_free(sub);
         return st;
     }
-    client_count_subscription_bytes(c, (int64_t)subscription_bytes(sub));
-    st = stream_import_add(c, sub);
+    count_subscription_bytes(c, (int64_t)subscription_bytes(sub));
+    if (atomic_load(&c->account->imports) != NULL) {
+        struct importer importer = importer_of(c);
+
+        st = stream_import_add(&importer, sub);
+    }
     if (st == STATUS_OK)
         st = replay_begin(c, sub);
     if (st != STATUS_OK)
@@ -292,7 +317,7 @@ void client_touch_subscription(struct client *c, const struct subscription *sub)
 {
     account_write(c->account);
     interest_touch(&c->account->interest, &sub->entry);
-    stream_import_touch(c, sub);
+    stream_import_touch(&c->stream_imports, sub);
     account_write_end(c->account);
 }
 
@@ -309,7 +334,7 @@ void client_regroup(struct peer *p)
         for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
             interest_touch(&c->account->interest, &sub->entry);
     }
-    stream_import_touch_all(c);
+    stream_import_touch_all(&c->stream_imports);
     account_write_end(c->account);
     if (c->waiting != NULL) {
         waiting_follow_client(c);
@@ -500,14 +525,15 @@ bool client_shed(struct peer *p)
 void client_free(struct peer *p)
 {
     struct client *c = client_of(p);
+    struct importer importer = importer_of(c);
 
     record_closed(c);
     client_drop_waiting(c);
     free(c->waiting);
-    stream_import_remove_all(c);
+    stream_import_remove_all(&importer);
     account_unsubscribe_all(c->account, &c->subs);
     permission_cache_free(c->permission_cache);
-    client_count_subscription_bytes(c, -(int64_t)c->subscription_bytes);
+    count_subscription_bytes(c, -(int64_t)c->subscription_bytes);
     p->shard->has_new_interest = true;
     note_account_change(c);
     if (c->is_logged_in)
@@ -538,7 +564,7 @@ void client_check(const struct peer *p)
     }
     if (c->waiting != NULL)
         waiting_check(c);
-    stream_import_check(c);
+    stream_import_check(&c->stream_imports, p);
     assert(c->is_checked || !c->pedantic);
     assert((c->permission_cache != NULL) == (c->login.permissions != NULL));
     assert(c->peer.is_suspended == (c->login.verification != NULL || c->peer.resume_due_ns != 0));

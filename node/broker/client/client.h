@@ -151,11 +151,11 @@ struct subscription *client_find_subscription(const struct client *c, struct byt
 /* Estimated memory for the client, without its subscriptions and outbox. */
 size_t client_memory_bytes(const struct client *c);
 
-/* Counts the memory for subscriptions that were added, or removed (negative). */
-void client_count_subscription_bytes(struct client *c, int64_t bytes);
-
 /* Adds a subscription. The sid must not be in use. Errors are those of interest_add(). */
 enum status client_add_subscription(struct client *c, const struct subscription_request *request);
+
+/* Call it after a reload. Errors are those of stream_import_rebuild(). */
+enum status client_rebuild_imports(struct client *c);
 
 /* UNSUB: removes and frees the subscription once <max> messages have been delivered since it began.
  * Immediately if that is already so, or if <max> is 0: then the messages that wait for it are sent. */

@@ -6,9 +6,9 @@
 #include "lib/nats/subject.h"
 #include "node/auth/permissions.h"
 #include "node/broker/account/last_values.h"
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
-#include "node/broker/client/stream_import.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/shard/shard.h"
 
@@ -198,7 +198,7 @@ enum status replay_begin(struct client *c, struct subscription *sub)
     if (!subscription_is_plain(sub))
         return STATUS_OK;
     begin_in_account(&b, c->account, subscription_pattern(sub), 0);
-    stream_import_find(c, sub, begin_for_import, &b);
+    stream_import_find(&c->stream_imports, sub, begin_for_import, &b);
     return b.has_failed ? STATUS_OUT_OF_MEMORY : STATUS_OK;
 }
 
@@ -362,7 +362,7 @@ static bool read_values(struct reading *reading, uint32_t *visits)
     if (subscription_is_exhausted(r->sub))
         return true;
     if (r->import_id != 0)
-        reading->imported = stream_import_find(c, r->sub, has_import_id, r);
+        reading->imported = stream_import_find(&c->stream_imports, r->sub, has_import_id, r);
     if (r->import_id != 0 ? reading->imported == NULL
                           : r->reply_len > 0 && !may_subscribe(c, pattern_of(r)))
         return true;

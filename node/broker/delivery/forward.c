@@ -24,7 +24,8 @@
 struct route_targets {
     const uint64_t *cids;
     uint32_t count;
-    struct bytes queues; /* names of queue groups to serve, each followed by a blank */
+    struct bytes subject; /* differs from that of the plan for leaf connections that import it */
+    struct bytes queues;  /* names of queue groups to serve, each followed by a blank */
 };
 
 /* --- on the home shard, which owns the routes ------------------------------------------------- */
@@ -185,7 +186,7 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
                             const struct selection *chain)
 {
     struct delivery *d = shard->delivery;
-    struct bytes subject = plan_subject(d->current.plan);
+    struct bytes subject = targets->subject;
     struct bytes no_sid = bytes_of("", 0);
     struct form form = {.queues = targets->queues, .server_letter = 'L'};
 
@@ -278,7 +279,11 @@ static void append_to_routes(struct shard *shard, const struct route_targets *ta
 
         one.cids += i;
         one.count = 1;
-        if (to != NULL)
+        if (to == NULL)
+            continue;
+        if (to->type == PEER_LEAF && link_of(to)->account != shard->delivery->source.account)
+            tracing_send_to_importer(shard, to, targets->subject, append_traced, &one);
+        else
             tracing_send_to_server(shard, to, targets->queues, append_traced, &one);
     }
 }
@@ -297,6 +302,7 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     }
     batch = delivery_for_shard(d, SHARD_HOME, SOURCE_SHARD_LINKS);
     batch.source.queues = targets->queues;
+    batch.subject = targets->subject;
     batch.links = targets->cids;
     batch.link_count = targets->count;
     batch.next = chain->next;
@@ -306,32 +312,42 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     shard_messages_send(shard, &batch);
 }
 
-/* Sends the batch to the nodes that have plain subscriptions and no messages for queue groups.
- * All of them get the same bytes. */
+/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours that know the
+ * subject by the same name get the same bytes. */
 static uint32_t forward_plain(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
-    struct selection all = {.count = d->batch.count};
-    struct route_targets targets = {.cids = d->scratch.targets};
     const struct plan *p = d->current.plan;
+    struct selection all = {.count = d->batch.count};
+    struct route_targets targets = {.cids = d->scratch.targets, .subject = plan_subject(p)};
     unsigned places = d->current.rule.plain;
+    uint32_t name_end = 0;
+    uint32_t reached = 0;
     uint32_t next = 0;
 
     for (uint32_t r = (places & TO_NODES) != 0 ? 0 : p->plain_node_count; r < p->plain_link_count;
          r++) {
         const struct plan_link *link = &p->links[r];
 
-        if ((link->place & places) == 0 ||
-            delivery_would_return(d, link->place, link->cid, link->origin))
-            continue;
         while (next < d->scratch.assignment_count && d->scratch.assignments[next].link < r)
             next++;
-        if (next == d->scratch.assignment_count || d->scratch.assignments[next].link != r)
-            d->scratch.targets[targets.count++] = link->cid;
+        if ((link->place & places) == 0 ||
+            delivery_would_return(d, link->place, link->cid, link->origin) ||
+            (next < d->scratch.assignment_count && d->scratch.assignments[next].link == r))
+            continue;
+        if (link->name.end != name_end) {
+            if (targets.count > 0)
+                send_to_routes(shard, &targets, &all);
+            targets.count = 0;
+            targets.subject = plan_subject_for(p, link->name);
+            name_end = link->name.end;
+        }
+        d->scratch.targets[targets.count++] = link->cid;
+        reached++;
     }
     if (targets.count > 0)
         send_to_routes(shard, &targets, &all);
-    return targets.count;
+    return reached;
 }
 
 /* --- messages for queue groups on other nodes ------------------------------------------------- */
@@ -391,16 +407,14 @@ static struct bytes write_queue_names(struct delivery *d, struct queue_set *queu
 }
 
 /* Sends on a message that is only for a queue group. natter learns that from the repeated name. */
-static void send_for_queue_only(struct shard *shard, uint64_t cid, struct bytes name,
-                                const struct selection *span)
+static void send_for_queue_only(struct shard *shard, struct route_targets *target,
+                                struct bytes name, const struct selection *span)
 {
-    struct peer *to = shard_find(shard, cid);
-    struct route_targets targets = {.cids = &cid, .count = 1, .queues = name};
+    struct peer *to = shard_find(shard, target->cids[0]);
 
-    if (to != NULL)
-        targets.queues = queue_reroute_write_mark(shard->delivery, name.len, to);
-    if (targets.queues.len > 0)
-        send_to_routes(shard, &targets, span);
+    target->queues = to == NULL ? name : queue_reroute_write_mark(shard->delivery, name.len, to);
+    if (target->queues.len > 0)
+        send_to_routes(shard, target, span);
     else
         delivery_lose(shard, LOSS_TOO_LARGE, span->count, to);
 }
@@ -411,12 +425,14 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
                              const struct selection *span)
 {
     struct delivery *d = shard->delivery;
-    struct route_targets targets = {.cids = &d->current.plan->links[r].cid, .count = 1};
+    const struct plan_link *link = &d->current.plan->links[r];
+    struct route_targets targets = {
+        .cids = &link->cid, .count = 1, .subject = plan_subject_for(d->current.plan, link->name)};
     bool is_plain = r < d->current.plan->plain_link_count;
 
     if (d->source.reroutes > 0) {
         if (queues.count > 0)
-            send_for_queue_only(shard, *targets.cids, write_queue_names(d, &queues, true), span);
+            send_for_queue_only(shard, &targets, write_queue_names(d, &queues, true), span);
         return;
     }
     do {
@@ -531,7 +547,8 @@ uint32_t forward_to_named(struct shard *shard)
     struct delivery *d = shard->delivery;
     struct selection all = {.count = d->batch.count};
     uint32_t count = (uint32_t)(d->current.links.len / sizeof *d->scratch.targets);
-    struct route_targets targets = {.count = count, .queues = d->source.queues};
+    struct route_targets targets = {
+        .count = count, .subject = plan_subject(d->current.plan), .queues = d->source.queues};
 
     if (!reserve_scratch(d, count)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * count, NULL);
@@ -549,9 +566,10 @@ uint32_t forward_to_named(struct shard *shard)
     return count;
 }
 
-void forward_message(struct shard *shard, uint64_t cid, struct bytes queues, uint16_t at)
+void forward_message(struct shard *shard, uint64_t cid, struct bytes subject, struct bytes queues,
+                     uint16_t at)
 {
-    struct route_targets targets = {.cids = &cid, .count = 1, .queues = queues};
+    struct route_targets targets = {.cids = &cid, .count = 1, .subject = subject, .queues = queues};
     struct selection one = {.next = shard->delivery->scratch.next, .at = at, .count = 1};
 
     append_to_routes(shard, &targets, &one);

@@ -26,8 +26,9 @@ uint32_t forward_batch(struct shard *shard);
 /* Sends a batch from another shard to the links that it names (TO_NAMED_LINKS). Returns their number. */
 uint32_t forward_to_named(struct shard *shard);
 
-/* Sends message <at> of the batch to one node, for the queue groups named; a blank follows each name.
+/* Sends message <at> of the batch to one link as <subject>, for the queue groups named; a blank follows each name.
  * Call it on the home shard. The chain of <at> must end there: d->scratch.next[at] == BATCH_END. */
-void forward_message(struct shard *shard, uint64_t cid, struct bytes queues, uint16_t at);
+void forward_message(struct shard *shard, uint64_t cid, struct bytes subject, struct bytes queues,
+                     uint16_t at);
 
 #endif

@@ -5,9 +5,9 @@
 #include "node/auth/slow_rules.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/last_values.h"
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
-#include "node/broker/client/stream_import.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
@@ -104,6 +104,7 @@ struct builder {
     uint32_t name_count;
     struct {
         const struct leaf *leaf;
+        struct plan_name name;
         bool accepts;
     } leafs[RECENT_LEAFS]; /* whose permissions were checked last; a ring */
     uint32_t leaf_count;
@@ -163,21 +164,24 @@ static bool add_name(struct builder *builder, struct bytes text, struct plan_nam
     return true;
 }
 
-/* Returns the subject's name for an imported subscription. <len> is 0 if the import does not apply. False when out of
- * memory. */
+/* Returns the subject's name for an imported subscription. <len> is 0 if the import does not apply, or if the message
+ * has already been in the account of the <importer>. False when out of memory. */
 static bool find_imported_name(struct builder *builder, const struct stream_import *stream_import,
-                               struct plan_name *name)
+                               const struct account *importer, struct plan_name *name)
 {
     char out[TRANSFORM_RESULT_MAX];
     const struct import *import = stream_import->via == NULL ? stream_import->import : NULL;
     struct bytes text;
 
+    builder->plan->depends_on_left_accounts = true;
+    *name = (struct plan_name){0};
+    if (service_import_has_left(plan_left_accounts(builder->plan), importer))
+        return true;
     if (import != NULL && import == builder->import) {
         *name = builder->imported;
         return true;
     }
     text = stream_import_subject(stream_import, plan_subject(builder->plan), out);
-    *name = (struct plan_name){0};
     if (text.len > 0 && !add_name(builder, text, name))
         return false;
     builder->import = import;
@@ -222,11 +226,9 @@ static bool collect_imported(struct builder *builder, const struct stream_import
     struct plan_match *match;
     struct plan_name name;
 
-    builder->plan->depends_on_left_accounts = true;
-    if (!find_imported_name(builder, stream_import, &name))
+    if (!find_imported_name(builder, stream_import, client_of(original->peer)->account, &name))
         return false;
-    if (name.len == 0 || !client_may_receive(original, plan_subject_for(p, name)) ||
-        service_import_has_left(plan_left_accounts(p), client_of(original->peer)->account))
+    if (name.len == 0 || !client_may_receive(original, plan_subject_for(p, name)))
         return true;
     match = add_match(builder, original);
     if (match == NULL)
@@ -260,36 +262,43 @@ static bool collect_without_sid(struct builder *builder, struct subscription *su
 }
 
 /* Whether the leaf accepts the subject. It may have very many subscriptions, so its permissions are checked once. */
-static bool leaf_accepts(struct builder *builder, const struct leaf *leaf)
+static bool leaf_accepts(struct builder *builder, const struct leaf *leaf, struct plan_name name)
 {
     uint32_t known = builder->leaf_count < RECENT_LEAFS ? builder->leaf_count : RECENT_LEAFS;
     uint32_t at = builder->leaf_count % RECENT_LEAFS;
 
     for (uint32_t i = 0; i < known; i++) {
-        if (builder->leafs[i].leaf == leaf)
+        if (builder->leafs[i].leaf == leaf && builder->leafs[i].name.end == name.end)
             return builder->leafs[i].accepts;
     }
     builder->leaf_count++;
     builder->listed_bytes += leaf_permissions_bytes(&leaf->accepts);
     builder->leafs[at].leaf = leaf;
+    builder->leafs[at].name = name;
     builder->leafs[at].accepts =
-        leaf_permissions_allow(&leaf->accepts, plan_subject(builder->plan));
+        leaf_permissions_allow(&leaf->accepts, plan_subject_for(builder->plan, name));
     return builder->leafs[at].accepts;
 }
 
 static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
 {
+    const struct leaf *leaf = leaf_of(sub->peer);
+    const struct stream_import *imported = sub->stream_import;
+    struct plan_name name = {0};
     struct plan_match *match;
 
-    if (!leaf_accepts(builder, leaf_of(sub->peer)))
+    if (imported != NULL && !find_imported_name(builder, imported, leaf->link.account, &name))
+        return false;
+    if ((imported != NULL && name.len == 0) || !leaf_accepts(builder, leaf, name))
         return true;
     match = add_match(builder, sub);
     if (match == NULL)
         return false;
-    match->place = (uint8_t)leaf_place(leaf_of(sub->peer));
+    match->place = (uint8_t)leaf_place(leaf);
+    match->name = name;
     match->cid = sub->peer->cid;
     match->tier = PLAN_LEAF_TIER;
-    match->origin = leaf_of(sub->peer)->told.origin;
+    match->origin = leaf->link.source.origin;
     match->headers = false;
     return true;
 }
@@ -430,29 +439,41 @@ static bool add_group(struct plan *p, const struct plan_match *match)
     return true;
 }
 
-static bool add_link(struct plan *p, const struct plan_match *match)
+/* Returns the index of the match's link, and adds it if it is not among those from <at> on. UINT32_MAX when out of
+ * memory. */
+static uint32_t take_link(struct plan *p, const struct plan_match *match, uint32_t at)
 {
+    for (; at < p->link_count; at++) {
+        if (p->links[at].cid != match->cid)
+            continue;
+        if (bytes_equal(plan_subject_for(p, p->links[at].name), plan_subject_for(p, match->name)))
+            return at;
+        p->delivers_singly = true; /* it gets each message under several names, in order */
+    }
     if (!GROW(p->links, p->link_cap, p->link_count + 1))
-        return false;
-    p->links[p->link_count++] =
-        (struct plan_link){.cid = match->cid, .origin = match->origin, .place = match->place};
+        return UINT32_MAX;
+    p->links[p->link_count] = (struct plan_link){
+        .cid = match->cid, .origin = match->origin, .name = match->name, .place = match->place};
     p->link_places |= match->place;
-    return true;
+    return p->link_count++;
 }
 
-/* Adds a node once, however many of its patterns match. Its matches are next to each other. */
+/* Adds a link once, however many of its patterns match. Its matches are next to each other. */
 static bool add_plain_link(struct plan *p, const struct plan_match *match)
 {
-    struct plan_link *last = p->link_count == 0 ? NULL : &p->links[p->link_count - 1];
+    uint32_t at = p->link_count;
 
-    if (last != NULL && last->cid == match->cid) {
-        if (last->origin != match->origin)
-            last->origin = 0;
-        return true;
-    }
-    p->plain_link_count++;
-    p->plain_node_count += match->place == TO_NODES;
-    return add_link(p, match);
+    while (at > 0 && p->links[at - 1].cid == match->cid)
+        at--;
+    at = take_link(p, match, at);
+    if (at == UINT32_MAX)
+        return false;
+    if (p->links[at].origin != match->origin)
+        p->links[at].origin = 0;
+    p->plain_link_count = p->link_count;
+    if (match->place == TO_NODES)
+        p->plain_node_count = p->link_count;
+    return true;
 }
 
 /* Adds the plain subscriptions, which come first in the sorted matches. Returns how many there
@@ -572,17 +593,16 @@ static uint32_t *tier_weight(struct plan_queue *q, unsigned tier)
 static bool add_queue_link(struct plan *p, struct plan_queue *q, const struct plan_match *match)
 {
     uint32_t *sum = tier_weight(q, match->tier);
-    uint32_t at = 0;
     uint32_t weight;
+    uint32_t at;
 
     if (sum == NULL)
         return true;
     weight = match->sub->weight < WEIGHT_MAX - *sum ? match->sub->weight : WEIGHT_MAX - *sum;
     if (weight == 0)
         return true;
-    while (at < p->link_count && p->links[at].cid != match->cid)
-        at++;
-    if (at == p->link_count && !add_link(p, match))
+    at = take_link(p, match, 0);
+    if (at == UINT32_MAX)
         return false;
     *sum += weight;
     return add_remote(p, q,

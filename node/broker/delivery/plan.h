@@ -98,6 +98,8 @@ struct plan_link {
     /* Its plain subscriptions all belong to this cluster of leaf nodes (interest_origin()), which needs no messages of
      * its own. 0: others, too. */
     uint64_t origin;
+    struct plan_name
+        name; /* a leaf connection is listed once for each name that its account has for the subject */
     uint8_t place; /* TO_NODES, TO_LEAF_NODES or TO_HUBS: see source.h */
 };
 

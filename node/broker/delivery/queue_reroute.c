@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "node/broker/account/account.h"
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
@@ -9,6 +10,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/forward.h"
 #include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -136,22 +138,28 @@ struct leaf_search {
     struct bytes queue;
     const struct peer *from; /* the leaf node or hub that sent the message, or NULL */
     struct leaf *found;
-    uint64_t looked_at; /* subscriptions */
-    int rank;           /* of <found> */
-    bool has_client;    /* a client here belongs to the group, but cannot receive the message */
+    const struct stream_import *imported; /* by which <found> receives the message, or NULL */
+    uint64_t looked_at;                   /* subscriptions */
+    int rank;                             /* of <found> */
+    bool has_client; /* a client here belongs to the group, but cannot receive the message */
 };
 
 /* How well the message goes there; 0: it must not. natter delivers it only to the queue group, so it may go to a hub
  * even from another node of this cluster, and as a last resort back to the cluster that it comes from. It returns to
  * its sender only once: the repeated name shows that it has been there. */
-static int rank_of(const struct leaf_search *search, const struct leaf *leaf)
+static int rank_of(const struct leaf_search *search, const struct leaf *leaf,
+                   const struct stream_import *imported)
 {
     const struct delivery *d = search->delivery;
+    char out[TRANSFORM_RESULT_MAX];
+    struct bytes subject = stream_import_subject(imported, plan_subject(d->current.plan), out);
     bool is_from_node = search->from != NULL && search->from->type == PEER_ROUTE;
-    bool returns = delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->told.origin);
+    bool returns =
+        delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->link.source.origin);
 
-    if (leaf->peer.is_closing ||
-        !leaf_permissions_allow(&leaf->accepts, plan_subject(d->current.plan)))
+    if (leaf->peer.is_closing || subject.len == 0 ||
+        !leaf_permissions_allow(&leaf->accepts, subject) ||
+        (imported != NULL && service_import_has_left(d->source.left_accounts, leaf->link.account)))
         return 0;
     if (!leaf->is_natter)
         return returns || (leaf->is_hub && is_from_node) ? 0 : 3;
@@ -173,34 +181,33 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
         return true;
     search->has_client |=
         is_client && (sub->peer->shard != search->delivery->shard || !sub->peer->is_closing);
-    rank = leaf == NULL ? 0 : rank_of(search, leaf);
+    rank = leaf == NULL ? 0 : rank_of(search, leaf, sub->stream_import);
     if (rank > search->rank) {
         search->found = leaf;
+        search->imported = sub->stream_import;
         search->rank = rank;
     }
     return true;
 }
 
-/* Returns a leaf node or hub with members of the group, or NULL. *<is_sender>: it is the one that the message came
- * from. A message returns to where it came from only if this node has told the other side that it has no members any
- * more, so this ends. */
-static struct leaf *choose_leaf(struct shard *shard, struct bytes queue, bool *is_sender)
+/* Looks for a leaf node or hub with members of the group. A message returns to where it came from only if this node has
+ * told the other side that it has no members any more, so this ends. */
+static struct leaf_search choose_leaf(struct shard *shard, struct bytes queue)
 {
     struct delivery *d = shard->delivery;
+    struct account *account = d->source.account;
     struct leaf_search search = {.delivery = d, .queue = queue, .from = sender_of(shard)};
     uint32_t visited = INTEREST_VISITS_MAX;
 
-    *is_sender = false;
     if (shard->broker->leafnodes == NULL || !queue_reroute_may_cross(d))
-        return NULL;
-    account_read(d->source.account);
-    interest_match(&d->source.account->interest, plan_subject(d->current.plan), find_leaf, &search,
-                   &visited);
-    account_read_end(d->source.account);
-    delivery_charge(shard, d->source.account,
-                    visited * WORK_NS_A_NODE + search.looked_at * WORK_NS_A_LOOK);
-    *is_sender = search.rank == 1;
-    return search.has_client ? NULL : search.found;
+        return search;
+    account_read(account);
+    interest_match(&account->interest, plan_subject(d->current.plan), find_leaf, &search, &visited);
+    account_read_end(account);
+    delivery_charge(shard, account, visited * WORK_NS_A_NODE + search.looked_at * WORK_NS_A_LOOK);
+    if (search.has_client)
+        search.found = NULL;
+    return search;
 }
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -311,20 +318,23 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
         was_rerouted = false; /* no node of this cluster has seen it */
     while (first != BATCH_END) {
         uint16_t at = first;
-        bool is_sender;
-        struct leaf *leaf = choose_leaf(shard, queue, &is_sender);
+        struct leaf_search search = choose_leaf(shard, queue);
+        struct leaf *leaf = search.found;
         struct route *route =
-            leaf == NULL || is_sender
+            leaf == NULL || &leaf->peer == from
                 ? choose_next_node(shard, queue, &d->batch.messages[at], was_rerouted)
                 : NULL;
         struct peer *to = route != NULL ? &route->peer : leaf != NULL ? &leaf->peer : NULL;
         struct bytes names =
             to == NULL ? bytes_of("", 0) : queue_reroute_write_mark(d, queue.len + 1, to);
+        char out[TRANSFORM_RESULT_MAX];
+        struct bytes subject = stream_import_subject(route == NULL ? search.imported : NULL,
+                                                     plan_subject(d->current.plan), out);
 
         first = d->scratch.next[at];
         d->scratch.next[at] = BATCH_END;
         if (names.len > 0)
-            forward_message(shard, to->cid, names, at);
+            forward_message(shard, to->cid, subject, names, at);
         else
             lose_chain(shard, to == NULL ? LOSS_NO_QUEUE_MEMBER : LOSS_TOO_LARGE, at);
         reached += names.len > 0;

@@ -43,8 +43,8 @@ uint8_t queue_reroute_read_mark(struct bytes queues);
 /* Whether the batch may cross another leaf connection. */
 bool queue_reroute_may_cross(const struct delivery *d);
 
-/* d->scratch.names begins with a name and a blank, <len> bytes together. Repeats them as <to> needs it, and returns all. Empty:
- * too long. */
+/* d->scratch.names begins with a name and a blank, <len> bytes together. Repeats them as <to> needs it, and returns
+ * all. Empty: too long. */
 struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct peer *to);
 
 /* Sends on the whole batch, for the named groups without any member in the plan, or for all if its source allows no

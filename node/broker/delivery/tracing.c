@@ -6,9 +6,9 @@
 #include "lib/nats/trace_headers.h"
 #include "node/auth/imports.h"
 #include "node/auth/permissions.h"
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
-#include "node/broker/client/stream_import.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
 #include "node/broker/delivery/delivery.h"
@@ -290,29 +290,35 @@ static bool import_allows_trace(const struct account *importer, const struct acc
     return false;
 }
 
+/* Notes that the message enters <account> by a stream import, as <subject>. False if the trace must show no more: the
+ * import does not allow that, or the message goes on to another server. */
+static bool note_stream_import(struct shard *shard, const struct account *account,
+                               struct bytes subject, bool leaves)
+{
+    const struct delivery *d = shard->delivery;
+    struct trace_entry import = {.step = TRACE_STREAM_EXPORT,
+                                 .account = account_name(account),
+                                 .to = subject,
+                                 .is_hidden =
+                                     leaves || !import_allows_trace(account, d->source.account,
+                                                                    plan_subject(d->current.plan))};
+
+    add_entry(shard, &import);
+    return !import.is_hidden;
+}
+
 void tracing_note_subscriber(struct shard *shard, const struct subscription *sub,
                              struct bytes subject)
 {
-    struct delivery *d = shard->delivery;
     const struct account *account = client_of(sub->peer)->account;
     struct trace_entry entry = entry_for_subscriber(shard, TRACE_EGRESS, sub);
 
     if (!take_loss(shard, &entry) && sub->peer->is_closing)
         set_error(&entry, ERROR_CLOSED, TRACE_CLOSED);
     entry.pending = sub->peer->outbox.pending;
-    if (account != d->source.account) {
-        struct trace_entry import = {
-            .step = TRACE_STREAM_EXPORT,
-            .account = account_name(account),
-            .to = subject,
-            .is_hidden =
-                !import_allows_trace(account, d->source.account, plan_subject(d->current.plan))};
-
-        add_entry(shard, &import);
-        if (import.is_hidden)
-            return;
-    }
-    add_entry(shard, &entry);
+    if (account == shard->delivery->source.account ||
+        note_stream_import(shard, account, subject, false))
+        add_entry(shard, &entry);
 }
 
 /* A search of the subscriptions that match a traced message. */
@@ -383,6 +389,8 @@ static void note_other_server(struct others *others, const struct subscription *
     struct trace_entry entry = entry_for_subscriber(others->shard, TRACE_MEMBER, sub);
     bool is_checked = sub->peer->cid == others->checked_cid;
 
+    if (sub->peer->type == PEER_LEAF && sub->stream_import != NULL)
+        return; /* it belongs to another account */
     if (sub->peer == others->from->peer || (is_checked && others->denial != NULL) ||
         (sub->peer->type == PEER_ROUTE && (source_rule_of(others->from)->members & TO_NODES) == 0))
         return;
@@ -449,9 +457,10 @@ static void set_message(struct batch *batch, const struct message *m, struct blo
     batch->holder = holder;
 }
 
-/* Gives the message in the batch the header for this hop. Returns memory to free after it is sent. NULL: it stays as it
- * is. */
-static char *add_hop(struct shard *shard, const struct peer *to, struct bytes hop)
+/* Gives the message in the batch another destination and hop, unless it would exceed <size_max>. Returns memory to free
+ * after it is sent. NULL: it stays as it is. */
+static char *rewrite_message(struct shard *shard, struct bytes dest, struct bytes hop,
+                             size_t size_max)
 {
     struct delivery *d = shard->delivery;
     struct message m = d->batch.messages[0];
@@ -459,13 +468,9 @@ static char *add_hop(struct shard *shard, const struct peer *to, struct bytes ho
     char *tail = NULL;
     char *copy;
 
-    if (d->tracing.copies_ns >= COPIES_WORK_MAX_NS)
-        return NULL;
     d->tracing.copies_ns += work_ns_of_rewrite(m.header_len, m.size);
-    copy = rewrite(&e, trace_headers_read(headers_of(&e)).dest, hop);
-    if (copy != NULL &&
-        (to->type != PEER_LEAF ||
-         e.payload.len <= account_payload_max(d->source.account, shard->options->max_payload)))
+    copy = rewrite(&e, dest, hop);
+    if (copy != NULL && e.payload.len <= size_max)
         tail = malloc(batch_tail_room(&e));
     if (tail != NULL) {
         m.tail = tail;
@@ -476,6 +481,40 @@ static char *add_hop(struct shard *shard, const struct peer *to, struct bytes ho
     }
     free(copy);
     return tail;
+}
+
+static char *add_hop(struct shard *shard, const struct peer *to, struct bytes hop)
+{
+    struct delivery *d = shard->delivery;
+    struct event e = event_of(&d->batch.messages[0]);
+
+    if (d->tracing.copies_ns >= COPIES_WORK_MAX_NS)
+        return NULL;
+    return rewrite_message(shard, trace_headers_read(headers_of(&e)).dest, hop,
+                           to->type == PEER_LEAF
+                               ? account_payload_max(d->source.account, shard->options->max_payload)
+                               : SIZE_MAX);
+}
+
+void tracing_send_to_importer(struct shard *shard, struct peer *to, struct bytes subject,
+                              void (*send)(struct shard *shard, const void *arg), const void *arg)
+{
+    struct batch *batch = &shard->delivery->batch;
+    struct message original = batch->messages[0];
+    struct block *holder = batch->holder;
+    char *tail;
+
+    note_stream_import(shard, link_of(to)->account, subject, true);
+    if (shard->trace->is_only)
+        return;
+    tail = rewrite_message(shard, bytes_of("", 0), bytes_of("", 0), SIZE_MAX);
+    if (tail != NULL)
+        send(shard, arg);
+    else
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, to);
+    set_message(batch, &original, holder);
+    shard->last_loss = LOSS_NONE;
+    free(tail);
 }
 
 static struct bytes next_hop(const struct message_trace *trace, char out[2 * MESSAGE_TRACE_HOP_MAX])

@@ -81,6 +81,11 @@ void tracing_note_subscriber(struct shard *shard, const struct subscription *sub
 void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes queues,
                             void (*send)(struct shard *shard, const void *arg), const void *arg);
 
+/* The same for a leaf node or hub in another account, which imports it as <subject>. The trace ends here, and the
+ * message loses its destination: the other server would publish its event there, but in that account. */
+void tracing_send_to_importer(struct shard *shard, struct peer *to, struct bytes subject,
+                              void (*send)(struct shard *shard, const void *arg), const void *arg);
+
 /* A message on its way into another account. */
 struct trace_crossing {
     struct account *from;

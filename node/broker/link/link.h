@@ -67,6 +67,7 @@ struct link {
     struct interest_source source; /* what all of it has in common */
     struct table *interest;        /* by account index; with <account>, only one table */
     uint32_t interest_cap;         /* number of tables */
+    struct table stream_imports;   /* with <account>: see stream_import.h */
     uint64_t subscription_bytes;   /* charged to <account> */
 
     struct link *next;  /* in struct unauthenticated_links */

@@ -1,5 +1,6 @@
 #include "node/broker/link/link_interest.h"
 
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -80,6 +81,51 @@ static void count_bytes(struct link *link, int64_t bytes)
                               memory_order_relaxed);
 }
 
+/* The caller takes <sub> out of its table, and holds the lock for writing. */
+static void remove_interest(struct link *link, struct account *account, struct subscription *sub)
+{
+    struct interest_source source = link_interest_source(sub);
+
+    count_bytes(link, -(int64_t)subscription_bytes(sub));
+    account_remove_from(account, sub, &source);
+    subscription_free(sub);
+}
+
+/* Only leaf connections import streams here. Other nodes resolve the imports of their clients themselves. */
+static struct importer importer_of(struct link *link)
+{
+    return (struct importer){.peer = &link->peer,
+                             .account = link->account,
+                             .accounts = &link->peer.shard->broker->accounts,
+                             .imported = &link->stream_imports,
+                             .subscription_bytes = &link->subscription_bytes,
+                             .source = &link->source};
+}
+
+static void drop_interest(struct link *link, struct account *account, struct subscription *sub,
+                          uint32_t hash)
+{
+    struct importer importer = importer_of(link);
+
+    stream_import_remove(&importer, sub);
+    table_remove(&link->interest[table_index(link, account)], hash, sub);
+    account_write(account);
+    remove_interest(link, account, sub);
+    account_write_end(account);
+}
+
+static void change_weight(struct link *link, struct account *account, struct subscription *sub,
+                          uint32_t weight)
+{
+    struct interest_source source = link_interest_source(sub);
+    struct importer importer = importer_of(link);
+
+    account_write(account);
+    account_change_weight(account, sub, &source, weight);
+    account_write_end(account);
+    stream_import_follow_weight(&importer, sub);
+}
+
 static enum status add_interest(struct link *link, struct account *account,
                                 const struct interest_change *change, uint32_t hash)
 {
@@ -99,23 +145,20 @@ static enum status add_interest(struct link *link, struct account *account,
     account_write(account);
     st = account_add_from(account, sub, &source);
     account_write_end(account);
-    if (st == STATUS_OK) {
-        count_bytes(link, (int64_t)subscription_bytes(sub));
-        return STATUS_OK;
+    if (st != STATUS_OK) {
+        table_remove(table, hash, sub);
+        subscription_free(sub);
+        return st;
     }
-    table_remove(table, hash, sub);
-    subscription_free(sub);
+    count_bytes(link, (int64_t)subscription_bytes(sub));
+    if (link->account != NULL) {
+        struct importer importer = importer_of(link);
+
+        st = stream_import_add(&importer, sub);
+    }
+    if (st != STATUS_OK)
+        drop_interest(link, account, sub, hash);
     return st;
-}
-
-/* The caller holds the lock for writing, and takes <sub> out of its table. */
-static void remove_interest(struct link *link, struct account *account, struct subscription *sub)
-{
-    struct interest_source source = link_interest_source(sub);
-
-    count_bytes(link, -(int64_t)subscription_bytes(sub));
-    account_remove_from(account, sub, &source);
-    subscription_free(sub);
 }
 
 enum status link_set_interest(struct link *link, struct account *account,
@@ -128,25 +171,31 @@ enum status link_set_interest(struct link *link, struct account *account,
         return STATUS_OK;
     if (sub == NULL)
         return is_full ? STATUS_TOO_MANY_SUBSCRIPTIONS : add_interest(link, account, change, hash);
-    account_write(account);
-    if (change->weight > 0) {
-        struct interest_source source = link_interest_source(sub);
-
-        account_change_weight(account, sub, &source, change->weight);
-    } else {
-        table_remove(&link->interest[table_index(link, account)], hash, sub);
-        remove_interest(link, account, sub);
-    }
-    account_write_end(account);
+    if (change->weight > 0)
+        change_weight(link, account, sub, change->weight);
+    else
+        drop_interest(link, account, sub, hash);
     return STATUS_OK;
+}
+
+enum status link_rebuild_imports(struct link *link)
+{
+    struct importer importer = importer_of(link);
+
+    if (link->account == NULL)
+        return STATUS_OK;
+    link->peer.shard->has_new_interest = true;
+    return stream_import_rebuild(&importer, link_interest(link, link->account));
 }
 
 void link_remove_interest(struct link *link)
 {
     struct broker *broker = link->peer.shard->broker;
     struct account *account = link->account != NULL ? link->account : broker->accounts.first;
+    struct importer importer = importer_of(link);
     struct subscription *sub;
 
+    stream_import_remove_all(&importer);
     broker_lock(broker);
     for (uint32_t i = 0; i < link->interest_cap; i++, account = accounts_next(account)) {
         for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
@@ -169,6 +218,7 @@ void link_interest_check(const struct peer *p)
         for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
             assert(sub->peer == p && sub->weight > 0);
     }
+    stream_import_check(&link->stream_imports, p);
     assert(link->interest_cap <= atomic_load(&p->shard->broker->accounts.count));
     assert(link->interest_cap == 0 || (link->is_registered && !p->is_closing));
 }

@@ -27,6 +27,9 @@ struct interest_source link_interest_source(const struct subscription *sub);
 enum status link_set_interest(struct link *link, struct account *account,
                               const struct interest_change *change, bool is_full);
 
+/* Call it after a reload. Errors are those of stream_import_rebuild(). */
+enum status link_rebuild_imports(struct link *link);
+
 /* Removes all its interest in one step. */
 void link_remove_interest(struct link *link);
 

@@ -10,7 +10,6 @@
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
-#include "node/broker/client/stream_import.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/service_import.h"
@@ -568,7 +567,7 @@ static void client_session_options_changed(struct peer *p)
 {
     client_options_changed(p);
     client_auth_options_changed(client_of(p));
-    if (stream_import_rebuild(client_of(p)) != STATUS_OK)
+    if (client_rebuild_imports(client_of(p)) != STATUS_OK)
         peer_close(p, STATUS_OUT_OF_MEMORY);
 }
 

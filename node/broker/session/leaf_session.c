@@ -564,6 +564,8 @@ static void leaf_session_options_changed(struct peer *p)
     enum status st = leaf_login_options_changed(leaf);
 
     link_set_limits(&leaf->link, payload_max_of(leaf));
+    if (st == STATUS_OK)
+        st = link_rebuild_imports(&leaf->link);
     if (st != STATUS_OK)
         peer_close(p, st);
 }

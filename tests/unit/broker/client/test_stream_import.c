@@ -1,5 +1,5 @@
 /* Stream imports: on one shard, between shards, and over routes. */
-#include "node/broker/client/stream_import.h"
+#include "node/broker/account/stream_import.h"
 
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"

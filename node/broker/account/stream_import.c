@@ -1,0 +1,314 @@
+#include "node/broker/account/stream_import.h"
+
+#include "node/auth/imports.h"
+#include "node/broker/account/accounts.h"
+#include "node/broker/account/subscription.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+static uint32_t hash_of(const struct subscription *original)
+{
+    return (uint32_t)(((uintptr_t)original * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
+}
+
+static bool is_import_of(const void *item, const void *key)
+{
+    return ((const struct stream_import *)item)->original == key;
+}
+
+/* The exporting account announces an imported subscription to the same servers as if the importer belonged to it. */
+static struct interest_source source_of(const struct importer *importer,
+                                        const struct subscription *sub)
+{
+    struct interest_source source = {.members = 1};
+
+    if (importer->source != NULL) {
+        source = *importer->source;
+        source.members = subscription_members(sub);
+    }
+    return source;
+}
+
+static void count_bytes(const struct importer *importer, const struct stream_import *imported,
+                        int sign)
+{
+    uint64_t bytes =
+        (uint64_t)(sign * (int64_t)(sizeof *imported + subscription_bytes(imported->sub)));
+
+    *importer->subscription_bytes += bytes;
+    atomic_fetch_add_explicit(&importer->account->subscription_bytes, bytes, memory_order_relaxed);
+}
+
+/* --- adding ---------------------------------------------------------------------------------- */
+
+/* A subscription as it appears in one account of the import chain. */
+struct chain_step {
+    const struct importer *importer;
+    struct subscription *original;
+    const struct account *account;
+    struct bytes pattern;
+    const struct stream_import *via;
+};
+
+/* Adds the subscription <pattern> in the exporting account. Returns NULL if memory runs out. */
+static struct stream_import *add_imported(const struct chain_step *step, struct account *account,
+                                          const struct import *import, struct bytes pattern)
+{
+    const struct importer *importer = step->importer;
+    struct subscription_request request = {.pattern = pattern,
+                                           .queue = subscription_queue(step->original)};
+    struct stream_import *imported = malloc(sizeof *imported);
+    struct subscription *sub = subscription_new(importer->peer, &request);
+    struct interest_source source;
+
+    if (imported == NULL || sub == NULL)
+        goto failed;
+    *imported = (struct stream_import){.original = step->original,
+                                       .sub = sub,
+                                       .account = account,
+                                       .import = import,
+                                       .via = step->via};
+    sub->stream_import = imported;
+    if (importer->source != NULL)
+        sub->weight = step->original->weight;
+    if (!table_add(importer->imported, hash_of(step->original), imported))
+        goto failed;
+    source = source_of(importer, sub);
+    if (account_add_from(account, sub, &source) == STATUS_OK) {
+        count_bytes(importer, imported, 1);
+        return imported;
+    }
+    table_remove(importer->imported, hash_of(step->original), imported);
+failed:
+    subscription_free(sub);
+    free(imported);
+    return NULL;
+}
+
+/* Adds imported subscriptions in all accounts that <step> imports from, and so on. imports_read()
+ * limits the depth to IMPORT_HOPS_MAX. */
+static enum status add_imports_of(const struct chain_step *step)
+{
+    const struct imports *imports = atomic_load(&step->account->imports);
+    const struct import_list *streams = imports == NULL ? NULL : &imports->of[IMPORT_STREAM];
+    enum status st = STATUS_OK;
+
+    for (size_t i = 0; streams != NULL && i < streams->count && st == STATUS_OK; i++) {
+        const struct import *import = &streams->items[i];
+        struct account *account =
+            accounts_find(step->importer->accounts, bytes_of_str(import->account));
+        char text[TRANSFORM_RESULT_MAX];
+        struct chain_step next = *step;
+
+        if (account == NULL || !import_reaches(import, step->pattern, text, &next.pattern))
+            continue;
+        next.account = account;
+        next.via = add_imported(step, account, import, next.pattern);
+        st = next.via == NULL ? STATUS_OUT_OF_MEMORY : add_imports_of(&next);
+    }
+    return st;
+}
+
+static enum status add_imports_of_original(const struct importer *importer,
+                                           struct subscription *original)
+{
+    return add_imports_of(&(struct chain_step){.importer = importer,
+                                               .original = original,
+                                               .account = importer->account,
+                                               .pattern = subscription_pattern(original)});
+}
+
+enum status stream_import_add(const struct importer *importer, struct subscription *original)
+{
+    enum status st;
+
+    if (atomic_load(&importer->account->imports) == NULL)
+        return STATUS_OK;
+    account_write(importer->account);
+    st = add_imports_of_original(importer, original);
+    account_write_end(importer->account);
+    if (st != STATUS_OK)
+        stream_import_remove(importer, original);
+    return st;
+}
+
+static bool follow_weight(const struct stream_import *imported, void *arg)
+{
+    struct interest_source source = source_of(arg, imported->sub);
+
+    account_change_weight(imported->account, imported->sub, &source, imported->original->weight);
+    return false;
+}
+
+void stream_import_follow_weight(const struct importer *importer,
+                                 const struct subscription *original)
+{
+    struct importer copy = *importer;
+
+    if (table_count(importer->imported) == 0)
+        return;
+    account_write(importer->account);
+    stream_import_find(importer->imported, original, follow_weight, &copy);
+    account_write_end(importer->account);
+}
+
+/* --- removing -------------------------------------------------------------------------------- */
+
+/* The accounts are locked. */
+static void remove_imported(const struct importer *importer, struct stream_import *imported)
+{
+    struct interest_source source = source_of(importer, imported->sub);
+
+    count_bytes(importer, imported, -1);
+    account_remove_from(imported->account, imported->sub, &source);
+    subscription_free(imported->sub);
+    free(imported);
+}
+
+void stream_import_remove(const struct importer *importer, const struct subscription *original)
+{
+    struct stream_import *imported;
+
+    if (table_count(importer->imported) == 0)
+        return;
+    account_write(importer->account);
+    while ((imported = table_find(importer->imported, hash_of(original), is_import_of, original)) !=
+           NULL) {
+        table_remove(importer->imported, hash_of(original), imported);
+        remove_imported(importer, imported);
+    }
+    account_write_end(importer->account);
+}
+
+/* The accounts are locked. */
+static void remove_all_imported(const struct importer *importer, struct table *table)
+{
+    struct stream_import *imported;
+
+    for (uint32_t at = 0; (imported = table_next(table, &at)) != NULL;)
+        remove_imported(importer, imported);
+    table_fini(table);
+}
+
+void stream_import_remove_all(const struct importer *importer)
+{
+    if (table_count(importer->imported) == 0) {
+        table_fini(importer->imported);
+        return;
+    }
+    account_write(importer->account);
+    remove_all_imported(importer, importer->imported);
+    account_write_end(importer->account);
+}
+
+enum status stream_import_rebuild(const struct importer *importer, const struct table *originals)
+{
+    struct table before = *importer->imported;
+    struct subscription *sub;
+    enum status st = STATUS_OK;
+
+    if (table_count(&before) == 0 && atomic_load(&importer->account->imports) == NULL)
+        return STATUS_OK;
+    table_init(importer->imported);
+    account_write(importer->account);
+    for (uint32_t at = 0; st == STATUS_OK && (sub = table_next(originals, &at)) != NULL;)
+        st = add_imports_of_original(importer, sub);
+    /* Remove the old ones last, so that no subject is unsubscribed in between. */
+    remove_all_imported(importer, &before);
+    account_write_end(importer->account);
+    return st;
+}
+
+/* --- finding --------------------------------------------------------------------------------- */
+
+struct search {
+    const struct subscription *original;
+    bool (*accepts)(const struct stream_import *imported, void *arg);
+    void *arg;
+};
+
+static bool is_accepted(const void *item, const void *key)
+{
+    const struct search *search = key;
+
+    return is_import_of(item, search->original) && search->accepts(item, search->arg);
+}
+
+const struct stream_import *
+stream_import_find(const struct table *table, const struct subscription *original,
+                   bool (*accepts)(const struct stream_import *imported, void *arg), void *arg)
+{
+    struct search search = {.original = original, .accepts = accepts, .arg = arg};
+    uint32_t collisions = table_collisions;
+    const struct stream_import *found = table_find(table, hash_of(original), is_accepted, &search);
+
+    table_collisions = collisions; /* the others of this subscription were counted, too */
+    return found;
+}
+
+uint64_t stream_import_id(const struct stream_import *imported)
+{
+    char name[TRANSFORM_RESULT_MAX];
+    struct bytes pattern = subscription_pattern(imported->sub);
+
+    return bytes_digest(stream_import_subject(imported, pattern, name),
+                        bytes_digest(pattern, imported->account->index)) |
+           1;
+}
+
+/* --- invalidating plans ---------------------------------------------------------------------- */
+
+static void invalidate_plans(const struct stream_import *imported)
+{
+    interest_touch(&imported->account->interest, &imported->sub->entry);
+}
+
+static bool invalidate_and_go_on(const struct stream_import *imported, void *arg)
+{
+    (void)arg;
+    invalidate_plans(imported);
+    return false;
+}
+
+void stream_import_touch(const struct table *table, const struct subscription *original)
+{
+    stream_import_find(table, original, invalidate_and_go_on, NULL);
+}
+
+void stream_import_touch_all(const struct table *table)
+{
+    const struct stream_import *imported;
+
+    for (uint32_t at = 0; (imported = table_next(table, &at)) != NULL;)
+        invalidate_plans(imported);
+}
+
+struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,
+                                   char out[TRANSFORM_RESULT_MAX])
+{
+    char text[TRANSFORM_RESULT_MAX];
+
+    for (; imported != NULL; imported = imported->via) {
+        struct bytes here;
+
+        if (subject_transform_apply(imported->import->inward, subject, NULL, text, sizeof text,
+                                    &here) != TRANSFORM_DONE)
+            return bytes_of(out, 0);
+        memcpy(out, here.data, here.len);
+        subject = bytes_of(out, here.len);
+    }
+    return subject;
+}
+
+void stream_import_check(const struct table *table, const struct peer *peer)
+{
+    const struct stream_import *imported;
+
+    table_check(table);
+    for (uint32_t at = 0; (imported = table_next(table, &at)) != NULL;) {
+        assert(imported->sub->stream_import == imported && imported->sub->peer == peer);
+        assert(imported->original->peer == peer);
+        assert(imported->via == NULL || imported->via->original == imported->original);
+    }
+}
