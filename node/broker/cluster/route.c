@@ -95,12 +95,9 @@ bool route_make_room(struct route *route, const struct outbox *outbox, size_t by
     struct peer *p = &route->peer;
     struct shard *shard = p->shard;
     struct outbox dropped = {0};
-    bool has_room;
+    bool has_room = route_queue_make_room(&route->queue, p, outbox, bytes,
+                                          link_messages_max(&route->link), &dropped);
 
-    if (outbox == &p->outbox)
-        return link_has_room(&route->link, bytes);
-    has_room = route_queue_make_room(&route->queue, p, outbox, bytes,
-                                     link_messages_max(&route->link), &dropped);
     if (dropped.pending > 0) {
         enum loss last_loss = shard->last_loss;
         uint64_t count = lost_count_routed(

@@ -128,7 +128,7 @@ bool route_set_interest(struct route *route, struct account *account,
  * now. The other node must then announce it again. Returns true once for each time. */
 bool route_has_room_again(struct route *route);
 
-/* Whether messages of <bytes> may be appended to <outbox>, which route_queue_outbox() has returned. Accounts that
+/* Whether messages of <bytes> fit into <outbox>, the queue of an account from route_queue_outbox(). Accounts that
  * use more than others may lose messages for them; these are counted. */
 bool route_make_room(struct route *route, const struct outbox *outbox, size_t bytes);
 

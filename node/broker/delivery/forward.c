@@ -57,40 +57,82 @@ static const struct account *waiting_account(const struct shard *shard, const st
     return origin == NULL ? d->source.account : origin;
 }
 
-static void append_to_route(struct shard *shard, struct route *route, const struct selection *what,
-                            size_t bytes)
+static void drop_for_link(struct shard *shard, struct link *link, enum loss reason, uint32_t count)
 {
-    struct delivery *d = shard->delivery;
-    struct outbox *outbox =
-        route_queue_outbox(&route->queue, &route->peer, waiting_account(shard, route));
-    /* what is sent before these messages */
-    size_t pending =
-        outbox->pending + (outbox == &route->peer.outbox ? 0 : route->peer.outbox.pending);
-
-    delivery_note_pending(d, pending); /* slows down a publisher that reaches only slow routes */
-    if (route_make_room(route, outbox, bytes)) {
-        deliver_pieces(shard, &route->peer, outbox, what);
-        if (peer_is_closing(&route->peer))
-            return; /* out of memory: its queue is empty now */
-        route_queue_added(&route->queue, &route->peer, outbox, bytes);
-    } else {
-        route->link.dropped += what->count;
-        delivery_lose(shard, LOSS_ROUTE_FULL, what->count, &route->peer);
-    }
+    link->dropped += count;
+    delivery_lose(shard, reason, count, &link->peer);
 }
 
-static void append_to_leaf(struct shard *shard, struct leaf *leaf, const struct selection *what,
+/* Appends the rendered messages, which have <bytes>, or drops them if the link is full. On a route, accounts take
+ * turns: see route_queue.h. */
+static void append_to_link(struct shard *shard, struct link *link, const struct selection *what,
                            size_t bytes)
 {
-    struct peer *to = &leaf->peer;
+    struct peer *to = &link->peer;
+    struct route *route = route_of(to);
+    struct outbox *outbox =
+        route == NULL ? &to->outbox
+                      : route_queue_outbox(&route->queue, to, waiting_account(shard, route));
+    bool must_wait = outbox != &to->outbox;
 
-    delivery_note_pending(shard->delivery, to->outbox.pending);
-    if (link_has_room(&leaf->link, bytes)) {
-        deliver_pieces(shard, to, &to->outbox, what);
-    } else {
-        leaf->link.dropped += what->count;
-        delivery_lose(shard, LOSS_LEAFNODE_FULL, what->count, to);
+    /* slows down a publisher that reaches only slow links */
+    delivery_note_pending(shard->delivery, to->outbox.pending + (must_wait ? outbox->pending : 0));
+    if (!(must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes))) {
+        drop_for_link(shard, link, route == NULL ? LOSS_LEAFNODE_FULL : LOSS_ROUTE_FULL,
+                      what->count);
+        return;
     }
+    deliver_pieces(shard, to, outbox, what);
+    if (must_wait && !peer_is_closing(to)) /* after running out of memory, its queue is gone */
+        route_queue_added(&route->queue, to, outbox, bytes);
+}
+
+/* Whether the other side takes a message with a payload and a reply subject of these sizes. */
+static bool fits(const struct link *link, const struct form *form, uint64_t size,
+                 uint64_t reply_len)
+{
+    return size <= link->sent_payload_max &&
+           form->prefix.len + form->queues.len + form->left_accounts.len + reply_len + LINE_SLACK <=
+               LINK_SENT_LINE_MAX;
+}
+
+/* If some messages are too large for the link, drops these, sends the others, and returns true. The batch has no pieces
+ * then. */
+static bool append_fitting(struct shard *shard, struct link *link, const struct selection *chain,
+                           const struct form *form)
+{
+    struct batch *batch = &shard->delivery->batch;
+    uint16_t next[BATCH_MAX];
+    uint16_t first = BATCH_END;
+    uint16_t *end = &first;
+    struct selection fitting;
+    uint32_t too_large = 0;
+
+    for (uint32_t n = 0, at = chain->at; n < chain->count; n++) {
+        const struct message *m = &batch->messages[at];
+
+        if (fits(link, form, m->size - (form->headers ? 0 : m->header_len), m->reply_len)) {
+            *end = (uint16_t)at;
+            end = &next[at];
+        } else {
+            too_large++;
+        }
+        at = chain->next == NULL ? at + 1 : chain->next[at];
+    }
+    *end = BATCH_END;
+    if (too_large == 0)
+        return false;
+    drop_for_link(shard, link, LOSS_TOO_LARGE, too_large);
+    batch_drop_pieces(batch);
+    if (first == BATCH_END)
+        return true;
+    fitting = batch_select_chain(batch, form, next, first);
+    if (batch_render(batch, &shard->writer, form, &fitting))
+        append_to_link(shard, link, &fitting, rendered_bytes(batch));
+    else
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, fitting.count, &link->peer);
+    batch_drop_pieces(batch);
+    return true;
 }
 
 /* Whether this connection receives the batch in this form. */
@@ -116,9 +158,17 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
 
     for (uint32_t i = 0; i < targets->count; i++) {
         struct peer *to = shard_find(shard, targets->cids[i]);
+        struct link *link = (struct link *)to;
 
         if (to == NULL || !receives(d, to, form))
             continue;
+        /* Usually even the sums of the batch fit. */
+        if (!fits(link, form, d->batch.payload_bytes,
+                  d->batch.tail_bytes - d->batch.payload_bytes) &&
+            append_fitting(shard, link, &what, form)) {
+            bytes = 0;
+            continue;
+        }
         if (bytes == 0) {
             if (!batch_render(&d->batch, &shard->writer, form, &what)) {
                 delivery_lose(shard, LOSS_OUT_OF_MEMORY, what.count, to);
@@ -126,10 +176,7 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
             }
             bytes = rendered_bytes(&d->batch);
         }
-        if (to->type == PEER_LEAF)
-            append_to_leaf(shard, leaf_of(to), &what, bytes);
-        else
-            append_to_route(shard, route_of(to), &what, bytes);
+        append_to_link(shard, link, &what, bytes);
     }
     batch_drop_pieces(&d->batch);
 }
@@ -201,63 +248,16 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     append_in_both_forms(shard, targets, chain, &form);
 }
 
-/* Counts messages whose lines are too long to be sent. */
-static void drop_long_lines(struct shard *shard, const struct route_targets *targets,
-                            uint32_t count)
-{
-    for (uint32_t i = 0; i < targets->count; i++) {
-        struct peer *to = shard_find(shard, targets->cids[i]);
-
-        if (to != NULL && to->type == PEER_ROUTE) {
-            route_of(to)->link.dropped += count;
-            delivery_lose(shard, LOSS_TOO_LARGE, count, to);
-        }
-    }
-}
-
-/* Sends only the messages whose lines are short enough. <others>: length of the line without the reply. */
-static void append_short_lines(struct shard *shard, const struct route_targets *targets,
-                               const struct selection *chain, size_t others)
-{
-    const struct message *messages = shard->delivery->batch.messages;
-    struct selection fitting = {0};
-    uint16_t next[BATCH_MAX];
-    uint32_t last = 0;
-
-    for (uint32_t n = 0, at = chain->at; n < chain->count; n++) {
-        if (others + messages[at].reply_len <= LINK_SENT_LINE_MAX) {
-            if (fitting.count++ == 0)
-                fitting.at = at;
-            else
-                next[last] = (uint16_t)at;
-            next[at] = BATCH_END;
-            last = at;
-        }
-        at = chain->next == NULL ? at + 1 : chain->next[at];
-    }
-    fitting.next = next;
-    drop_long_lines(shard, targets, chain->count - fitting.count);
-    if (fitting.count > 0)
-        append_to_nodes(shard, targets, &fitting);
-}
-
 /* Sends pending RS+ lines before the messages: replies to them may come back immediately. */
 static void append_to_servers(struct shard *shard, const struct route_targets *targets,
                               const struct selection *chain)
 {
-    const struct delivery *d = shard->delivery;
-    size_t others = d->current.plan->route_prefix_len + targets->queues.len +
-                    d->source.left_accounts.len + d->source.origin.len + LINE_SLACK;
-
     if (shard->broker->leafnodes != NULL)
         append_to_leafs(shard, targets, chain);
     if (shard->broker->cluster == NULL)
         return;
     interest_sync_changes(shard->broker->cluster);
-    if (others + (size_t)shard->options->max_control_line > LINK_SENT_LINE_MAX)
-        append_short_lines(shard, targets, chain, others);
-    else
-        append_to_nodes(shard, targets, chain);
+    append_to_nodes(shard, targets, chain);
 }
 
 static void append_traced(struct shard *shard, const void *target)

@@ -10,7 +10,7 @@
  * send it the messages and the names.
  *
  * Threads   the shard's.
- * Limits    cluster.max_pending for each route: see route.h. */
+ * Limits    Messages that do not fit into a link, or are too large for its other side, are dropped: see link/link.h. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_FORWARD_H
 #define NATTER_NODE_BROKER_DELIVERY_FORWARD_H
 

@@ -68,7 +68,7 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .auth_required = login_is_required(&leaf->peer),
                                .tls_required = leaf->tls.is_required,
                                .tls_verify = leaf->tls.is_mutual,
-                               .max_payload = options->max_payload,
+                               .max_payload = payload_max_of(leaf),
                                .client_id = leaf->peer.cid,
                                .nonce = leaf->login.nonce,
                                .info_on_connect = true,
@@ -418,6 +418,8 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
     enum status st = STATUS_OK;
 
+    if (info->max_payload > 0)
+        leaf->link.sent_payload_max = (size_t)info->max_payload;
     if (!leaf->link.has_connected) {
         st = send_connect(leaf, info);
         if (st != STATUS_OK || info->info_on_connect)
@@ -562,12 +564,15 @@ static void leaf_session_options_changed(struct peer *p)
 {
     struct leaf *leaf = leaf_of(p);
     enum status st = leaf_login_options_changed(leaf);
+    uint32_t payload_max = p->limits.payload_max;
 
     link_set_limits(&leaf->link, payload_max_of(leaf));
     if (st == STATUS_OK)
         st = link_rebuild_imports(&leaf->link);
     if (st != STATUS_OK)
         peer_close(p, st);
+    else if (!leaf->link.is_dialled && p->limits.payload_max != payload_max)
+        send_info(leaf, false); /* the leaf node drops larger messages itself */
 }
 
 static const char *leaf_session_name(const struct peer *p)
