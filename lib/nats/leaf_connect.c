@@ -209,3 +209,22 @@ size_t leaf_connect_write(const struct leaf_connect_fields *fields, char *out, s
     buffer_put_str(&line, "}\r\n");
     return line.has_failed ? 0 : line.len;
 }
+
+uint64_t leaf_version_number(const char *version)
+{
+    struct bytes rest;
+    uint64_t number = 0;
+
+    if (version == NULL)
+        return 0;
+    rest = bytes_of(version, strcspn(version, "-+"));
+    bytes_skip(&rest, "v");
+    for (int i = 0; i < 3; i++) {
+        uint64_t part;
+
+        if (!bytes_to_u64(i < 2 ? bytes_take_until(&rest, '.') : rest, UINT16_MAX, &part))
+            return 0;
+        number = number << 16 | part;
+    }
+    return number;
+}

@@ -35,6 +35,10 @@ struct leaf_connect {
 enum status leaf_connect_read(struct bytes json, struct leaf_connect *connect);
 void leaf_connect_fini(struct leaf_connect *connect);
 
+/* Returns a number that orders versions such as "2.10.4" and "v2.11.0-beta". Text after '-' or '+' does not count. 0:
+ * <version> is NULL, or has another form. */
+uint64_t leaf_version_number(const char *version);
+
 /* Reads {"allow":[...],"deny":[...]}, which a hub sends in INFO. <json> may be NULL. Replaces *permissions, unless it
  * fails.
  *   STATUS_LINE_TOO_LONG  too many subjects */

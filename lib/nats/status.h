@@ -72,6 +72,7 @@ enum status_fate {
       "Cluster Name Conflict")                                                                     \
     X(STATUS_DUPLICATE_LEAF, "Duplicate Remote LeafNode Connection", CLOSES_AND_LOGS,              \
       "Duplicate Remote LeafNode Connection")                                                      \
+    X(STATUS_OLD_LEAF, NULL, CLOSES_AND_LOGS, "Minimum Version Required") /* text names it */      \
     X(STATUS_LEAF_LOOP, NULL, CLOSES, "Loop Detected") /* text names the account */                \
     X(STATUS_STALE, "Stale Connection", CLOSES, "Stale Connection")                                \
     X(STATUS_SLOW_PENDING, NULL, CLOSES_SLOW, "Slow Consumer (Pending Bytes)")                     \

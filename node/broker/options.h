@@ -188,6 +188,7 @@ struct options {
     int64_t leafnode_port;      /* for leaf nodes to connect to; 0: none; -1: any free port */
     char *leafnode_advertise;   /* the address that leaf nodes learn; empty: that of the port */
     bool leafnode_no_advertise; /* they learn none */
+    char *leafnode_min_version; /* of leaf nodes; empty: any */
     char *leafnode_user;        /* that leaf nodes log in as; empty: see options_leaf_auth() */
     char *leafnode_password;
     char *leafnode_nkey;

@@ -194,6 +194,17 @@ static bool delay_login(struct leaf *leaf, const struct account *account)
     return wait_ns > 0 && peer_suspend_until(&leaf->peer, shard->now_ns + wait_ns);
 }
 
+/* Leaf nodes recognize these words, and wait longer before they try again. */
+static enum status refuse_old_version(struct leaf *leaf)
+{
+    char text[128];
+
+    snprintf(text, sizeof text, "connection rejected since minimum version required is \"%.40s\"",
+             leaf->peer.shard->options->leafnode_min_version);
+    peer_send_error(&leaf->peer, bytes_of_str(text));
+    return STATUS_OLD_LEAF;
+}
+
 /* The leaf node has the right password. */
 static enum status accept_leaf(struct leaf *leaf)
 {
@@ -205,6 +216,9 @@ static enum status accept_leaf(struct leaf *leaf)
     char own_cluster[SERVER_INFO_NAME_MAX + 1];
     enum status st;
 
+    if (leaf_version_number(connect->common.version) <
+        leaf_version_number(shard->options->leafnode_min_version))
+        return refuse_old_version(leaf);
     if (account != NULL && delay_login(leaf, account))
         return STATUS_OK;
     copy_cluster_name(shard->broker, own_cluster);

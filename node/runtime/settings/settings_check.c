@@ -5,6 +5,7 @@
 #include "lib/base/secret.h"
 #include "lib/login/known_passwords.h"
 #include "lib/login/password.h"
+#include "lib/nats/leaf_connect.h"
 #include "lib/nats/server_info.h"
 #include "lib/settings/checks.h"
 #include "lib/settings/settings.h"
@@ -223,6 +224,10 @@ static void check_leafnodes(struct reading *r, const struct options *o)
         reading_report(r, true, reading_place(r, "leafnodes.authorization.account", NULL),
                        "leafnodes.authorization.account: expected the name of an account in "
                        "accounts, other than the system account");
+    }
+    if (o->leafnode_min_version[0] != '\0' && leaf_version_number(o->leafnode_min_version) == 0) {
+        reading_report(r, true, reading_place(r, "leafnodes.min_version", NULL),
+                       "leafnodes.min_version: expected three numbers, such as \"2.10.0\"");
     }
     if (o->leaf_remote_count > 0 && options_have_cluster(o) && o->cluster_name[0] == '\0') {
         reading_report(r, true, reading_place(r, "leafnodes.remotes", NULL),

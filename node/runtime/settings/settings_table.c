@@ -408,6 +408,10 @@ static const struct option options_table[] = {
     {"leafnodes.no_advertise", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL,
      FIELD(leafnode_no_advertise),
      .help = "Do not tell leaf nodes any addresses, for example behind a load balancer"},
+    {"leafnodes.min_version", "minimum_version", NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT,
+     FIELD(leafnode_min_version), .default_label = "any", .is_reloadable = true,
+     .help = "Refuse new leaf nodes that are older than this version of nats-server, such as "
+             "\"2.10.0\". A natter-node counts as the version in its INFO"},
     TLS_OPTIONS("leafnodes.tls.", SECTION_LEAFNODES, leafnode_tls, TLS_NO_FLAG),
     {"leafnodes.tls.handshake_first", "first immediate", NULL, NULL, SECTION_LEAFNODES,
      OPTION_DURATION, FIELD(leafnode_tls_first_ns), .min = 0, .max = DURATION_MAX,
@@ -529,8 +533,7 @@ static const struct unsupported_option unsupported_table[] = {
      .instead = "set verify, and give the users passwords"},
     {"leafnodes.authorization.token", .feature = "tokens for leaf nodes",
      .instead = "set user and password"},
-    {"leafnodes.isolate_leafnode_interest leafnodes.isolate leafnodes.min_version "
-     "leafnodes.minimum_version",
+    {"leafnodes.isolate_leafnode_interest leafnodes.isolate",
      .feature = "this option of leaf nodes yet", .instead = "remove it"},
     {"leafnodes.compression", .ignored = "connections to leaf nodes and hubs are not compressed"},
     {"leafnodes.write_deadline leafnodes.write_timeout",

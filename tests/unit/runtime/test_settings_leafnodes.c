@@ -163,6 +163,13 @@ Test(settings_leafnodes, options_of_remotes_without_effect_are_accepted_with_a_w
     }
 }
 
+Test(settings_leafnodes, min_version_has_three_numbers)
+{
+    cr_expect_not_null(config("leafnodes { port: 7422, min_version: 2.10.0 }"), "%s", err_text);
+    cr_expect_null(config("leafnodes { port: 7422, minimum_version: \"2.10\" }"));
+    cr_expect_not_null(strstr(err_text, "expected three numbers"), "%s", err_text);
+}
+
 Test(settings_leafnodes, users_of_clients_log_in_unless_there_are_others)
 {
     const struct options *o =

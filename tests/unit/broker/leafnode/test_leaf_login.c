@@ -44,6 +44,28 @@ static const char *subjects(int count, const char *prefix)
 
 /* --- the node as a hub ------------------------------------------------------------------------ */
 
+Test(leaf_login, leaf_node_below_min_version_is_refused)
+{
+    static const struct {
+        const char *version;
+        bool is_refused;
+    } cases[] = {{"2.9.25", true},  {"", true},        {"2.10", true},
+                 {"2.10.3", false}, {"v3.0.0", false}, {"2.11.0-natter.0.1.0", false}};
+
+    fixture.options.leafnode_min_version = (char *)(uintptr_t)"2.10.3";
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct leaf *leaf = fake_leaf_connects();
+        const char *heard;
+
+        fake_leaf_say(leaf,
+                      text_of("CONNECT {\"name\":\"w\",\"version\":\"%s\"}\r\n", cases[i].version));
+        cr_expect_eq(leaf->peer.is_closing, cases[i].is_refused, "%s", cases[i].version);
+        heard = fake_leaf_heard(leaf);
+        cr_expect_eq(strstr(heard, "minimum version required is \"2.10.3\"") != NULL,
+                     cases[i].is_refused, "%s", heard);
+    }
+}
+
 Test(leaf_login, permission_for_one_queue_group_does_not_allow_everything)
 {
     struct leaf *leaf = leaf_with("subscribe: \"jobs q\"");
