@@ -12,6 +12,8 @@
 //   steps     { id, action, ... }: subscribe, unsubscribe, publish, reload, reconnect (a client) or cut (all routes and
 //             leaf connections of a server). The id is also the sid of a subscription, and the payload of a message.
 
+const { covers, rename } = require('./subjects');
+
 const serversOf = (setup, site) => setup.servers.filter((server) => server.site === site);
 const named = (list, name) => list.find((item) => item.name === name);
 const serverOfClient = (setup, name) => named(setup.servers, named(setup.clients, name).server);
@@ -45,4 +47,27 @@ function pruned(setup) {
     return { ...setup, remotes, clients, rules, steps };
 }
 
-module.exports = { serversOf, named, serverOfClient, linksOf, pruned };
+// Returns the patterns [from, to] between which a mapping or an import passes messages.
+function renamingOf({ type, subject, to, prefix }) {
+    if (type === 'service') return [to ?? subject, subject];
+    return [subject, prefix ? `${prefix}.${subject}` : to ?? subject];
+}
+
+// Returns all subjects that the message of a step may have on its way, in any account and at any site.
+function subjectsOf(setup, step) {
+    const renamings = setup.rules.filter(({ kind }) => kind === 'mapping' || kind === 'import').map(renamingOf);
+    renamings.push(['$JS.*.API.$KV.>', '$KV.>'], ['$JS.*.API.>', '$JS.API.>']);
+    const subjects = new Set([step.subject]);
+    for (const subject of subjects) {
+        for (const [from, to] of renamings)
+            if (covers(from, subject) && subject.length < 30) subjects.add(rename(subject, from, to));
+    }
+    return [...subjects];
+}
+
+// Tells whether <site> is <top>, or one of the leaf nodes below it.
+function isBelow(setup, site, top) {
+    return site === top || setup.remotes.some((remote) => remote.site === site && isBelow(setup, remote.hub, top));
+}
+
+module.exports = { serversOf, named, serverOfClient, linksOf, pruned, renamingOf, subjectsOf, isBelow };

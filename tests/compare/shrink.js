@@ -50,12 +50,18 @@ async function shrinkFault(result, programs) {
     const signOf = ({ kind, queue, expected, actual }) => `${kind} ${!queue} ${Math.sign(expected.length - actual.length)}`;
     const sign = signOf(result.faults[0]);
     let smallest = result;
-    await shrink(result.setup, async (setup) => {
+    const showsFault = async (setup) => {
         const candidate = await compare(setup, programs, result.faults[0].queue ? 4 : 0);
         const hasFault = candidate.faults.some((fault) => signOf(fault) === sign);
         if (hasFault) smallest = candidate;
         return hasFault;
-    });
+    };
+
+    // Most faults need neither later steps nor other messages.
+    const { step } = result.faults[0];
+    const isNeeded = ({ id, action }) => id === step || (id < step && action !== 'publish');
+    if (step) await showsFault({ ...result.setup, steps: result.setup.steps.filter(isNeeded) });
+    await shrink(smallest.setup, showsFault);
     return smallest;
 }
 

@@ -21,4 +21,13 @@ function covers(wide, narrow) {
     return a.length === b.length;
 }
 
-module.exports = { overlap, covers };
+// Returns <subject>, which matches <from>, renamed to <to>. There "$2" or the second "*" stands for the second "*".
+function rename(subject, from, to) {
+    const [tokens, pattern] = [subject.split('.'), from.split('.')];
+    const wildcards = tokens.filter((_, i) => pattern[i] === '*');
+    let next = 0;
+    return to.replace(/\$(\d)|\*/g, (_, n) => wildcards[n ? n - 1 : next++])
+        .replace('>', () => tokens.slice(pattern.length - 1).join('.'));
+}
+
+module.exports = { overlap, covers, rename };
