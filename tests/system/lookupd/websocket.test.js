@@ -91,6 +91,13 @@ describe('the gate\'s WebSocket port', () => {
             [`127.0.0.1:${server.port}`, `127.0.0.1:0${server.port}`]);
     }));
 
+    it('names the origin of a refused page in the log', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ websocket: 'no_tls: true, allowed_origins: ["https://app.example"]' });
+        const socket = new WebSocket(`ws://127.0.0.1:${daemon.websocketPort}`, { origin: 'https://evil.example' });
+        await assert.rejects(webSocketConversation(socket, () => {}), /403/);
+        await until(() => daemon.log.includes('websocket.origin_refused origin="https://evil.example"'));
+    }));
+
     it('closes connections that send nothing, or something else than the protocol', withCluster(async (cluster) => {
         const daemon = await cluster.daemon({ gate: 'timeout: "200ms"' });
         const { messages, code } = await conversation(daemon.websocketPort, '');
