@@ -4,6 +4,7 @@
 #include "cli/client/credentials.h"
 #include "cli/print/rows.h"
 #include "lib/base/buffer.h"
+#include "lib/base/system_file.h"
 #include "lib/json/read.h"
 
 #include <dirent.h>
@@ -117,6 +118,15 @@ static bool is_link(const char *path)
     return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
 }
 
+/* Reports a device, a pipe or a folder, and returns false. */
+static bool may_remove(const char *path)
+{
+    if (!system_file_is_special(path) || is_link(path))
+        return true;
+    report_error("cannot change %s: it is not a regular file", path);
+    return false;
+}
+
 /* Writes <text> to a new file with mode 600, then renames it. So the old file stays if the disk
  * is full. If <path> is a link, it stays, and its target is replaced. */
 static bool replace_file(char *path, struct bytes text)
@@ -139,7 +149,8 @@ static bool replace_file(char *path, struct bytes text)
     is_written = is_written && rename(temporary, target) == 0;
     if (!is_written) {
         report_error("cannot write %s: %s", target, strerror(errno));
-        unlink(temporary);
+        if (fd >= 0)
+            unlink(temporary);
     }
     free(temporary);
     return is_written;
@@ -222,9 +233,10 @@ bool context_remove(const char *name)
 {
     char *path = context_path(name);
     char *selected = context_selected();
-    bool is_removed = path != NULL && unlink(path) == 0;
+    bool is_allowed = path != NULL && may_remove(path);
+    bool is_removed = is_allowed && unlink(path) == 0;
 
-    if (path != NULL && !is_removed) {
+    if (is_allowed && !is_removed) {
         if (errno == ENOENT)
             report_unknown(name);
         else
@@ -290,7 +302,7 @@ bool context_select(const char *name)
     if (name != NULL || is_link(path))
         is_selected = replace_file(path, bytes_of_str(name != NULL ? name : ""));
     else
-        is_selected = unlink(path) == 0 || errno == ENOENT;
+        is_selected = may_remove(path) && (unlink(path) == 0 || errno == ENOENT);
     free(path);
     return is_selected;
 }

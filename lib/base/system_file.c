@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 bool system_file_open_standard(void)
@@ -23,6 +24,19 @@ void system_file_raise_limit(void)
         return;
     limit.rlim_cur = limit.rlim_max;
     (void)setrlimit(RLIMIT_NOFILE, &limit);
+}
+
+bool system_file_is_special(const char *path)
+{
+    struct stat status;
+
+    return lstat(path, &status) == 0 && !S_ISREG(status.st_mode);
+}
+
+void system_file_remove(const char *path)
+{
+    if (!system_file_is_special(path))
+        unlink(path);
 }
 
 const struct system_folders system_folders_usual = {.proc = "/proc", .cgroup = "/sys/fs/cgroup"};

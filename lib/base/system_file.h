@@ -1,4 +1,4 @@
-/* system_file: reads the small files in /proc and /sys, and prepares the file descriptors.
+/* system_file: reads the small files in /proc and /sys, prepares the file descriptors, and removes files.
  *
  * Functions take the paths of these folders as arguments, so that tests can imitate a machine.
  *
@@ -19,6 +19,13 @@ bool system_file_open_standard(void);
 
 /* Raises the limit of open files as far as the system permits. Each connection needs one. */
 void system_file_raise_limit(void);
+
+/* Whether something other than a regular file has this name: a device, a pipe, a folder or a symbolic link. natter
+ * makes none of these, so it must not remove them or rename a file over them. Root could destroy /dev/null. */
+bool system_file_is_special(const char *path);
+
+/* Removes <path> if it is a regular file. */
+void system_file_remove(const char *path);
 
 /* The path of the system's CA certificates (PEM), which differs between distributions. If the system has none, returns
  * Debian's path, so that the caller's error can name a file. */

@@ -1,6 +1,7 @@
 #include "lib/process/files.h"
 
 #include "lib/base/log.h"
+#include "lib/base/system_file.h"
 #include "lib/json/put.h"
 #include "lib/net/interfaces.h"
 
@@ -10,8 +11,10 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#define PID_TEXT_SIZE 32
 #define URL_BYTES_MAX (ADDRESS_URL_SIZE + 64) /* of a URL in the ports file, with scheme and name */
 #define PORTS_BYTES_MAX (PROCESS_PORTS_MAX * INTERFACES_MAX * URL_BYTES_MAX)
 
@@ -27,30 +30,66 @@ static void format_ports_path(const struct process_files *files, char path[PATH_
              (int)getpid());
 }
 
-static bool log_write_failure(const char *path, int error_number)
+static bool log_write_failure(const char *path, const char *why)
 {
-    log_event(LOG_ERROR, "file.failed", "reason=\"cannot write %s: %s\"", path,
-              strerror(error_number));
+    log_event(LOG_ERROR, "file.failed", "reason=\"cannot write %s: %s\"", path, why);
     return false;
 }
 
-static bool write_file(const char *path, struct bytes text)
+/* O_NONBLOCK: otherwise opening a named pipe waits for its reader. */
+static bool write_file(const char *path, int flags, struct bytes text)
 {
-    FILE *file = fopen(path, "we");
-    bool is_written = file != NULL && fwrite(text.data, 1, text.len, file) == text.len;
+    int fd = open(path, O_WRONLY | O_CREAT | O_NONBLOCK | O_NOCTTY | O_CLOEXEC | flags, 0666);
+    bool is_written = fd >= 0 && dprintf(fd, "%.*s", BYTES_ARG(text)) == (int)text.len;
 
-    if (file != NULL && fclose(file) != 0)
+    if (fd >= 0 && close(fd) != 0)
         is_written = false;
-    return is_written || log_write_failure(path, errno);
+    return is_written || log_write_failure(path, strerror(errno));
 }
 
-static bool write_pid(const struct process_files *files)
+/* --- the pid file ------------------------------------------------------------------------------ */
+
+/* Returns the first word of a regular file. It is empty for other files, since reading from them may wait. */
+static struct bytes read_first_word(const char *path, char room[PID_TEXT_SIZE])
 {
-    char text[32];
+    struct bytes word = bytes_of("", 0);
+    struct stat status;
+    struct bytes text;
+
+    if (stat(path, &status) == 0 && S_ISREG(status.st_mode) &&
+        system_file_read(path, room, PID_TEXT_SIZE, &text))
+        system_file_take_word(&text, &word);
+    return word;
+}
+
+/* The option may name another file by mistake. A crash of the machine can leave a pid file empty, or full of NULs. */
+static bool may_overwrite(const char *path)
+{
+    char room[PID_TEXT_SIZE];
+    struct bytes word = read_first_word(path, room);
+    uint64_t pid;
+
+    return word.len == 0 || bytes_to_u64(word, UINT64_MAX, &pid) ||
+           log_write_failure(path, "it contains something other than a process ID");
+}
+
+static bool has_own_pid(const char *path)
+{
+    char room[PID_TEXT_SIZE];
+    uint64_t pid;
+
+    return bytes_to_u64(read_first_word(path, room), UINT64_MAX, &pid) && pid == (uint64_t)getpid();
+}
+
+static bool write_pid(const char *path)
+{
+    char text[PID_TEXT_SIZE];
 
     snprintf(text, sizeof text, "%d", (int)getpid());
-    return write_file(files->pid_file, bytes_of_str(text));
+    return may_overwrite(path) && write_file(path, O_TRUNC, bytes_of_str(text));
 }
+
+/* --- the ports file ---------------------------------------------------------------------------- */
 
 /* Lists the addresses of a server that listens on every address. For any other <host> the list is empty. */
 static void list_addresses(const char *host, struct interfaces *out)
@@ -101,11 +140,15 @@ static bool write_ports(const struct process_files *files, const struct process_
     }
     json_put_close(&text, '}');
     format_ports_path(files, path);
-    is_written =
-        text.has_failed ? log_write_failure(path, ENOMEM) : write_file(path, buffer_bytes(&text));
+    /* Other users may know the name and share the folder, so never write through a link. */
+    system_file_remove(path);
+    is_written = text.has_failed ? log_write_failure(path, strerror(ENOMEM))
+                                 : write_file(path, O_EXCL, buffer_bytes(&text));
     buffer_fini(&text);
     return is_written;
 }
+
+/* --- both files -------------------------------------------------------------------------------- */
 
 /* Does not change an existing file: it may belong to the process that now uses the port. */
 bool process_files_check(const struct process_files *files)
@@ -119,11 +162,11 @@ bool process_files_check(const struct process_files *files)
     if (fd >= 0)
         unlink(path);
     else if (errno == EEXIST)
-        fd = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+        fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (fd < 0)
-        return log_write_failure(path, errno);
+        return log_write_failure(path, strerror(errno));
     close(fd);
-    return true;
+    return may_overwrite(path);
 }
 
 bool process_files_write(const struct process_files *files, const struct process_port ports[],
@@ -131,17 +174,17 @@ bool process_files_write(const struct process_files *files, const struct process
 {
     if (is_set(files->ports_dir))
         write_ports(files, ports, count);
-    return !is_set(files->pid_file) || write_pid(files);
+    return !is_set(files->pid_file) || write_pid(files->pid_file);
 }
 
 void process_files_remove(const struct process_files *files)
 {
     char path[PATH_MAX];
 
-    if (is_set(files->pid_file))
-        unlink(files->pid_file);
+    if (is_set(files->pid_file) && has_own_pid(files->pid_file))
+        system_file_remove(files->pid_file);
     if (!is_set(files->ports_dir))
         return;
     format_ports_path(files, path);
-    unlink(path);
+    system_file_remove(path);
 }

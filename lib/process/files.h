@@ -27,7 +27,7 @@ struct process_port {
 #define PROCESS_PORTS_MAX 8
 
 /* Checks that the pid file can be written, before a server opens its ports. Creates and changes nothing. Logs a
- * failure. */
+ * failure. Refuses a regular file that begins with something other than a number. */
 bool process_files_check(const struct process_files *files);
 
 /* Writes both files; <count> is at most PROCESS_PORTS_MAX. Logs failures. Returns false only if the pid file could not
@@ -35,7 +35,8 @@ bool process_files_check(const struct process_files *files);
 bool process_files_write(const struct process_files *files, const struct process_port ports[],
                          size_t count);
 
-/* Removes the files. <files> must have the same paths as when they were written. */
+/* Removes the files, but only regular ones, and the pid file only while it has the ID of this process. <files> must
+ * have the same paths as when they were written. */
 void process_files_remove(const struct process_files *files);
 
 #endif

@@ -1,6 +1,7 @@
 #include "lookupd/server/incident_file.h"
 
 #include "lib/base/log.h"
+#include "lib/base/system_file.h"
 #include "lookupd/registry/members/incident_json.h"
 
 #include <errno.h>
@@ -43,13 +44,15 @@ static int replace_file(const char *path, struct bytes text)
     char new_path[SIBLING_SIZE];
     int error;
 
+    if (system_file_is_special(path))
+        return EEXIST;
     snprintf(new_path, sizeof new_path, "%s.new", path);
-    unlink(new_path);
+    system_file_remove(new_path);
     error = write_text(new_path, O_CREAT | O_EXCL, text);
     if (error == 0 && rename(new_path, path) != 0)
         error = errno;
     if (error != 0)
-        unlink(new_path);
+        system_file_remove(new_path);
     return error;
 }
 
@@ -183,7 +186,7 @@ static void set_aside(const char *path, size_t invalid_lines)
     char damaged[SIBLING_SIZE];
 
     snprintf(damaged, sizeof damaged, "%s.damaged", path);
-    unlink(damaged);
+    system_file_remove(damaged);
     log_event(LOG_WARN, "incidents.damaged",
               "file=\"%s\" lines=%zu kept_as=\"%s\" reason=\"these lines are no incidents, or are "
               "ahead of the clock, and are ignored\"",

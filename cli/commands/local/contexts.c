@@ -5,6 +5,7 @@
 #include "cli/commands/local/ask.h"
 #include "cli/print/output.h"
 #include "cli/print/table.h"
+#include "lib/base/system_file.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -436,7 +437,7 @@ static enum command_status run_edit(const void *options)
     if (path != NULL && context_save(draft, context))
         edited = edit_draft(path);
     if (path != NULL)
-        unlink(path);
+        system_file_remove(path);
     remove_empty_members(edited);
     is_saved = edited != NULL && context_save(o->name, edited);
     report_notice("%s the context '%s'", is_saved ? "changed" : "did not change", o->name);

@@ -1,5 +1,6 @@
 // natter context, and commands that use a context.
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
@@ -223,6 +224,20 @@ test('files that are links are written through', async () => {
     await user.natter('context', 'unselect')
     assert.equal(fs.readFileSync(shared('selected'), 'utf8'), '')
     for (const link of [user.file('shop'), selection]) assert.ok(fs.lstatSync(link).isSymbolicLink(), link)
+})
+
+// The pipe stands for a device such as /dev/null, which only root can make.
+test('files that are not regular are neither replaced nor removed', async () => {
+    const user = newUser()
+    const selection = path.join(user.env.XDG_CONFIG_HOME, 'nats', 'context.txt')
+    const pipe = path.join(user.home, 'pipe')
+    await user.natter('context', 'add', 'shop')
+    execFileSync('mkfifo', [pipe, user.file('pipe')])
+    assert.match((await user.natter('context', 'remove', 'pipe', '--force')).stderr, /pipe.json: it is not a regular file/)
+    fs.rmSync(selection, { force: true })
+    fs.symlinkSync(pipe, selection)
+    assert.match((await user.natter('context', 'select', 'shop')).stderr, /cannot write .*context.txt/)
+    for (const file of [pipe, user.file('pipe')]) assert.ok(fs.lstatSync(file).isFIFO(), file)
 })
 
 test('services, subjects, lookup and watch use the account of the context', async () => {

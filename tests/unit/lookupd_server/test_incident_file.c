@@ -117,6 +117,22 @@ Test(incident_file, pipe_is_left_alone_and_a_huge_file_is_not_read_whole)
     cr_expect_eq(size_of(path_of("")), 0);
 }
 
+Test(incident_file, pipes_that_appear_later_are_not_removed_or_replaced)
+{
+    static const char *const endings[] = {"", ".new"};
+    struct stat status;
+
+    for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
+        restart_daemon();
+        cr_assert_eq(mkfifo(path_of(endings[i]), 0600), 0);
+        write_news();
+        cr_expect_not(fixture.registry.incidents.is_saved);
+        incident_file_close(&file);
+        cr_expect(lstat(path_of(endings[i]), &status) == 0 && S_ISFIFO(status.st_mode));
+        unlink(path_of(endings[i]));
+    }
+}
+
 Test(incident_file, write_that_fails_is_tried_again)
 {
     rmdir(folder);

@@ -3,8 +3,10 @@
 
 #include <criterion/criterion.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static char name[] = "nats-server"; /* as if the program was started under this name */
@@ -40,6 +42,22 @@ static const char *content(const char *path)
     fclose(file);
     text[len] = '\0';
     return text;
+}
+
+static void put_content(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "we");
+
+    cr_assert_not_null(file);
+    fputs(text, file);
+    fclose(file);
+}
+
+static mode_t type_of(const char *path)
+{
+    struct stat status;
+
+    return lstat(path, &status) == 0 ? status.st_mode & S_IFMT : 0;
 }
 
 Test(process_files, contain_the_pid_and_the_open_ports)
@@ -99,14 +117,10 @@ Test(process_files, writing_fails_only_without_the_pid_file)
 Test(process_files, check_of_the_pid_file_changes_nothing)
 {
     struct process_files files = {.pid_file = pid_file};
-    FILE *file;
 
     cr_expect(process_files_check(&files));
     cr_expect_str_eq(content(pid_file), "(none)");
-    file = fopen(pid_file, "we");
-    cr_assert_not_null(file);
-    fputs("77", file);
-    fclose(file);
+    put_content(pid_file, "77");
     cr_expect(process_files_check(&files));
     cr_expect_str_eq(content(pid_file), "77", "it may belong to another server");
     files.pid_file = folder;
@@ -115,4 +129,63 @@ Test(process_files, check_of_the_pid_file_changes_nothing)
     cr_expect_not(process_files_check(&files));
     files.pid_file = "";
     cr_expect(process_files_check(&files));
+}
+
+/* The pipe stands for a device such as /dev/null, which only root can make. */
+Test(process_files, pid_is_written_to_a_pipe_or_a_link_but_neither_is_removed)
+{
+    struct process_files files = {.pid_file = pid_file};
+    char pid[32] = "";
+    int reader;
+
+    cr_assert_eq(mkfifo(pid_file, 0600), 0);
+    reader = open(pid_file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    cr_expect(process_files_check(&files));
+    cr_expect(process_files_write(&files, NULL, 0));
+    cr_expect_gt(read(reader, pid, sizeof pid - 1), 0);
+    close(reader);
+    process_files_remove(&files);
+    cr_assert_eq(type_of(pid_file), S_IFIFO);
+    cr_expect_not(process_files_write(&files, NULL, 0), "without a reader it must not wait");
+
+    unlink(pid_file);
+    cr_assert_eq(symlink(ports_file, pid_file), 0);
+    cr_expect(process_files_write(&files, NULL, 0));
+    cr_expect_str_eq(content(ports_file), pid);
+    process_files_remove(&files);
+    cr_expect_eq(type_of(pid_file), S_IFLNK);
+}
+
+Test(process_files, pid_file_of_a_successor_stays)
+{
+    struct process_files files = {.pid_file = pid_file};
+
+    put_content(pid_file, "4000000000\n");
+    cr_assert(process_files_write(&files, NULL, 0));
+    put_content(pid_file, "4000000001");
+    process_files_remove(&files);
+    cr_expect_str_eq(content(pid_file), "4000000001");
+}
+
+Test(process_files, file_with_other_content_is_not_taken_for_the_pid_file)
+{
+    struct process_files files = {.pid_file = pid_file};
+
+    put_content(pid_file, "port: 4222\n");
+    cr_expect_not(process_files_check(&files));
+    cr_expect_not(process_files_write(&files, NULL, 0));
+    process_files_remove(&files);
+    cr_expect_str_eq(content(pid_file), "port: 4222\n");
+}
+
+Test(process_files, link_in_place_of_the_ports_file_is_left_alone)
+{
+    struct process_files files = {.ports_dir = folder};
+
+    put_content(pid_file, "valuable");
+    cr_assert_eq(symlink(pid_file, ports_file), 0);
+    cr_expect(process_files_write(&files, NULL, 0));
+    process_files_remove(&files);
+    cr_expect_str_eq(content(pid_file), "valuable");
+    cr_expect_eq(type_of(ports_file), S_IFLNK);
 }
