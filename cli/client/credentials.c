@@ -3,6 +3,7 @@
 #include "cli/base/report.h"
 #include "lib/base/buffer.h"
 #include "lib/base/secret.h"
+#include "lib/json/put.h"
 
 #include <errno.h>
 #include <sodium.h>
@@ -216,31 +217,22 @@ natsStatus credentials_set(const struct credentials *c, natsOptions *options)
     return c->user != NULL || c->token != NULL ? set_user(c, options) : NATS_OK;
 }
 
-/* Appends ,"<member>":"<text>". */
-static void put_member(struct buffer *out, const char *member, const char *text)
-{
-    buffer_printf(out, ",\"%s\":\"", member);
-    for (; *text != '\0'; text++)
-        put_escaped(out, *text);
-    buffer_put_str(out, "\"");
-}
-
 void credentials_put_login(struct buffer *connect, const struct credentials *c, const char *nonce)
 {
     if (c->creds != NULL)
-        put_member(connect, "jwt", identity.key.jwt);
+        json_put_str(connect, "jwt", identity.key.jwt);
     if (c->nkey != NULL)
-        put_member(connect, "nkey", identity.key.public_key);
+        json_put_str(connect, "nkey", identity.key.public_key);
     if (c->nkey != NULL || c->creds != NULL) {
         char signature[USER_KEY_SIGNATURE_SIZE];
 
         user_key_sign(&identity.key, nonce, signature);
-        put_member(connect, "sig", signature);
+        json_put_str(connect, "sig", signature);
     } else if (c->password != NULL) {
-        put_member(connect, "user", c->user);
-        put_member(connect, "pass", c->password);
+        json_put_str(connect, "user", c->user);
+        json_put_str(connect, "pass", c->password);
     } else if (c->token != NULL || c->user != NULL) {
-        put_member(connect, "auth_token", c->token != NULL ? c->token : c->user);
+        json_put_str(connect, "auth_token", c->token != NULL ? c->token : c->user);
     }
 }
 

@@ -27,7 +27,7 @@ static void put_counters(struct buffer *out, const char *part,
 static void put_load(struct buffer *out, const struct load *load)
 {
     if (load->at_wall_ns == 0) {
-        buffer_put_str(out, ",\"load\":null");
+        json_put_raw(out, "load", bytes_of_str("null"));
         return;
     }
     json_put_open(out, "load", '{');
