@@ -101,7 +101,7 @@ static void print_readable_message(const struct output_message *m)
 
     printf("%s[#%" PRIu64 "] %s%s", colour(BOLD), m->number, m->time != NULL ? m->time : "",
            m->time != NULL ? " " : "");
-    print_text(m->origin != NULL ? m->origin : natsMsg_GetSubject(m->msg));
+    print_text(m->heading != NULL ? m->heading : natsMsg_GetSubject(m->msg));
     fputs(colour(PLAIN), stdout);
     if (reply != NULL && *reply != '\0') {
         fputs(", reply to ", stdout);

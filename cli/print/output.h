@@ -21,7 +21,7 @@ struct output_message {
     natsMsg *msg;
     uint64_t number; /* from 1 */
     /* Replaces the subject in the default format, such as "reply in 0.31 ms"; NULL: none. */
-    const char *origin;
+    const char *heading;
     /* Shown before the subject, and as "time" in JSON; NULL: none. */
     const char *time;
     bool hides_payload;

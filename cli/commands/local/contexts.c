@@ -104,8 +104,8 @@ static enum command_status run_add(const void *options)
 {
     const struct context_options *o = options;
     bool is_new = !context_exists(o->name);
-    const char *origin = o->common.context != NULL ? o->common.context : is_new ? NULL : o->name;
-    json_t *context = origin != NULL ? context_load(origin) : json_object();
+    const char *copied = o->common.context != NULL ? o->common.context : is_new ? NULL : o->name;
+    json_t *context = copied != NULL ? context_load(copied) : json_object();
     bool is_saved = context != NULL && fill_context(context, o) && context_save(o->name, context);
 
     json_decref(context);

@@ -59,12 +59,12 @@ static bool print_reply(struct request *r, natsMsg *msg, uint64_t *printed)
 {
     double rtt_ms = (double)(clock_now_ns() - r->sent_ns) / (double)CLOCK_NS_A_MS;
     int waiting_count = 0;
-    char origin[64];
+    char heading[64];
 
     natsSubscription_GetPending(r->sub, &waiting_count, NULL);
-    snprintf(origin, sizeof origin, "reply in %.2f ms", rtt_ms);
+    snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
     return output_message(&(struct output_message){
-               .msg = msg, .number = ++*printed, .origin = origin, .rtt_ms = rtt_ms}) &&
+               .msg = msg, .number = ++*printed, .heading = heading, .rtt_ms = rtt_ms}) &&
            (waiting_count > 0 || output_flush());
 }
 

@@ -146,12 +146,12 @@ static bool print_message(struct subscriber *s, const struct inbox_message *mess
     uint64_t since_ns =
         message->arrived_ns > s->last_ns && s->last_ns > 0 ? message->arrived_ns - s->last_ns : 0;
     char time[CLOCK_TEXT_SIZE + 32] = "";
-    char origin[64];
+    char heading[64];
     size_t len;
 
     if (rtt_ms >= 0) {
-        snprintf(origin, sizeof origin, "reply in %.2f ms", rtt_ms);
-        shown.origin = origin;
+        snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
+        shown.heading = heading;
     }
     if (s->options->has_times)
         write_time(s->options, message->arrived_ns, time);

@@ -32,7 +32,7 @@ struct stored_value {
     struct tree_node by_subject;
     uint64_t put_number;   /* of the subject's last message; 0: it has only been merged */
     uint64_t first_change; /* that created the subject's entry */
-    uint64_t origin;
+    uint64_t author;
     uint32_t payload_len; /* 0: a deletion */
     uint32_t header_len;
     uint16_t subject_len;
@@ -75,8 +75,8 @@ struct last_value_store {
     struct tree_node *deletions;
     int64_t merged_ns; /* the latest time of a merged entry */
     struct last_value_stats stats;
-    struct table origins;  /* struct last_value_origin; a few may be empty */
-    uint32_t origin_count; /* that are not */
+    struct table authors;  /* struct last_value_author; a few may be empty */
+    uint32_t author_count; /* that are not */
 
     bool
         is_reviewed; /* the rules have changed, and entries after <reviewed> have not been checked */

@@ -45,45 +45,45 @@ void last_values_unlock(struct last_values *all)
     account_lock_write_end(all->lock);
 }
 
-/* --- origins --------------------------------------------------------------------------------- */
+/* --- authors --------------------------------------------------------------------------------- */
 
-/* Up to this many origins stay when they are empty, so that messages from alternating servers allocate nothing. */
-#define ORIGINS_KEPT 64
+/* Up to this many authors stay when they are empty, so that messages from alternating servers allocate nothing. */
+#define AUTHORS_KEPT 64
 
-static bool is_origin(const void *item, const void *key)
+static bool is_author(const void *item, const void *key)
 {
-    return ((const struct last_value_origin *)item)->origin == *(const uint64_t *)key;
+    return ((const struct last_value_author *)item)->author == *(const uint64_t *)key;
 }
 
-static struct last_value_origin *find_origin(const struct last_value_store *store, uint64_t origin)
+static struct last_value_author *find_author(const struct last_value_store *store, uint64_t author)
 {
-    return table_find(&store->origins, (uint32_t)origin, is_origin, &origin);
+    return table_find(&store->authors, (uint32_t)author, is_author, &author);
 }
 
 /* Counts one more entry. Returns NULL when out of memory. */
-static struct last_value_origin *hold_origin(struct last_value_store *store, uint64_t origin)
+static struct last_value_author *hold_author(struct last_value_store *store, uint64_t author)
 {
-    struct last_value_origin *held = find_origin(store, origin);
+    struct last_value_author *held = find_author(store, author);
 
     if (held == NULL) {
         held = calloc(1, sizeof *held);
-        if (held == NULL || !table_add(&store->origins, (uint32_t)origin, held)) {
+        if (held == NULL || !table_add(&store->authors, (uint32_t)author, held)) {
             free(held);
             return NULL;
         }
-        held->origin = origin;
+        held->author = author;
     }
-    store->origin_count += held->count++ == 0;
+    store->author_count += held->count++ == 0;
     return held;
 }
 
-static void release_origin(struct last_value_store *store, struct last_value_origin *held)
+static void release_author(struct last_value_store *store, struct last_value_author *held)
 {
     if (--held->count > 0)
         return;
-    store->origin_count--;
-    if (table_count(&store->origins) > store->origin_count + ORIGINS_KEPT) {
-        table_remove(&store->origins, (uint32_t)held->origin, held);
+    store->author_count--;
+    if (table_count(&store->authors) > store->author_count + AUTHORS_KEPT) {
+        table_remove(&store->authors, (uint32_t)held->author, held);
         free(held);
     }
 }
@@ -169,7 +169,7 @@ struct last_value stored_describe(const struct last_value_store *store,
                                .payload = bytes_of(v->text + v->subject_len, v->payload_len),
                                .header_len = v->header_len,
                                .age_ns = age_of(store, v),
-                               .origin = v->origin,
+                               .author = v->author,
                                .time_ns = v->key.time_ns,
                                .is_live = v->put_number == v->key.change};
 }
@@ -203,13 +203,13 @@ static void add_by_age(struct last_value_store *store, struct stored_value *v)
     ++*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
 }
 
-/* Also takes it out of its origin. */
+/* Also takes it out of its author. */
 static void remove_by_age(struct last_value_store *store, const struct stored_value *v)
 {
-    struct last_value_origin *origin = find_origin(store, v->origin);
+    struct last_value_author *author = find_author(store, v->author);
 
-    origin->digest -= digest_of(v);
-    release_origin(store, origin);
+    author->digest -= digest_of(v);
+    release_author(store, author);
     tree_remove(v->payload_len == 0 ? &store->deletions : &store->values, stored_compare_age,
                 &v->key);
     --*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
@@ -388,11 +388,11 @@ static void refuse_change(struct last_value_store *store, const struct change *c
 static bool apply_change(struct last_value_store *store, const struct change *c)
 {
     size_t payload_len = last_value_is_deletion(c->value) ? 0 : c->value->payload.len;
-    struct last_value_origin *origin = hold_origin(store, c->value->origin);
+    struct last_value_author *author = hold_author(store, c->value->author);
     struct stored_value *v = c->old;
     const char *why = NULL;
 
-    if (origin == NULL) {
+    if (author == NULL) {
         refuse_change(store, c, "out_of_memory");
         return false;
     }
@@ -401,22 +401,22 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
         v->spare = (uint16_t)((size_t)v->payload_len + v->spare - payload_len);
         v->payload_len = (uint32_t)payload_len;
     } else if ((v = allocate_entry(store, c, payload_len, &why)) == NULL) {
-        release_origin(store, origin);
+        release_author(store, author);
         refuse_change(store, c, why);
         evict_some(store);
         return false;
     }
     v->key = c->key;
     v->put_number = c->put_number;
-    v->origin = c->value->origin;
+    v->author = c->value->author;
     v->rule = (uint8_t)c->rule;
     v->header_len = payload_len == 0 ? 0 : c->value->header_len;
     if (payload_len > 0)
         memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
     add_by_age(store, v);
-    origin->digest += digest_of(v);
+    author->digest += digest_of(v);
     if (c->put_number == c->key.change)
-        origin->put_ns = (uint64_t)c->key.time_ns;
+        author->put_ns = (uint64_t)c->key.time_ns;
     return !evict_some(store) || stored_find(store, c->value->subject) != NULL;
 }
 
@@ -509,36 +509,36 @@ uint64_t last_values_option_digest(const struct account *account)
     return store == NULL ? 0 : atomic_load(&store->option_digest);
 }
 
-bool last_values_find_origin(const struct account *account, uint64_t origin,
-                             struct last_value_origin *out)
+bool last_values_find_author(const struct account *account, uint64_t author,
+                             struct last_value_author *out)
 {
     const struct last_value_store *store = atomic_load(&account->last_values);
-    const struct last_value_origin *found;
+    const struct last_value_author *found;
 
     if (store == NULL)
         return false;
     last_values_lock(store->all, 0);
-    found = find_origin(store, origin);
-    *out = found != NULL ? *found : (struct last_value_origin){0};
+    found = find_author(store, author);
+    *out = found != NULL ? *found : (struct last_value_author){0};
     last_values_unlock(store->all);
     return out->count > 0;
 }
 
-uint32_t last_values_list_origins(const struct account *account, struct last_value_origin *out,
+uint32_t last_values_list_authors(const struct account *account, struct last_value_author *out,
                                   uint32_t max)
 {
     const struct last_value_store *store = atomic_load(&account->last_values);
-    const struct last_value_origin *origin;
+    const struct last_value_author *author;
     uint32_t count = 0;
 
     if (store == NULL)
         return 0;
     last_values_lock(store->all, 0);
-    for (uint32_t at = 0; count < max && (origin = table_next(&store->origins, &at)) != NULL;) {
-        if (origin->count > 0)
-            out[count++] = *origin;
+    for (uint32_t at = 0; count < max && (author = table_next(&store->authors, &at)) != NULL;) {
+        if (author->count > 0)
+            out[count++] = *author;
     }
-    count = store->origin_count;
+    count = store->author_count;
     last_values_unlock(store->all);
     return count;
 }
@@ -884,9 +884,9 @@ void last_values_fini(struct account *account)
 
     if (store == NULL)
         return;
-    for (uint32_t at = 0; (v = table_next(&store->origins, &at)) != NULL;)
+    for (uint32_t at = 0; (v = table_next(&store->authors, &at)) != NULL;)
         free(v);
-    table_fini(&store->origins);
+    table_fini(&store->authors);
     free_rules(account, store->rules, atomic_load(&store->rule_count));
     for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
         free(v);
@@ -920,23 +920,23 @@ static uint64_t check_by_age(const struct last_value_store *store, bool are_dele
     return bytes;
 }
 
-static void check_origins(const struct last_value_store *store)
+static void check_authors(const struct last_value_store *store)
 {
-    const struct last_value_origin *origin;
+    const struct last_value_author *author;
     const struct stored_value *v;
     uint64_t digest = 0;
     uint64_t count = 0;
-    uint32_t origin_count = 0;
+    uint32_t author_count = 0;
 
     for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
-        digest += digest_of(v) * (v->origin | 1);
-    for (uint32_t at = 0; (origin = table_next(&store->origins, &at)) != NULL;) {
-        digest -= origin->digest * (origin->origin | 1);
-        count += origin->count;
-        origin_count += origin->count > 0;
+        digest += digest_of(v) * (v->author | 1);
+    for (uint32_t at = 0; (author = table_next(&store->authors, &at)) != NULL;) {
+        digest -= author->digest * (author->author | 1);
+        count += author->count;
+        author_count += author->count > 0;
     }
     assert(digest == 0 && count == table_count(&store->by_hash));
-    assert(origin_count == store->origin_count);
+    assert(author_count == store->author_count);
 }
 
 void last_values_check(const struct account *account)
@@ -957,5 +957,5 @@ void last_values_check(const struct account *account)
     }
     assert(count == table_count(&store->by_hash));
     assert(count == store->stats.values + store->stats.deletions);
-    check_origins(store);
+    check_authors(store);
 }

@@ -35,7 +35,7 @@ struct last_value {
     struct bytes payload; /* headers, then the body. An empty body deletes the value */
     uint32_t header_len;  /* 0: no headers */
     uint64_t age_ns;      /* since it was published */
-    uint64_t origin; /* digest of the id of the server where it entered the cluster; 0: this node */
+    uint64_t author; /* digest of the id of the server where it entered the cluster; 0: this node */
 
     /* set by the store */
     int64_t time_ns; /* when it was published, by this node's clock */
@@ -129,20 +129,20 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
  * after as many of them as there were values. <number_max> is as for last_values_open(). */
 struct last_value_cursor *last_values_open_all(struct account *account, uint64_t number_max);
 
-/* The values and deletions that have one origin. */
-struct last_value_origin {
-    uint64_t origin;
+/* The values and deletions that have one author. */
+struct last_value_author {
+    uint64_t author;
     uint64_t digest; /* of subjects and bodies, in any order; the same on every node */
     uint64_t count;
     uint64_t put_ns; /* of its last message; 0: they have only been merged */
 };
 
-/* False if nothing has this origin. */
-bool last_values_find_origin(const struct account *account, uint64_t origin,
-                             struct last_value_origin *out);
+/* False if nothing has this author. */
+bool last_values_find_author(const struct account *account, uint64_t author,
+                             struct last_value_author *out);
 
-/* Copies up to <max> origins, and returns how many there are. */
-uint32_t last_values_list_origins(const struct account *account, struct last_value_origin *out,
+/* Copies up to <max> authors, and returns how many there are. */
+uint32_t last_values_list_authors(const struct account *account, struct last_value_author *out,
                                   uint32_t max);
 
 /* Whether the value <offered> by another node replaces the <present> one, which may be a deletion. */

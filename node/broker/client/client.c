@@ -12,8 +12,8 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
-#include "node/broker/shard/trace.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -407,8 +407,8 @@ bool client_send_message(struct subscription *sub, struct bytes subject, struct 
     shard->stats.out_msgs++;
     shard->stats.out_bytes += payload_bytes;
     peer_mark_dirty(p);
-    if (trace_is_on())
-        trace_delivery(sub, subject, 1);
+    if (protocol_log_is_on())
+        protocol_log_delivery(sub, subject, 1);
     return true;
 }
 

@@ -15,9 +15,9 @@
 /* "LVAL", four numbers, separators and line ends. */
 #define VALUE_OVERHEAD (16 + 4 * BYTES_U64_MAX)
 
-/* The other node's values of one origin. */
-struct listed_origin {
-    uint64_t origin; /* first; 0: this node */
+/* The other node's values of one author. */
+struct listed_author {
+    uint64_t author; /* first; 0: this node */
     uint64_t digest;
     bool is_left_out; /* unwanted, or the same here */
 };
@@ -31,7 +31,7 @@ struct value_transfer {
     uint64_t base_ns;
     bool is_own_only;
     uint32_t listed_count;
-    struct listed_origin listed[]; /* sorted */
+    struct listed_author listed[]; /* sorted */
 };
 
 void last_value_send_line(struct route *route, struct bytes account, const char *text)
@@ -102,7 +102,7 @@ void last_value_send_fence_answered(struct cluster *cluster)
 
 /* --- beginning and end ------------------------------------------------------------------------ */
 
-static int compare_origins(const void *left, const void *right)
+static int compare_authors(const void *left, const void *right)
 {
     uint64_t a = *(const uint64_t *)left;
     uint64_t b = *(const uint64_t *)right;
@@ -115,17 +115,17 @@ static bool read_digests(struct value_transfer *transfer, struct bytes digests, 
     struct bytes word;
 
     while (bytes_take_word(&digests, &word)) {
-        struct listed_origin *listed = &transfer->listed[transfer->listed_count++];
+        struct listed_author *listed = &transfer->listed[transfer->listed_count++];
 
-        if (!bytes_to_u64(bytes_take_until(&word, ':'), UINT64_MAX, &listed->origin))
+        if (!bytes_to_u64(bytes_take_until(&word, ':'), UINT64_MAX, &listed->author))
             return false;
         listed->is_left_out = word.len == 0;
         if (!listed->is_left_out && !bytes_to_u64(word, UINT64_MAX, &listed->digest))
             return false;
-        if (listed->origin == own)
-            listed->origin = 0;
+        if (listed->author == own)
+            listed->author = 0;
     }
-    qsort(transfer->listed, transfer->listed_count, sizeof *transfer->listed, compare_origins);
+    qsort(transfer->listed, transfer->listed_count, sizeof *transfer->listed, compare_authors);
     return true;
 }
 
@@ -147,7 +147,7 @@ enum status last_value_send_begin(struct route *route, const struct value_reques
     transfer = calloc(1, sizeof *transfer + count * sizeof *transfer->listed);
     if (transfer == NULL)
         return STATUS_OUT_OF_MEMORY;
-    if (!read_digests(transfer, request->digests, send->origin)) {
+    if (!read_digests(transfer, request->digests, send->author)) {
         free(transfer);
         return STATUS_BAD_ARGUMENTS;
     }
@@ -183,34 +183,34 @@ void last_value_send_route_fini(struct route *route)
     }
 }
 
-static bool is_wanted(const struct value_transfer *transfer, uint64_t origin)
+static bool is_wanted(const struct value_transfer *transfer, uint64_t author)
 {
-    const struct listed_origin *listed;
+    const struct listed_author *listed;
 
-    if (transfer->is_own_only && origin != 0)
+    if (transfer->is_own_only && author != 0)
         return false;
     listed =
-        bsearch(&origin, transfer->listed, transfer->listed_count, sizeof *listed, compare_origins);
+        bsearch(&author, transfer->listed, transfer->listed_count, sizeof *listed, compare_authors);
     return listed == NULL || !listed->is_left_out;
 }
 
-/* Leaves out the origins whose digests are the same here. False if no others are left. */
+/* Leaves out the authors whose digests are the same here. False if no others are left. */
 static bool compare_digests(struct value_transfer *transfer)
 {
-    struct last_value_origin here;
+    struct last_value_author here;
     uint32_t left_out = 0;
 
     for (uint32_t i = 0; i < transfer->listed_count; i++) {
-        struct listed_origin *listed = &transfer->listed[i];
+        struct listed_author *listed = &transfer->listed[i];
 
-        if (!last_values_find_origin(transfer->account, listed->origin, &here))
+        if (!last_values_find_author(transfer->account, listed->author, &here))
             continue;
         listed->is_left_out |= listed->digest == here.digest;
         left_out += listed->is_left_out;
     }
     if (transfer->is_own_only)
-        return is_wanted(transfer, 0) && last_values_find_origin(transfer->account, 0, &here);
-    return left_out < last_values_list_origins(transfer->account, NULL, 0);
+        return is_wanted(transfer, 0) && last_values_find_author(transfer->account, 0, &here);
+    return left_out < last_values_list_authors(transfer->account, NULL, 0);
 }
 
 /* --- values ----------------------------------------------------------------------------------- */
@@ -236,7 +236,7 @@ static char *put_number(char *at, uint64_t number)
     return at + 1;
 }
 
-/* Writes "LVAL account subject [+]origin age header-size size" and the payload. Returns their length. */
+/* Writes "LVAL account subject [+]author age header-size size" and the payload. Returns their length. */
 static size_t render_value(const struct step *step, const struct last_value *value, char *out)
 {
     const struct route *route = step->route;
@@ -248,7 +248,7 @@ static size_t render_value(const struct step *step, const struct last_value *val
     if (last_value_sync_is_current(route->cluster, step->transfer->account, value))
         *at++ = '+';
     at =
-        put_number(at, value->origin != 0 ? value->origin : route->cluster->last_value_send.origin);
+        put_number(at, value->author != 0 ? value->author : route->cluster->last_value_send.author);
     if (age_ns < 0)
         *at++ = '-';
     at = put_number(at, (uint64_t)(age_ns < 0 ? -age_ns : age_ns));
@@ -274,7 +274,7 @@ static bool append_value(void *arg, const struct last_value *value)
     char *out;
     size_t len;
 
-    if (!is_wanted(step->transfer, value->origin) ||
+    if (!is_wanted(step->transfer, value->author) ||
         !route_permissions_export(p->shard, account, value->subject))
         return true;
     out = writer_reserve(writer, VALUE_OVERHEAD + account->name_len + value->subject.len +

@@ -27,13 +27,13 @@ struct cluster;
 struct route;
 struct value_transfer;
 
-/* A request lists at most this many origins. The values of further ones are sent in any case. */
+/* A request lists at most this many authors. The values of further ones are sent in any case. */
 #define LAST_VALUE_LISTED_MAX 1024
 
 /* Part of struct cluster. */
 struct last_value_send {
     struct deadline step; /* continues transfers that no write continues */
-    uint64_t origin;      /* how other nodes name this one; set when the first route opens */
+    uint64_t author;      /* how other nodes name this one; set when the first route opens */
     uint64_t fences_begun;
     uint64_t fences_ended;
     uint64_t fences_wanted;
@@ -54,7 +54,7 @@ struct value_request {
     struct account *account;
     bool is_own_only; /* only values that entered the cluster at this node */
     struct bytes
-        digests; /* words: "origin:digest" of the other node's values, or "origin" to leave them out */
+        digests; /* words: "author:digest" of the other node's values, or "author" to leave them out */
     uint64_t base_ns; /* ages count from this time */
 };
 

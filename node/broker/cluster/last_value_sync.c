@@ -33,8 +33,8 @@
 /* The speeds of two clocks differ by less than one part in this many. */
 #define CLOCK_DRIFT_PARTS 2000
 
-/* The digests of an origin with a message in this time are likely to differ, since others are on their way. */
-#define ORIGIN_BUSY_NS (1000 * CLOCK_NS_A_MS)
+/* The digests of an author with a message in this time are likely to differ, since others are on their way. */
+#define AUTHOR_BUSY_NS (1000 * CLOCK_NS_A_MS)
 
 #define NOT_COMPLETE ((uint64_t)INT64_MAX)
 #define AGE_MAX_NS (UINT64_C(1) << 61)
@@ -53,8 +53,8 @@ struct synced_account {
     uint32_t rounds;      /* that changed values have caused */
     uint64_t taken;       /* values that have changed since no request was open */
     /* of the last value that arrived; NULL: there is no route to it */
-    struct exchange *origin_exchange;
-    uint64_t origin;
+    struct exchange *author_exchange;
+    uint64_t author;
 };
 
 /* One account on one route. */
@@ -120,19 +120,19 @@ static struct exchange *find_exchange(const struct route *route, const struct ac
                : table_find(&route->last_values.exchanges, account->index, is_exchange_of, account);
 }
 
-/* Returns the exchange to the server that is this origin, or NULL. Of two routes to it, the older one counts. */
-static struct exchange *exchange_with_origin(struct synced_account *synced, uint64_t origin)
+/* Returns the exchange to the server that is this author, or NULL. Of two routes to it, the older one counts. */
+static struct exchange *exchange_with_author(struct synced_account *synced, uint64_t author)
 {
-    if (synced->origin == origin)
-        return synced->origin_exchange;
-    synced->origin = origin;
-    synced->origin_exchange = NULL;
+    if (synced->author == author)
+        return synced->author_exchange;
+    synced->author = author;
+    synced->author_exchange = NULL;
     for (struct exchange *exchange = synced->exchanges; exchange != NULL;
          exchange = exchange->next) {
-        if (exchange->route->last_values.origin == origin)
-            synced->origin_exchange = exchange;
+        if (exchange->route->last_values.author == author)
+            synced->author_exchange = exchange;
     }
-    return synced->origin_exchange;
+    return synced->author_exchange;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -181,19 +181,19 @@ static void begin_requests(struct synced_account *synced)
     }
 }
 
-static void write_origin(struct buffer *line, struct exchange *exchange,
-                         const struct last_value_origin *values)
+static void write_author(struct buffer *line, struct exchange *exchange,
+                         const struct last_value_author *values)
 {
-    const struct exchange *source = exchange_with_origin(exchange->synced, values->origin);
-    bool is_complete = values->origin == 0 ? exchange->synced->is_caught_up
+    const struct exchange *source = exchange_with_author(exchange->synced, values->author);
+    bool is_complete = values->author == 0 ? exchange->synced->is_caught_up
                                            : source != NULL && source->is_caught_up &&
                                                  values->put_ns > source->complete_ns;
 
     buffer_put_str(line, " ");
-    buffer_put_u64(line, values->origin != 0 ? values->origin
-                                             : exchange->route->cluster->last_value_send.origin);
+    buffer_put_u64(line, values->author != 0 ? values->author
+                                             : exchange->route->cluster->last_value_send.author);
     if (exchange->kind != REQUEST_OWN && is_complete && values->put_ns != 0 &&
-        values->put_ns + ORIGIN_BUSY_NS > now_of(exchange))
+        values->put_ns + AUTHOR_BUSY_NS > now_of(exchange))
         return;
     buffer_put_str(line, ":");
     buffer_put_u64(line, values->digest);
@@ -204,16 +204,16 @@ static void write_request(struct buffer *line, struct exchange *exchange)
     static const char *const words[] = {
         [REQUEST_OWN] = "OWN", [REQUEST_ALL] = "ALL", [REQUEST_BOTH] = "BOTH"};
     struct account *account = exchange->synced->account;
-    struct last_value_origin origins[LAST_VALUE_LISTED_MAX];
+    struct last_value_author authors[LAST_VALUE_LISTED_MAX];
     uint32_t count;
 
     if (exchange->kind == REQUEST_OWN)
-        count = last_values_find_origin(account, exchange->route->last_values.origin, origins);
+        count = last_values_find_author(account, exchange->route->last_values.author, authors);
     else
-        count = last_values_list_origins(account, origins, LAST_VALUE_LISTED_MAX);
+        count = last_values_list_authors(account, authors, LAST_VALUE_LISTED_MAX);
     buffer_printf(line, "LVSYNC %s %s", account->name, words[exchange->kind]);
     for (uint32_t i = 0; i < count && i < LAST_VALUE_LISTED_MAX; i++)
-        write_origin(line, exchange, &origins[i]);
+        write_author(line, exchange, &authors[i]);
     buffer_put_str(line, "\r\n");
 }
 
@@ -312,7 +312,7 @@ bool last_value_sync_may_answer(struct route *route, const struct account *accou
 {
     const struct exchange *asker = find_exchange(route, account);
     bool may_answer = asker->state == REQUEST_NONE || asker->kind == REQUEST_OWN ||
-                      route->cluster->last_value_send.origin < route->last_values.origin;
+                      route->cluster->last_value_send.author < route->last_values.author;
 
     for (struct exchange *exchange = asker->synced->exchanges; exchange != NULL;
          exchange = exchange->next)
@@ -550,7 +550,7 @@ enum status last_value_sync_line(struct route *route, const struct route_event *
 
 struct offer {
     const struct exchange *from;
-    const struct exchange *source; /* to the value's origin; NULL: there is no route */
+    const struct exchange *source; /* to the value's author; NULL: there is no route */
     bool is_current;               /* see last_value_sync_is_current() */
 };
 
@@ -563,7 +563,7 @@ bool last_value_sync_is_current(const struct cluster *cluster, const struct acco
                                 const struct last_value *value)
 {
     const struct exchange *source =
-        exchange_with_origin(find_synced(cluster, account), value->origin);
+        exchange_with_author(find_synced(cluster, account), value->author);
 
     return came_on_route(value, source) && !source->has_same_option;
 }
@@ -576,28 +576,28 @@ static bool offer_wins(void *arg, const struct last_value *offered,
     const struct exchange *source = offer->source;
     bool is_younger = offered->time_ns >= present->time_ns;
 
-    if (offered->origin != present->origin)
+    if (offered->author != present->author)
         return is_younger;
     if (last_value_is_deletion(offered) ? last_value_is_deletion(present)
                                         : bytes_equal(offered->payload, present->payload))
         return false;
-    if (offered->origin == 0)
+    if (offered->author == 0)
         return false;
     if (source != NULL && source->has_same_option)
-        return source->route->last_values.origin == offer->from->route->last_values.origin;
+        return source->route->last_values.author == offer->from->route->last_values.author;
     return !came_on_route(present, source) && (offer->is_current || is_younger);
 }
 
-/* Reads "origin age", where the age may be negative: it counts from NOW. */
-static bool read_origin_and_age(const struct exchange *exchange, struct bytes args,
+/* Reads "author age", where the age may be negative: it counts from NOW. */
+static bool read_author_and_age(const struct exchange *exchange, struct bytes args,
                                 struct last_value *value)
 {
     uint64_t passed_ns = now_of(exchange) - exchange->time_ns;
     bool is_negative;
     uint64_t age_ns;
 
-    if (!bytes_to_u64(bytes_take_until(&args, ' '), UINT64_MAX, &value->origin) ||
-        value->origin == 0)
+    if (!bytes_to_u64(bytes_take_until(&args, ' '), UINT64_MAX, &value->author) ||
+        value->author == 0)
         return false;
     is_negative = bytes_skip(&args, "-");
     if (!bytes_to_u64(args, AGE_MAX_NS, &age_ns))
@@ -617,7 +617,7 @@ static bool note_if_current(void *arg, const struct last_value *value)
     return true;
 }
 
-/* The copy may only look young, and be from before the route. Unless the origin provides the value, a later round has
+/* The copy may only look young, and be from before the route. Unless the author provides the value, a later round has
  * to take it. */
 static void note_too_young(struct exchange *exchange, struct exchange *source, struct bytes subject)
 {
@@ -644,21 +644,21 @@ enum status last_value_sync_value(struct route *route, const struct route_event 
 
     if (exchange == NULL || exchange->state != REQUEST_AWAITS_VALUES)
         return STATUS_OK;
-    if (!read_origin_and_age(exchange, args, &value))
+    if (!read_author_and_age(exchange, args, &value))
         return STATUS_BAD_ARGUMENTS;
     if (!subject_is_matchable(value.subject) ||
         !route_permissions_import(route->peer.shard, account, value.subject))
         return STATUS_OK;
-    offer.source = source = exchange_with_origin(exchange->synced, value.origin);
+    offer.source = source = exchange_with_author(exchange->synced, value.author);
     if (source != NULL)
         source->was_offered |= offer.is_current;
-    if (source != NULL && value.origin != route->last_values.origin &&
+    if (source != NULL && value.author != route->last_values.author &&
         value.age_ns <= now_of(exchange) - source->route->last_values.settled_ns) {
         note_too_young(exchange, source, value.subject);
-        return STATUS_OK; /* the message, or an earlier one, may be on its way from the origin */
+        return STATUS_OK; /* the message, or an earlier one, may be on its way from the author */
     }
-    if (value.origin == route->cluster->last_value_send.origin)
-        value.origin = 0;
+    if (value.author == route->cluster->last_value_send.author)
+        value.author = 0;
     if (last_values_merge(account, &value, now_of(exchange), offer_wins, &offer) ==
         LAST_VALUE_MERGED)
         exchange->synced->taken++;
@@ -699,8 +699,8 @@ static bool add_exchange(struct route *route, struct account *account)
     exchange->dropped = route->last_values.dropped = route->link.dropped;
     exchange->lost = atomic_load(&account->losses.by_reason[LOSS_ROUTE_FULL]);
     LIST_ADD(&synced->exchanges, exchange);
-    synced->origin = 0;
-    synced->origin_exchange = NULL;
+    synced->author = 0;
+    synced->author_exchange = NULL;
     want_own_values(exchange);
     want_comparison(exchange, true);
     if (!can_ask(route))
@@ -724,8 +724,8 @@ void last_value_sync_route_opened(struct route *route)
 {
     const char *own_id = route->peer.shard->broker->server_id;
 
-    route->cluster->last_value_send.origin = bytes_digest(bytes_of_str(own_id), 0);
-    route->last_values.origin = bytes_digest(bytes_of_str(route->info.server_id), 0);
+    route->cluster->last_value_send.author = bytes_digest(bytes_of_str(own_id), 0);
+    route->last_values.author = bytes_digest(bytes_of_str(route->info.server_id), 0);
     route->last_values.settled_ns = route->registered_ns;
     add_exchanges(route);
 }
@@ -747,8 +747,8 @@ void last_value_sync_route_closed(struct route *route)
         LIST_REMOVE(exchange);
         exchange->wants_own = false;
         exchange->stages = 0;
-        synced->origin = 0;
-        synced->origin_exchange = NULL;
+        synced->author = 0;
+        synced->author_exchange = NULL;
         synced->rounds = 0;
         compare_with_all(synced);
         if (exchange->state != REQUEST_NONE)

@@ -1,12 +1,12 @@
 /* last_value_sync: fetches the last values that other natter nodes have and this one lacks. last_value_send.h answers
  * them.
  *
- * Messages have no version. So the node compares ages, and relies on a value's origin, the server where it entered the
+ * Messages have no version. So the node compares ages, and relies on a value's author, the server where it entered the
  * cluster.
  * docs/internals/cluster-protocol.md explains the rules. A node sends two kinds of request, each for one account:
  *
  *     OWN        the values that entered the cluster at the other node. It goes to all nodes at once.
- *     ALL, BOTH  the values of each origin whose digest differs. It goes to one node after another, so a value comes
+ *     ALL, BOTH  the values of each author whose digest differs. It goes to one node after another, so a value comes
  *                once.
  *
  * The second kind is a comparison. It is made in rounds, when routes or values have changed:
@@ -43,7 +43,7 @@ struct last_value_sync {
 /* Part of struct route. */
 struct route_last_values {
     struct table exchanges; /* struct exchange, by the index of the account */
-    uint64_t origin;        /* that of the other node's own values */
+    uint64_t author;        /* that of the other node's own values */
     uint64_t settled_ns; /* no message that was published there before this time can still arrive */
     /* The NOW that was least delayed: its time by the other node's clock, and its arrival; 0: none yet. */
     uint64_t clock_ns;
@@ -73,7 +73,7 @@ void last_value_sync_pong(struct route *route);
  * wait:
  * - Messages of servers that do not keep the values may still be on their way. An earlier one must not be sent as the
  *   last value.
- * - Both nodes compare at the same time, and would swap values of the same age. The one with the greater origin
+ * - Both nodes compare at the same time, and would swap values of the same age. The one with the greater author
  *   waits. */
 bool last_value_sync_may_answer(struct route *route, const struct account *account,
                                 uint64_t asked_ns);

@@ -18,9 +18,9 @@
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
+#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
-#include "node/broker/shard/trace.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -282,7 +282,7 @@ static inline bool continue_batch(struct client *c, const struct event *e)
     struct delivery *d = c->peer.shard->delivery;
 
     if (d->current.plan == NULL || !d->current.plan->is_general ||
-        e->subject.data + e->subject.len + 1 != e->tail.data || trace_is_on() ||
+        e->subject.data + e->subject.len + 1 != e->tail.data || protocol_log_is_on() ||
         !fits_plan(d, c, e->subject))
         return false;
     d->current.subject = e->subject;
@@ -520,8 +520,8 @@ __attribute__((noinline)) static bool publish_mapped(const struct source *from,
                        from->account, m->subject);
         return true;
     }
-    if (trace_is_on())
-        trace_mapping(from->peer, m->subject, mapped->subject);
+    if (protocol_log_is_on())
+        protocol_log_mapping(from->peer, m->subject, mapped->subject);
     tracing_note_mapping(shard, mapped->subject);
     event.subject = mapped->subject;
     if (from->queues.len == 0)

@@ -46,15 +46,15 @@ static const struct account *waiting_account(const struct shard *shard, const st
 {
     const struct delivery *d = shard->delivery;
     struct bytes left_accounts = d->source.left_accounts;
-    const struct account *origin;
+    const struct account *first_account;
     struct bytes first;
 
     if (d->source.account != &shard->broker->system || !bytes_take_word(&left_accounts, &first) ||
         route_queue_has_interest(&route->queue, d->source.account))
         return d->source.account;
-    origin =
+    first_account =
         accounts_find(&shard->broker->accounts, bytes_after(first, sizeof LEFT_ACCOUNT_PREFIX - 1));
-    return origin == NULL ? d->source.account : origin;
+    return first_account == NULL ? d->source.account : first_account;
 }
 
 static void drop_for_link(struct shard *shard, struct link *link, enum loss reason, uint32_t count)

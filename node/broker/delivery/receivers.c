@@ -15,9 +15,9 @@
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
-#include "node/broker/shard/trace.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -83,8 +83,8 @@ static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
         return; /* its last message was this one, received by another import */
     delivery_note_pending(d, to->outbox.pending);
     deliver_pieces(shard, to, &to->outbox, what);
-    if (trace_is_on())
-        trace_delivery(sub, plan_subject(d->current.plan), what->count);
+    if (protocol_log_is_on())
+        protocol_log_delivery(sub, plan_subject(d->current.plan), what->count);
     if (to->allows_responses && to != d->source.peer)
         allow_responses(shard, client_of(to), what);
     sub->delivered += what->count;
@@ -171,7 +171,7 @@ static void store_batch(struct shard *shard)
         .subject = plan_subject(d->current.plan),
         .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
         .header_len = m->header_len,
-        .origin = route == NULL ? 0 : bytes_digest(bytes_of_str(route->info.server_id), 0)};
+        .author = route == NULL ? 0 : bytes_digest(bytes_of_str(route->info.server_id), 0)};
 
     d->current.number = 0;
     if (!tracing_note_node(shard) || d->source.stored_subject.len > 0)

@@ -20,8 +20,8 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
+#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
-#include "node/broker/shard/trace.h"
 #include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/client_events.h"
 
@@ -165,8 +165,8 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
     if (mapped->outcome == MAPPING_UNCHANGED)
         return true;
     e->subject = mapped->outcome == MAPPING_CHANGED ? mapped->subject : bytes_of("", 0);
-    if (trace_is_on())
-        trace_mapping(&c->peer, original, e->subject);
+    if (protocol_log_is_on())
+        protocol_log_mapping(&c->peer, original, e->subject);
     if (mapped->outcome == MAPPING_CHANGED) {
         if (shard->trace != NULL)
             tracing_note_mapping(shard, e->subject);
@@ -436,8 +436,8 @@ static void process_before_login(struct client *c, struct bytes *in)
 
         if (st == STATUS_MORE)
             return;
-        if (st == STATUS_OK && trace_is_on())
-            trace_event(p, &event);
+        if (st == STATUS_OK && protocol_log_is_on())
+            protocol_log_event(p, &event);
         if (st == STATUS_OK)
             st = event.kind == EVENT_CONNECT ? on_connect(c, &event, NULL) : login_refuse(p);
         if (st != STATUS_OK)
@@ -485,7 +485,7 @@ static void suspend_if_over_budget(struct client *c)
  * <has_delaying_limit> changes. */
 static inline __attribute__((always_inline)) struct bytes
 process_operations(struct client *c, struct bytes in, struct block *holder, bool has_delaying_limit,
-                   bool traces)
+                   bool is_logged)
 {
     struct peer *p = &c->peer;
     struct delivery *d = p->shard->delivery;
@@ -500,8 +500,8 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
             !login_rate_limit_allows(p, event.payload.len))
             return left;
         left = in;
-        if (st == STATUS_OK && traces)
-            trace_event(p, &event);
+        if (st == STATUS_OK && is_logged)
+            protocol_log_event(p, &event);
         if (publishes && (traffic_is_sample(p) ? on_sampled_publish(c, d, &event, holder)
                                                : on_publish(c, d, &event, holder)))
             continue;
@@ -535,8 +535,8 @@ static struct bytes process_input(struct client *c, struct bytes in, struct bloc
         return in;
     do {
         had_delaying_limit = p->has_delaying_limit;
-        in = had_delaying_limit || trace_is_on()
-                 ? process_operations(c, in, holder, had_delaying_limit, trace_is_on())
+        in = had_delaying_limit || protocol_log_is_on()
+                 ? process_operations(c, in, holder, had_delaying_limit, protocol_log_is_on())
                  : process_operations(c, in, holder, false, false);
     } while (p->has_delaying_limit != had_delaying_limit && !p->is_suspended);
     return in;

@@ -5,8 +5,8 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
-#include "node/broker/shard/trace.h"
 
 static const struct link_kind *kind_of(const struct link *link)
 {
@@ -128,8 +128,8 @@ static bool begin_event(struct peer *p, const struct route_event *e)
     if (p->has_delaying_limit && e->kind == ROUTE_MESSAGE &&
         !login_rate_limit_allows(p, e->message.payload.len))
         return false;
-    if (trace_is_on())
-        trace_route_event(p, e);
+    if (protocol_log_is_on())
+        protocol_log_route_event(p, e);
     return true;
 }
 
@@ -139,7 +139,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
     const struct link_kind *kind = kind_of(link);
     size_t given_len = in.len;
     size_t waiting_len; /* of the input, from the next operation on; not kept for routes */
-    bool is_watched = trace_is_on() || login_of(p) != NULL;
+    bool is_watched = protocol_log_is_on() || login_of(p) != NULL;
     struct route_event event = {.kind = ROUTE_IGNORED};
     enum status st;
 

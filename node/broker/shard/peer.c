@@ -5,8 +5,8 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
+#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
-#include "node/broker/shard/trace.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -106,8 +106,8 @@ void peer_send(struct peer *p, struct bytes text)
 {
     if (p->is_closing)
         return;
-    if (trace_is_on())
-        trace_text(p, text);
+    if (protocol_log_is_on())
+        protocol_log_text(p, text);
     if (!outbox_append_copy(&p->outbox, &p->shard->slices, &p->shard->writer, text))
         peer_close(p, STATUS_OUT_OF_MEMORY);
     else if (p->outbox.pending > p->kind->pending_max(p))

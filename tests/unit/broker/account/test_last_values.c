@@ -62,7 +62,7 @@ static enum last_value_merge merge(const char *subject, const char *body, uint64
     struct last_value value = {.subject = bytes_of_str(subject),
                                .payload = bytes_of_str(body),
                                .age_ns = seconds * CLOCK_NS_A_SECOND,
-                               .origin = 7};
+                               .author = 7};
 
     return last_values_merge(account, &value, fixture.now_ns, is_younger, NULL);
 }
@@ -157,12 +157,12 @@ static bool copy_value(void *arg, const struct last_value *value)
     return true;
 }
 
-Test(last_values, value_has_its_headers_age_and_origin_and_headers_alone_delete_it)
+Test(last_values, value_has_its_headers_age_and_author_and_headers_alone_delete_it)
 {
     struct last_value value = {.subject = bytes_of_str("p.a"),
                                .payload = bytes_of_str("NATS/1.0\r\n\r\nx"),
                                .header_len = 12,
-                               .origin = 9};
+                               .author = 9};
     struct last_value found;
     uint64_t number;
 
@@ -171,7 +171,7 @@ Test(last_values, value_has_its_headers_age_and_origin_and_headers_alone_delete_
     cr_expect_eq(number, 1);
     cr_assert(last_values_get(account, value.subject, fixture.now_ns + 5, copy_value, &found));
     cr_expect(found.payload.len == 13 && found.header_len == 12 && found.age_ns == 5 &&
-              found.origin == 9);
+              found.author == 9);
     value.payload.len = 12;
     cr_expect(last_values_put(account, &value, fixture.now_ns, &number));
     cr_expect_not(last_values_get(account, value.subject, fixture.now_ns, copy_value, &found));

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #define PRICES "last_value: \"p.>\"\n"
-#define DEAD 7 /* an origin without a route */
+#define DEAD 7 /* an author without a route */
 #define SECOND 1000000000LL
 
 static void begin(unsigned shards, const char *configuration)
@@ -20,7 +20,7 @@ static void begin(unsigned shards, const char *configuration)
 
 TestSuite(last_value_sync, .fini = fixture_close);
 
-static unsigned long long origin_of(const char *name)
+static unsigned long long author_of(const char *name)
 {
     return bytes_digest(bytes_of_str(text_of("id-%s", name)), 0);
 }
@@ -49,10 +49,10 @@ static const char *answer_time(struct fake_route *n)
     return fake_route_heard(n);
 }
 
-static void offer(struct fake_route *n, const char *subject, unsigned long long origin,
+static void offer(struct fake_route *n, const char *subject, unsigned long long author,
                   long long age_ns, const char *body)
 {
-    fake_route_sayf(n, "LVAL $G %s %llu %lld 0 %zu\r\n%s\r\n", subject, origin, age_ns,
+    fake_route_sayf(n, "LVAL $G %s %llu %lld 0 %zu\r\n%s\r\n", subject, author, age_ns,
                     strlen(body), body);
 }
 
@@ -144,7 +144,7 @@ Test(last_value_sync, values_and_deletions_are_sent_with_their_ages)
         strstr(fake_route_heard(b), "LVAL"),
         text_of("LVAL $G p.a %llu 2000000000 0 1\r\n1\r\nLVAL $G p.b %llu 0 0 0\r\n\r\n"
                 "LVSYNC $G END\r\n",
-                origin_of("m"), origin_of("m")));
+                author_of("m"), author_of("m")));
 }
 
 Test(last_value_sync, younger_value_wins_however_long_it_was_on_its_way)
@@ -186,7 +186,7 @@ Test(last_value_sync, route_permissions_hold_in_both_directions)
 
 Test(last_value_sync, values_of_a_dead_node_come_from_one_node_only)
 {
-    struct last_value_origin dead;
+    struct last_value_author dead;
     struct fake_route *b, *c;
 
     begin(1, PRICES);
@@ -199,7 +199,7 @@ Test(last_value_sync, values_of_a_dead_node_come_from_one_node_only)
     offer(b, "p.a", DEAD, SECOND, "1");
     cr_expect_str_eq(fake_route_heard(c), "");
     fake_route_say(b, "LVSYNC $G END\r\n");
-    cr_assert(last_values_find_origin(&fixture.broker.global, DEAD, &dead));
+    cr_assert(last_values_find_author(&fixture.broker.global, DEAD, &dead));
     cr_expect_str_eq(answer_time(c),
                      text_of("LVSYNC $G BOTH 7:%llu\r\n", (unsigned long long)dead.digest));
     ask(c, text_of("ALL 7:%llu", (unsigned long long)dead.digest));
@@ -217,8 +217,8 @@ Test(last_value_sync, copy_is_not_taken_while_its_message_may_be_on_its_way)
     pass(2);
     b = new_node("b");
     answer_time(b);
-    offer(b, "p.a", origin_of("c"), SECOND, "since the route");
-    offer(b, "p.b", origin_of("c"), 3 * SECOND, "before it");
+    offer(b, "p.a", author_of("c"), SECOND, "since the route");
+    offer(b, "p.b", author_of("c"), 3 * SECOND, "before it");
     cr_expect_str_eq(value_of("p.a"), "");
     cr_expect_str_eq(value_of("p.b"), "before it");
 }
@@ -418,7 +418,7 @@ Test(last_value_sync, request_can_leave_out_the_values_of_this_node)
     begin(1, PRICES);
     say(join(0), "PUB p.a 1\r\n1\r\n");
     b = met_node("b");
-    ask(b, text_of("BOTH 7:1 %llu", origin_of("m")));
+    ask(b, text_of("BOTH 7:1 %llu", author_of("m")));
     cr_expect_str_eq(strstr(fake_route_heard(b), "\r\n"), "\r\nLVSYNC $G END\r\n");
     ask(b, "ALL 7:1");
     cr_expect_eq(count_of(fake_route_heard(b), "LVAL $G p.a "), 1);
@@ -433,11 +433,11 @@ Test(last_value_sync, copy_never_replaces_a_value_that_entered_here)
     pass(2);
     b = new_node("b");
     answer_time(b);
-    offer(b, "p.a", origin_of("m"), 0, "looks younger");
+    offer(b, "p.a", author_of("m"), 0, "looks younger");
     cr_expect_str_eq(value_of("p.a"), "1");
 }
 
-Test(last_value_sync, only_its_origin_replaces_the_value_of_a_connected_node)
+Test(last_value_sync, only_its_author_replaces_the_value_of_a_connected_node)
 {
     struct fake_route *b, *c;
 
@@ -446,9 +446,9 @@ Test(last_value_sync, only_its_origin_replaces_the_value_of_a_connected_node)
     c = new_node("c");
     answer_time(b);
     answer_time(c);
-    offer(c, "p.a", origin_of("c"), 5 * SECOND, "first");
-    offer(b, "p.a", origin_of("c"), SECOND, "copy");
+    offer(c, "p.a", author_of("c"), 5 * SECOND, "first");
+    offer(b, "p.a", author_of("c"), SECOND, "copy");
     cr_expect_str_eq(value_of("p.a"), "first");
-    offer(c, "p.a", origin_of("c"), 9 * SECOND, "looks older");
+    offer(c, "p.a", author_of("c"), 9 * SECOND, "looks older");
     cr_expect_str_eq(value_of("p.a"), "looks older");
 }

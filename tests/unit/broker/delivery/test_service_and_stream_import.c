@@ -115,7 +115,7 @@ Test(service_and_stream_import, queue_group_of_the_exporter_gets_each_job)
     }
 }
 
-Test(service_and_stream_import, other_nodes_receive_the_origins_of_a_message)
+Test(service_and_stream_import, other_nodes_learn_which_accounts_a_message_has_left)
 {
     for (unsigned shards = 1; shards <= 2; shards++) {
         struct fake_route *b;

@@ -1,5 +1,5 @@
 #include "node/auth/mappings.h"
-#include "node/broker/shard/trace.h"
+#include "node/broker/shard/protocol_log.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <criterion/criterion.h>
@@ -26,7 +26,7 @@ static void end(void)
     unlink(path);
 }
 
-TestSuite(trace, .init = begin, .fini = end);
+TestSuite(protocol_log, .init = begin, .fini = end);
 
 /* Returns the content of the log. */
 static const char *read_log(void)
@@ -40,7 +40,7 @@ static const char *read_log(void)
     return text;
 }
 
-Test(trace, logs_operations_and_replies)
+Test(protocol_log, logs_operations_and_replies)
 {
     struct client *c = join(0);
     const char *text;
@@ -55,7 +55,7 @@ Test(trace, logs_operations_and_replies)
     cr_expect_geq(count_of(text, "peer.out cid=1 text=\"PONG"), 1);
 }
 
-Test(trace, logs_mapped_subjects)
+Test(protocol_log, logs_mapped_subjects)
 {
     static const struct mapping_destination destination = {.subject = {"b", 1}, .weight = 100};
     struct mappings *mappings = mappings_new();
@@ -73,7 +73,7 @@ Test(trace, logs_mapped_subjects)
 }
 
 /* Nodes send such a CONNECT when they dial another node. */
-Test(trace, does_not_log_outgoing_passwords)
+Test(protocol_log, does_not_log_outgoing_passwords)
 {
     struct client *c = join(0);
 
@@ -82,7 +82,7 @@ Test(trace, does_not_log_outgoing_passwords)
     cr_expect_eq(count_of(read_log(), "hunter2"), 0);
 }
 
-Test(trace, does_not_log_secrets_or_payloads)
+Test(protocol_log, does_not_log_secrets_or_payloads)
 {
     struct client *c = join_saying(0, "{\"verbose\":false,\"pass\":\"hunter2\"}");
 

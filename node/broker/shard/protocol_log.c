@@ -1,4 +1,4 @@
-#include "node/broker/shard/trace.h"
+#include "node/broker/shard/protocol_log.h"
 
 #include "node/broker/account/subscription.h"
 #include "node/broker/shard/peer.h"
@@ -9,7 +9,7 @@ static const char *const operation_names[] = {
     [EVENT_IGNORED] = "ignored",   [EVENT_TRACED] = "PUB",
 };
 
-void trace_event(const struct peer *p, const struct event *e)
+void protocol_log_event(const struct peer *p, const struct event *e)
 {
     bool publishes = e->kind == EVENT_PUBLISH || e->kind == EVENT_TRACED;
     bool names_sid = e->kind == EVENT_SUBSCRIBE || e->kind == EVENT_UNSUBSCRIBE;
@@ -44,7 +44,7 @@ static const char *name_of_operation(const struct peer *p, const struct route_ev
     return kind == ROUTE_NO_INTEREST ? "LS-" : route_operation_names[kind];
 }
 
-void trace_route_event(const struct peer *p, const struct route_event *e)
+void protocol_log_route_event(const struct peer *p, const struct route_event *e)
 {
     bool is_message = e->kind == ROUTE_MESSAGE;
     bool has_names = is_message || e->kind == ROUTE_INTEREST || e->kind == ROUTE_NO_INTEREST;
@@ -61,14 +61,14 @@ void trace_route_event(const struct peer *p, const struct route_event *e)
               is_message ? e->message.payload.len : 0);
 }
 
-void trace_mapping(const struct peer *p, struct bytes from, struct bytes to)
+void protocol_log_mapping(const struct peer *p, struct bytes from, struct bytes to)
 {
     log_event(LOG_TRACE, "peer.mapped", "cid=%llu from=\"%.*s\" to=\"%.*s\"",
               (unsigned long long)p->cid, BYTES_ARG(from), BYTES_ARG(to));
 }
 
 /* The CONNECT that a node sends to other nodes contains a password. */
-void trace_text(const struct peer *p, struct bytes text)
+void protocol_log_text(const struct peer *p, struct bytes text)
 {
     if (bytes_start_with(text, bytes_of_str("CONNECT ")))
         text = bytes_of_str("CONNECT ...");
@@ -76,7 +76,7 @@ void trace_text(const struct peer *p, struct bytes text)
               BYTES_ARG(text));
 }
 
-void trace_delivery(const struct subscription *sub, struct bytes subject, uint32_t count)
+void protocol_log_delivery(const struct subscription *sub, struct bytes subject, uint32_t count)
 {
     log_event(LOG_TRACE, "peer.deliver", "cid=%llu sid=\"%.*s\" subject=\"%.*s\" messages=%u",
               (unsigned long long)sub->peer->cid, BYTES_ARG(subscription_sid(sub)),
