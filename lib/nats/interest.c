@@ -267,6 +267,11 @@ static struct interest_entry *find_literal(const struct interest *in, struct byt
     return table_find(&in->literals, hash, pattern_is, &key);
 }
 
+struct interest_entry *interest_find_literal(const struct interest *in, struct bytes pattern)
+{
+    return find_literal(in, pattern, bytes_hash(pattern));
+}
+
 static enum status literal_add(struct interest *in, struct interest_entry *entry)
 {
     uint32_t hash = bytes_hash(pattern_of(in, entry));

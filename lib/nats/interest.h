@@ -93,6 +93,9 @@ typedef bool interest_visit_fn(struct interest_entry *entry, void *arg);
 bool interest_match(const struct interest *in, struct bytes subject, interest_visit_fn *visit,
                     void *arg, uint32_t *visited);
 
+/* Returns one of the entries with this pattern, which has no wildcards; or NULL. */
+struct interest_entry *interest_find_literal(const struct interest *in, struct bytes pattern);
+
 /* The patterns that match a subject: for each, one of its entries. Subjects with the same patterns have the same
  * entries. */
 #define INTEREST_PATTERNS_MAX 8

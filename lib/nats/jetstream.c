@@ -1,5 +1,7 @@
 #include "lib/nats/jetstream.h"
 
+#include "lib/nats/subject.h"
+
 #define ACK_PREFIX "$JS.ACK."
 #define ACK_DOTS 8
 
@@ -15,6 +17,25 @@ bool jetstream_is_for_operators(struct bytes subject)
            (bytes_start_with(subject, bytes_of_str("META.")) ||
             bytes_start_with(subject, bytes_of_str("SERVER.")) ||
             bytes_start_with(subject, bytes_of_str("ACCOUNT.")));
+}
+
+bool jetstream_stays_in_domain(struct bytes subject, bool is_system_account)
+{
+    if (bytes_skip(&subject, JETSTREAM_API_PREFIX) || bytes_skip(&subject, "$KV.") ||
+        bytes_skip(&subject, "$OBJ."))
+        return true;
+    return is_system_account &&
+           (bytes_skip(&subject, "$JSC.") || bytes_skip(&subject, JETSTREAM_RAFT_PREFIX));
+}
+
+struct bytes jetstream_find_domain(struct bytes subject)
+{
+    struct bytes domain;
+
+    if (bytes_skip(&subject, "$JS.") && subject_next_token(&subject, &domain) &&
+        subject.data != NULL && bytes_skip(&subject, "API."))
+        return domain;
+    return bytes_of("", 0);
 }
 
 bool jetstream_is_ack(struct bytes reply)

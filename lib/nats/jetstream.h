@@ -26,6 +26,13 @@ bool jetstream_answers_in_account(struct bytes subject);
  * system account may send it. nats-server 2.9 does not check this. */
 bool jetstream_is_for_operators(struct bytes subject);
 
+/* Whether the subject or pattern belongs to the streams of one domain, and so must not cross a leaf connection:
+ * $JS.API.>, $KV.> and $OBJ.>. In the system account also $JSC.> and $NRG.>, which the servers use among themselves. */
+bool jetstream_stays_in_domain(struct bytes subject, bool is_system_account);
+
+/* Returns "hub" for "$JS.hub.API.INFO". Empty if the subject names no domain. */
+struct bytes jetstream_find_domain(struct bytes subject);
+
 /* Whether this is the reply subject of a stored message. */
 bool jetstream_is_ack(struct bytes reply);
 

@@ -3,10 +3,8 @@
 #include "lib/base/buffer.h"
 #include "lib/json/put.h"
 #include "lib/json/read.h"
-#include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #define SUBJECTS_BYTES_MAX ((size_t)64 << 10)
@@ -19,7 +17,12 @@ static bool is_subject(const json_t *item)
     return text != NULL && text[0] != '\0' && strpbrk(text, " \t\r\n") == NULL;
 }
 
-static enum status read_subjects(const json_t *list, char **out)
+static bool names_queue_group(const json_t *item)
+{
+    return json_is_string(item) && strpbrk(json_string_value(item), " \t") != NULL;
+}
+
+static enum status read_subjects(const json_t *list, bool skips_groups, char **out)
 {
     struct buffer text;
     const json_t *item;
@@ -34,6 +37,8 @@ static enum status read_subjects(const json_t *list, char **out)
     buffer_init(&text, SUBJECTS_BYTES_MAX);
     json_array_foreach((json_t *)(uintptr_t)list, i, item)
     {
+        if (skips_groups && names_queue_group(item))
+            continue;
         if (!is_subject(item)) {
             buffer_fini(&text);
             return STATUS_BAD_CONNECT;
@@ -42,22 +47,28 @@ static enum status read_subjects(const json_t *list, char **out)
         buffer_put_str(&text, " ");
     }
     if (!text.has_failed)
-        *out = bytes_dup(buffer_bytes(&text));
+        *out = bytes_dup(text.len == 0 ? bytes_of("", 0) : buffer_bytes(&text));
     buffer_fini(&text);
     return *out == NULL ? STATUS_OUT_OF_MEMORY : STATUS_OK;
 }
 
+/* False when out of memory. */
+static bool copy_text(const json_t *object, const char *key, char **out)
+{
+    const char *text = json_read_text_or_null(object, key);
+
+    *out = text == NULL ? NULL : bytes_dup(bytes_of_str(text));
+    return text == NULL || *out != NULL;
+}
+
 static enum status read_own_fields(const json_t *object, struct leaf_connect *connect)
 {
-    const char *account = json_read_text_or_null(object, "remote_account");
-
     connect->is_hub = json_is_true(json_object_get(object, "is_hub"));
-    if (account != NULL) {
-        connect->remote_account = bytes_dup(bytes_of_str(account));
-        if (connect->remote_account == NULL)
-            return STATUS_OUT_OF_MEMORY;
-    }
-    return read_subjects(json_object_get(object, "deny_pub"), &connect->permissions.denied);
+    connect->isolate = json_is_true(json_object_get(object, "isolate"));
+    if (!copy_text(object, "remote_account", &connect->remote_account) ||
+        !copy_text(object, "domain", &connect->domain))
+        return STATUS_OUT_OF_MEMORY;
+    return read_subjects(json_object_get(object, "deny_pub"), false, &connect->permissions.denied);
 }
 
 enum status leaf_connect_read(struct bytes json, struct leaf_connect *connect)
@@ -85,6 +96,7 @@ void leaf_connect_fini(struct leaf_connect *connect)
     connect_forget_secrets(&connect->common);
     connect_fini(&connect->common);
     free(connect->remote_account);
+    free(connect->domain);
     leaf_permissions_fini(&connect->permissions);
     *connect = (struct leaf_connect){0};
 }
@@ -102,10 +114,10 @@ enum status leaf_permissions_read(const char *json, struct leaf_permissions *per
     json_t *object = json == NULL ? json_object() : json_read(bytes_of_str(json));
     enum status st = object == NULL
                          ? STATUS_OUT_OF_MEMORY
-                         : read_subjects(json_object_get(object, "allow"), &next.allowed);
+                         : read_subjects(json_object_get(object, "allow"), true, &next.allowed);
 
     if (st == STATUS_OK)
-        st = read_subjects(json_object_get(object, "deny"), &next.denied);
+        st = read_subjects(json_object_get(object, "deny"), true, &next.denied);
     json_decref(object);
     if (st != STATUS_OK) {
         leaf_permissions_fini(&next);
@@ -114,61 +126,6 @@ enum status leaf_permissions_read(const char *json, struct leaf_permissions *per
     leaf_permissions_fini(permissions);
     *permissions = next;
     return STATUS_OK;
-}
-
-bool leaf_permissions_deny(struct leaf_permissions *permissions, const char *subjects)
-{
-    const char *before = permissions->denied == NULL ? "" : permissions->denied;
-    size_t size = strlen(before) + (subjects == NULL ? 0 : strlen(subjects)) + 1;
-    char *denied;
-
-    if (subjects == NULL || subjects[0] == '\0')
-        return true;
-    denied = malloc(size);
-    if (denied == NULL)
-        return false;
-    snprintf(denied, size, "%s%s", before, subjects);
-    free(permissions->denied);
-    permissions->denied = denied;
-    return true;
-}
-
-static bool is_listed(const char *subjects, struct bytes subject)
-{
-    struct bytes patterns = bytes_of_str(subjects);
-    struct bytes pattern;
-
-    while (bytes_take_word(&patterns, &pattern)) {
-        if (subject_matches(pattern, subject))
-            return true;
-    }
-    return false;
-}
-
-static bool is_for_servers(struct bytes subject)
-{
-    static const char *const prefixes[] = {"$LDS.", "_GR_.", "$GR.", "_R_.", "$JS.ACK."};
-
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
-        if (bytes_start_with(subject, bytes_of_str(prefixes[i])))
-            return true;
-    }
-    return false;
-}
-
-bool leaf_permissions_allow(const struct leaf_permissions *permissions, struct bytes subject)
-{
-    if (permissions->allowed == NULL && permissions->denied == NULL)
-        return true;
-    return is_for_servers(subject) ||
-           ((permissions->allowed == NULL || is_listed(permissions->allowed, subject)) &&
-            (permissions->denied == NULL || !is_listed(permissions->denied, subject)));
-}
-
-size_t leaf_permissions_bytes(const struct leaf_permissions *permissions)
-{
-    return (permissions->allowed == NULL ? 0 : strlen(permissions->allowed)) +
-           (permissions->denied == NULL ? 0 : strlen(permissions->denied));
 }
 
 char *leaf_permissions_write(const struct leaf_permissions *permissions)
@@ -205,6 +162,8 @@ size_t leaf_connect_write(const struct leaf_connect_fields *fields, char *out, s
     json_put_exact(&line, "sig", fields->signature);
     json_put_exact(&line, "remote_account", fields->account);
     json_put_flag(&line, "is_hub", fields->is_hub);
+    if (fields->isolate)
+        json_put_flag(&line, "isolate", true);
     json_put_words(&line, "deny_pub", fields->denied);
     buffer_put_str(&line, "}\r\n");
     return line.has_failed ? 0 : line.len;

@@ -13,8 +13,8 @@
 
 #include "lib/nats/connect.h"
 
-/* Subjects that one side of the connection allows, as lists in which a blank follows each. NULL: an empty list. Without
- * <allowed>, all are allowed that are not denied. */
+/* The subjects that may cross in one direction, as CONNECT and INFO name them: lists in which a blank follows each.
+ * NULL: there is no such list. "" as <allowed> allows nothing. node/broker/leafnode/leaf_rules.h applies them. */
 struct leaf_permissions {
     char *allowed;
     char *denied;
@@ -24,7 +24,9 @@ struct leaf_connect {
     struct connect_options common;
     char *remote_account;                /* the leaf node's own account; NULL: not sent */
     struct leaf_permissions permissions; /* what the leaf node accepts */
+    char *domain;                        /* of JetStream; NULL: not sent */
     bool is_hub;                         /* the server that connects is the hub */
+    bool isolate;                        /* it must not learn the interest of other leaf nodes */
 };
 
 /* Subjects in each list that the other side sends. Each message is compared with all of them. */
@@ -40,22 +42,15 @@ void leaf_connect_fini(struct leaf_connect *connect);
 uint64_t leaf_version_number(const char *version);
 
 /* Reads {"allow":[...],"deny":[...]}, which a hub sends in INFO. <json> may be NULL. Replaces *permissions, unless it
- * fails.
+ * fails. Leaves out entries with a queue group ("jobs workers"): a nats-server allows nothing by them, and applies
+ * those that deny itself.
  *   STATUS_LINE_TOO_LONG  too many subjects */
 enum status leaf_permissions_read(const char *json, struct leaf_permissions *permissions);
 
 /* The opposite. The caller frees the text. NULL: everything is allowed, or memory is out. */
 char *leaf_permissions_write(const struct leaf_permissions *permissions);
 
-/* Also denies these subjects, a list in which a blank follows each; NULL: none. False when out of memory. */
-bool leaf_permissions_deny(struct leaf_permissions *permissions, const char *subjects);
 void leaf_permissions_fini(struct leaf_permissions *permissions);
-
-/* Subjects that servers need among themselves are always allowed. */
-bool leaf_permissions_allow(const struct leaf_permissions *permissions, struct bytes subject);
-
-/* Returns the length of the lists, which leaf_permissions_allow() reads. */
-size_t leaf_permissions_bytes(const struct leaf_permissions *permissions);
 
 /* The fields to write. <user>, <pass> and <token> may be NULL. */
 struct leaf_connect_fields {
@@ -71,6 +66,7 @@ struct leaf_connect_fields {
     const char *nkey;
     const char *signature; /* of the hub's nonce */
     bool is_hub;
+    bool isolate;
     const char *denied; /* subjects that the hub must not send: a blank follows each; NULL: none */
 };
 

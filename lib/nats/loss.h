@@ -56,6 +56,9 @@
     X(LOSS_ROUTE_DENIED, "route_denied",                                                           \
       "the node may not import the subject from another node or a hub",                            \
       "Allow the subject in cluster.permissions.import, or remove it from deny_imports.")          \
+    X(LOSS_JETSTREAM_DOMAIN, "jetstream_domain",                                                   \
+      "it is for JetStream and names no domain, so it may not cross a leaf connection",            \
+      "Let the client name the domain of the streams, or set default_js_domain.")                  \
     X(LOSS_ACCOUNT_THROTTLED, "account_throttled",                                                 \
       "it comes from another node, and its account needs too much time here",                      \
       "Give the subjects of the account fewer subscribers and wildcards.")                         \

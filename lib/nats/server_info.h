@@ -89,6 +89,7 @@ struct server_info {
     int64_t route_pool_size;   /* number of connections the server would open to a peer */
     int64_t route_pool_idx;    /* index of this connection among them */
     const char *export;        /* JSON object; see SERVER_INFO_EXPORT_NOTHING */
+    const char *domain;        /* of JetStream, from a hub that is a nats-server */
     const char *import;        /* leaf nodes: JSON object like <export> */
     const char *zone;          /* natter only: the node's zone */
     bool lookupd;              /* natter only: it is a lookup daemon, which receives no messages */

@@ -139,6 +139,29 @@ bool permissions_may_receive(const struct permissions *p, struct bytes subject, 
     return permissions_find_receive_denial(p, subject, queue) == NULL;
 }
 
+static bool is_same_list(const struct permission_list *a, const struct permission_list *b)
+{
+    bool is_same = a->count == b->count;
+
+    for (uint32_t i = 0; i < a->count && is_same; i++)
+        is_same = bytes_equal(a->entries[i].subject, b->entries[i].subject) &&
+                  bytes_equal(a->entries[i].queue, b->entries[i].queue);
+    return is_same;
+}
+
+bool permissions_have_same_lists(const struct permissions *a, const struct permissions *b)
+{
+    static const struct permissions none;
+
+    a = a == NULL ? &none : a;
+    b = b == NULL ? &none : b;
+    return a->answers_only == b->answers_only &&
+           is_same_list(&a->publish_allow, &b->publish_allow) &&
+           is_same_list(&a->publish_deny, &b->publish_deny) &&
+           is_same_list(&a->subscribe_allow, &b->subscribe_allow) &&
+           is_same_list(&a->subscribe_deny, &b->subscribe_deny);
+}
+
 void permissions_free(struct permissions *p)
 {
     if (p == NULL)

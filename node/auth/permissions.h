@@ -57,7 +57,7 @@ enum subscribe_verdict {
 
 bool permissions_may_publish(const struct permissions *p, struct bytes subject);
 
-/* For routes: whether any subject that <pattern> matches may be published or received. Ignores
+/* For routes and leaf connections: whether any subject that <pattern> matches may be published or received. Ignores
  * entries that name a queue group. */
 bool permissions_may_publish_some(const struct permissions *p, struct bytes pattern);
 
@@ -78,6 +78,9 @@ const struct permission_entry *permissions_find_publish_denial(const struct perm
 const struct permission_entry *permissions_find_receive_denial(const struct permissions *p,
                                                                struct bytes subject,
                                                                struct bytes queue);
+
+/* Whether both have the same lists, in the same order. Ignores the limits of responses. Either may be NULL. */
+bool permissions_have_same_lists(const struct permissions *a, const struct permissions *b);
 
 void permissions_free(struct permissions *p);
 

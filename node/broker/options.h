@@ -64,10 +64,12 @@ struct leaf_remote {
     bool needs_tls; /* even if the hub does not ask for it */
     bool tls_first; /* TLS begins before the hub's INFO */
     bool by_websocket;
-    bool keeps_order;     /* tries <urls> from the first one on, not at random */
-    bool is_disabled;     /* only while it is read: the options contain no such remotes */
-    bool ignores_learned; /* uses only <urls>, and none that the hub names */
-    bool is_leaf;         /* the other side is the leaf node, and this node its hub */
+    bool keeps_order; /* tries <urls> from the first one on, not at random */
+    bool is_disabled; /* only while it is read: the options contain no such remotes */
+    bool is_isolated; /* the other side learns no interest of this node's leaf nodes and hubs */
+    bool requests_isolation; /* asks the other side for the same */
+    bool ignores_learned;    /* uses only <urls>, and none that the hub names */
+    bool is_leaf;            /* the other side is the leaf node, and this node its hub */
 };
 
 #define LEAF_PORT 7422 /* of URLs without a port */
@@ -187,6 +189,7 @@ struct options {
     char *leafnode_host;
     int64_t leafnode_port;      /* for leaf nodes to connect to; 0: none; -1: any free port */
     char *leafnode_advertise;   /* the address that leaf nodes learn; empty: that of the port */
+    bool leafnode_isolate;      /* no leaf connection learns the interest of another */
     bool leafnode_no_advertise; /* they learn none */
     char *leafnode_min_version; /* of leaf nodes; empty: any */
     char *leafnode_user;        /* that leaf nodes log in as; empty: see options_leaf_auth() */

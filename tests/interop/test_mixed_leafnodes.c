@@ -391,6 +391,90 @@ Test(leafnodes, nats_and_natter_hubs_of_one_cluster_know_the_origin_of_messages)
     deliver_between_clusters("nats natter natter nats");
 }
 
+Test(leafnodes, clients_of_a_leaf_node_cannot_make_its_hub_close_the_connection)
+{
+    static const char *const subjects[] = {"$JS.API.INFO", "$KV.prices.tea", "$OBJ.b.C.1", "$JSC.x",
+                                           "$LDS.x"};
+    struct cluster *cluster;
+    natsConnection *at_hub, *at_leaf;
+
+    cluster = begin("nats nats natter");
+    at_hub = mixed_client(HUB);
+    at_leaf = mixed_client(LEAF);
+    mixed_subscribe(at_hub, ">");
+    for (size_t i = 0; i < sizeof subjects / sizeof subjects[0]; i++) {
+        mixed_subscribe(at_leaf, subjects[i]);
+        mixed_subscribe_queue(at_leaf, subjects[i], "workers");
+        OK(natsConnection_PublishString(at_leaf, subjects[i], ""));
+    }
+    mixed_settle(at_leaf, at_hub);
+    cr_expect_eq(node_log_count(cluster_node(cluster, HUB), "Violation"), 0);
+    end();
+}
+
+/* The hub has two servers, each with a leaf node. The first leaf node asks for isolation. */
+static void isolate_leaf_node(const char *kinds)
+{
+    enum { ISOLATED = 2, OTHER, COUNT };
+    static char lines[COUNT][192];
+    struct cluster_place places[COUNT];
+    natsConnection *clients[COUNT];
+    struct cluster *cluster;
+    natsMsg *answer = NULL;
+    int holders[2];
+
+    cr_assert_eq(mixed_kinds(kinds, places), COUNT);
+    for (size_t i = 0; i < 2; i++) {
+        unsigned port = node_hold_port(&holders[i]);
+
+        snprintf(lines[i], sizeof lines[i], "leafnodes { listen: \"127.0.0.1:%u\" }", port);
+        snprintf(lines[2 + i], sizeof lines[i],
+                 "leafnodes { remotes: [ { url: \"nats://127.0.0.1:%u\" %s } ] }", port,
+                 2 + i == ISOLATED ? ", request_isolation: true" : "");
+        places[i].lines = lines[i];
+        places[i].routes = CLUSTER_PLACE(1 - i);
+        places[2 + i].lines = lines[2 + i];
+        places[2 + i].cluster_name = i == 0 ? "west" : "north";
+        places[2 + i].routes = CLUSTER_NONE;
+    }
+    cluster = mixed_plan(places, COUNT);
+    cluster_start_all(cluster);
+    for (size_t i = 0; i < COUNT; i++)
+        clients[i] = mixed_client(i);
+    mixed_responder(clients[OTHER], "north", NULL);
+    mixed_responder(clients[ISOLATED], "west", NULL);
+    mixed_request_until_answered(clients[HUB], "north");
+    mixed_request_until_answered(clients[HUB2], "west");
+    mixed_settle(clients[HUB], clients[ISOLATED]);
+    cr_expect_eq(
+        natsConnection_RequestString(&answer, clients[ISOLATED], "north", "", MIXED_TIMEOUT_MS),
+        NATS_NO_RESPONDERS);
+    natsMsg_Destroy(answer);
+    mixed_end();
+    close(holders[0]);
+    close(holders[1]);
+}
+
+static bool nats_server_has_isolation(void)
+{
+    struct cluster *cluster = mixed_begin_kinds("nats");
+    json_t *info = mixed_read_info(cluster_port(cluster, 0));
+    long minor =
+        strtol(json_string_value(json_object_get(info, "version")) + strlen("2."), NULL, 10);
+
+    json_decref(info);
+    mixed_end();
+    return minor >= 12;
+}
+
+Test(leafnodes, isolated_leaf_node_learns_nothing_of_those_at_other_servers)
+{
+    if (!nats_server_has_isolation())
+        cr_skip_test("nats-server has isolation from 2.12 on");
+    isolate_leaf_node("natter nats nats natter");
+    isolate_leaf_node("nats natter natter nats");
+}
+
 Test(leafnodes, leaf_node_returns_when_its_hub_restarts)
 {
     struct cluster *cluster = begin("natter natter natter");

@@ -1,5 +1,6 @@
 #include "node/broker/account/account.h"
 
+#include "lib/nats/subject.h"
 #include "lib/nats/subject_transform.h"
 #include "node/auth/imports.h"
 #include "node/auth/mappings.h"
@@ -98,15 +99,65 @@ static void list_if_changed(struct account *account)
 /* Of this node's clients. */
 static const struct interest_source own_client = {.members = 1};
 
+bool interest_is_for_answers(struct bytes pattern)
+{
+    struct bytes server;
+
+    return bytes_skip(&pattern, SERVICE_REPLY_PREFIX) && subject_next_token(&pattern, &server) &&
+           !subject_is_star(server) && subject_is_tail(pattern);
+}
+
+/* A client that subscribes to a loop subject could make a server close its leaf connection. */
+static bool is_forged_loop(const struct interest_source *source, struct bytes pattern)
+{
+    return interest_is_for_loops(pattern) && source->origin == 0 && !source->is_node;
+}
+
+/* A leaf node could send the loop subject of another server back, which would then close its connection. So a guarded
+ * one learns none. Its hub finds rings by subjects that arrive twice instead, and needs those of other hubs. */
+static bool learns_loop(const struct leaf_view *view, const struct interest_source *source,
+                        struct bytes pattern)
+{
+    bool is_ring = interest_is_for_rings(pattern);
+
+    if (is_forged_loop(source, pattern) || (is_ring && !view->is_natter))
+        return false;
+    if (!view->is_hub)
+        return !view->is_guarded;
+    if (is_ring) /* between hubs in one direction only, so that only the newer connection is closed */
+        return view->cid >= source->hub_cid;
+    return source->is_hub ? view->is_guarded && view->is_natter : !source->is_node;
+}
+
+/* A hub that is a nats-server closes the connection after interest in one of these subjects, unless it has wildcards.
+ * It does not say whether its own configuration makes an exception. */
+static bool offends_hub(const struct leaf_view *view, struct bytes pattern)
+{
+    return !view->is_natter &&
+           (jetstream_stays_in_domain(pattern, true) ||
+            (view->domain != 0 &&
+             interest_origin(jetstream_find_domain(pattern)) == view->domain)) &&
+           !subject_has_wildcard(pattern);
+}
+
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
                       struct bytes pattern)
 {
-    if (source->origin != 0 && view->origin == source->origin)
+    bool is_from_afar = source->origin != 0; /* from a leaf node or hub, of any node */
+
+    if (is_from_afar && view->origin == source->origin)
         return false;
-    /* Between hubs in one direction only, so that only the newer connection is closed. */
-    if (interest_is_for_rings(pattern))
-        return view->is_natter && !(view->is_hub && view->cid < source->hub_cid);
-    return !(view->is_hub && (source->is_hub || source->is_node));
+    if (interest_is_for_loops(pattern))
+        return learns_loop(view, source, pattern);
+    if (is_from_afar && view->is_isolated)
+        return false;
+    if (view->is_hub)
+        return !source->is_hub && !source->is_node && !leaf_view_holds_back(view, pattern) &&
+               !offends_hub(view, pattern);
+    if (is_from_afar && !view->may_answer_others && interest_is_for_answers(pattern))
+        return false;
+    /* A leaf node decides itself whether it sends requests for streams here. */
+    return source->is_configured || !leaf_view_holds_back(view, pattern);
 }
 
 void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, bool is_added)
@@ -122,20 +173,27 @@ void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, 
     atomic_store_explicit(view->has_changes, true, memory_order_release);
 }
 
+static void tell_configured(struct leaf_view *view, struct bytes pattern, bool is_added)
+{
+    if (leaf_view_learns(view, &(struct interest_source){.is_configured = true}, pattern))
+        leaf_view_tell(view, &(struct interest_change){.pattern = pattern, .weight = 1}, is_added);
+}
+
 void leaf_view_tell_configured(struct leaf_view *view, const struct account *account, bool is_added)
 {
     const struct mappings *mappings = atomic_load(&account->mappings);
     const struct imports *imports = atomic_load(&account->imports);
-    struct interest_change what = {.weight = 1};
+    struct bytes pattern;
 
-    for (uint32_t at = 0; mappings != NULL && mappings_next_source(mappings, &at, &what.pattern);)
-        leaf_view_tell(view, &what, is_added);
+    for (uint32_t at = 0; mappings != NULL && mappings_next_source(mappings, &at, &pattern);)
+        tell_configured(view, pattern, is_added);
     for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_SERVICE].count; i++) {
         const struct import *import = &imports->of[IMPORT_SERVICE].items[i];
 
-        what.pattern = subject_transform_source(import->outward);
-        if (!import->is_from_system)
-            leaf_view_tell(view, &what, is_added);
+        /* The other side has a system account of its own, but a leaf node may want this cluster's streams. */
+        pattern = subject_transform_source(import->outward);
+        if (!import->is_from_system || (!view->is_hub && bytes_equal_str(pattern, JETSTREAM_API)))
+            tell_configured(view, pattern, is_added);
     }
 }
 
@@ -153,9 +211,11 @@ static void tell_leafs(struct account *account, const struct subscription *sub,
 }
 
 /* Whether other nodes of the cluster learn of it. Each of them has its own connection to the hub. */
-static bool is_for_nodes(const struct account *account, const struct interest_source *source)
+static bool is_for_nodes(const struct account *account, const struct subscription *sub,
+                         const struct interest_source *source)
 {
-    return account->has_cluster && !source->is_hub && !source->is_node;
+    return account->has_cluster && !source->is_hub && !source->is_node &&
+           !is_forged_loop(source, subscription_pattern(sub));
 }
 
 /* What other nodes learn of it. */
@@ -175,7 +235,7 @@ static void remove_interest(struct account *account, struct subscription *sub,
 
     interest_remove(&account->interest, &sub->entry);
     tell_leafs(account, sub, source, false);
-    if (is_for_nodes(account, source))
+    if (is_for_nodes(account, sub, source))
         local_interest_remove(&account->local_interest, &what);
 }
 
@@ -187,7 +247,8 @@ enum status account_add_from(struct account *account, struct subscription *sub,
 
     if (st != STATUS_OK)
         return st;
-    if (is_for_nodes(account, source) && !local_interest_add(&account->local_interest, &what)) {
+    if (is_for_nodes(account, sub, source) &&
+        !local_interest_add(&account->local_interest, &what)) {
         interest_remove(&account->interest, &sub->entry);
         return STATUS_OUT_OF_MEMORY;
     }
@@ -216,7 +277,7 @@ void account_change_weight(struct account *account, struct subscription *sub,
     /* Adding comes first. So the entries stay, and no memory is needed. */
     tell_leafs(account, sub, &changed, true);
     tell_leafs(account, sub, source, false);
-    if (is_for_nodes(account, source) && local_interest_add(&account->local_interest, &after))
+    if (is_for_nodes(account, sub, source) && local_interest_add(&account->local_interest, &after))
         local_interest_remove(&account->local_interest, &before);
     list_if_changed(account);
 }

@@ -11,6 +11,7 @@
 #define NATTER_NODE_BROKER_ACCOUNT_ACCOUNT_H
 
 #include "lib/nats/interest.h"
+#include "lib/nats/jetstream.h"
 #include "node/broker/account/local_interest.h"
 #include "node/broker/account/usage.h"
 #include "node/broker/account/work_budget.h"
@@ -51,19 +52,33 @@ struct interest_source {
     uint64_t origin; /* the link that it came from, or another to the same cluster; 0: none */
     struct bytes
         cluster; /* the name of that cluster, if other nodes learn of the interest; otherwise empty */
-    bool is_hub;      /* it came from a hub: only leaf nodes learn of it */
-    bool is_node;     /* it came from another node of the cluster: only leaf nodes learn of it */
-    uint32_t members; /* of the queue group; otherwise 1 */
-    uint64_t hub_cid; /* with <is_hub>: the connection */
+    bool is_hub;        /* it came from a hub: only leaf nodes learn of it */
+    bool is_node;       /* it came from another node of the cluster: only leaf nodes learn of it */
+    bool is_configured; /* it is the source of a mapping, or a service that the account imports */
+    uint32_t members;   /* of the queue group; otherwise 1 */
+    uint64_t hub_cid;   /* with <is_hub>: the connection */
 };
 
-/* Subjects for the detection of rings, which only natter learns of: see leafnode/leaf.h. */
-#define INTEREST_RING_PREFIX "$LDS.natter."
+/* Loop subjects show whether leaf connections form a ring. Only natter learns of those that are ring subjects: see
+ * leafnode/leaf.h. */
+#define INTEREST_LOOP_PREFIX "$LDS."
+#define INTEREST_RING_PREFIX INTEREST_LOOP_PREFIX "natter."
+
+static inline bool interest_is_for_loops(struct bytes pattern)
+{
+    return bytes_start_with(pattern, bytes_of_str(INTEREST_LOOP_PREFIX));
+}
 
 static inline bool interest_is_for_rings(struct bytes pattern)
 {
     return bytes_start_with(pattern, bytes_of_str(INTEREST_RING_PREFIX));
 }
+
+/* Requests from other accounts get reply subjects with this prefix: see delivery/service_reply.h. */
+#define SERVICE_REPLY_PREFIX "_R_."
+
+/* Whether <pattern> is like "_R_.x1Yz0a.>", where one server receives the answers to such requests. */
+bool interest_is_for_answers(struct bytes pattern);
 
 /* Returns the number that stands for a cluster of leaf nodes: never 0, unless the name is empty. */
 static inline uint64_t interest_origin(struct bytes cluster)
@@ -72,13 +87,21 @@ static inline uint64_t interest_origin(struct bytes cluster)
 }
 
 /* A connection to a leaf node or to a hub, as its account sees it: leafnode/leaf.h. It learns of the account's
- * interest, except what came from itself. */
+ * interest: see leaf_view_learns(). Only the last three members change while it is connected. */
 struct leaf_view {
     struct leaf_view *next;
     uint64_t origin; /* identifies the other side's cluster */
     uint64_t cid;
     bool is_hub;
     bool is_natter;
+    bool is_isolated; /* it learns no interest of other leaf nodes and hubs */
+    bool
+        is_guarded; /* the hub, on either side, restricts the leaf node by permissions or isolation */
+    bool
+        may_answer_others; /* its permissions allow answers to the service imports of other leaf nodes */
+    bool is_in_system_account;
+    bool shares_jetstream;          /* default_js_domain is "" for the account */
+    uint64_t domain;                /* interest_origin() of the other side's JetStream domain */
     bool has_failed;                /* memory ran out: it must be closed */
     struct local_interest interest; /* what it learns */
     _Atomic bool *has_changes;      /* set when <interest> has changed */
@@ -216,16 +239,23 @@ void account_remove_from(struct account *account, struct subscription *sub,
 void account_change_weight(struct account *account, struct subscription *sub,
                            const struct interest_source *source, uint32_t weight);
 
-/* Whether a leaf connection learns of interest in <pattern> from this source. */
+/* Whether a leaf connection learns of interest in <pattern> from this source. Its permissions may have long lists, so
+ * they are applied later, without the lock: see leaf_rules_concern() in leafnode/leaf_rules.h. */
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
                       struct bytes pattern);
+
+/* Whether <subject>, or a pattern, is one of JetStream's that this connection keeps on its side. */
+static inline bool leaf_view_holds_back(const struct leaf_view *view, struct bytes subject)
+{
+    return subject.len > 0 && subject.data[0] == '$' && !view->shares_jetstream &&
+           jetstream_stays_in_domain(subject, view->is_in_system_account);
+}
 
 /* Counts interest for one leaf connection. If memory runs out, sets <has_failed>. */
 void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, bool is_added);
 
 /* Tells a leaf connection which subjects the configuration gives a meaning: sources of mappings, and services of other
- * accounts. Those for streams are left out: leaf nodes and hubs may have streams themselves. The caller holds the lock
- * for writing. */
+ * accounts. The caller holds the lock for writing. */
 void leaf_view_tell_configured(struct leaf_view *view, const struct account *account,
                                bool is_added);
 

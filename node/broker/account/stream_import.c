@@ -101,7 +101,9 @@ static enum status add_imports_of(const struct chain_step *step)
         char text[TRANSFORM_RESULT_MAX];
         struct chain_step next = *step;
 
-        if (account == NULL || !import_reaches(import, step->pattern, text, &next.pattern))
+        /* A loop subject says something only in its own account. */
+        if (account == NULL || !import_reaches(import, step->pattern, text, &next.pattern) ||
+            (step->importer->source != NULL && interest_is_for_loops(next.pattern)))
             continue;
         next.account = account;
         next.via = add_imported(step, account, import, next.pattern);

@@ -317,6 +317,15 @@ static bool may_ask_twice(const struct shard *shard, const struct account *accou
            service_import_matches(account, subject);
 }
 
+/* Counts a message that only a leaf node or hub would have received. */
+static void count_held_back(struct shard *shard, struct account *account, struct bytes subject)
+{
+    lost_count(shard, &(struct lost){.reason = LOSS_JETSTREAM_DOMAIN,
+                                     .count = 1,
+                                     .account = account,
+                                     .subject = subject});
+}
+
 static uint32_t publish_at_once(struct shard *shard, const struct source *from,
                                 const struct event *event, struct block *holder)
 {
@@ -325,12 +334,14 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     struct block *held = NULL;
     uint32_t reached = 0;
     bool crosses_accounts;
+    bool is_held_back;
     bool is_forwarded = may_ask_twice(shard, from->account, event->subject);
     uint32_t reached_there = is_forwarded ? service_import_forward(shard, from, event) : 0;
 
     if (!begin_batch(shard, from, event->subject, holder))
         return reached_there; /* out of memory: the message is lost */
     crosses_accounts = d->current.plan->crosses_accounts && !is_forwarded;
+    is_held_back = d->current.plan->is_held_back;
     if (reached_there > 0) /* otherwise both clusters would create the stream */
         d->current.rule.plain &= (uint8_t)~(TO_LEAF_NODES | TO_HUBS);
     if ((!d->current.plan->is_empty || from->queues.len > 0) &&
@@ -346,6 +357,8 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
         block_unref(held);
     if (crosses_accounts)
         reached_there = service_import_forward(shard, from, event);
+    if (is_held_back && reached + reached_there == 0)
+        count_held_back(shard, from->account, event->subject);
     return reached + reached_there;
 }
 
@@ -400,6 +413,8 @@ __attribute__((noinline)) static bool publish_to_nobody(struct client *c, const 
     struct delivery *d = c->peer.shard->delivery;
 
     d->results.had_no_subscribers = true;
+    if (d->current.plan->is_held_back)
+        count_held_back(d->shard, c->account, event->subject);
     if (c->no_responders && event->reply.len > 0) {
         d->current.plan = NULL;
         no_responders_send(c, event->reply);
@@ -591,8 +606,11 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
             !begin_routed_batch(&from, m, holder))
             return;
     }
-    if (d->current.plan->is_empty && queues.len == 0)
+    if (d->current.plan->is_empty && queues.len == 0) {
+        if (d->current.plan->is_held_back)
+            count_held_back(d->shard, account, m->subject);
         return;
+    }
     add_message(d, m, m->tail);
     if (d->batch.count >= d->current.limit)
         delivery_flush(d->shard);

@@ -105,7 +105,7 @@ struct builder {
     struct {
         const struct leaf *leaf;
         struct plan_name name;
-        bool accepts;
+        enum leaf_crossing crossing;
     } leafs[RECENT_LEAFS]; /* whose permissions were checked last; a ring */
     uint32_t leaf_count;
     const struct slow_rules *rules; /* that were searched last, for the plan's own subject */
@@ -262,22 +262,24 @@ static bool collect_without_sid(struct builder *builder, struct subscription *su
 }
 
 /* Whether the leaf accepts the subject. It may have very many subscriptions, so its permissions are checked once. */
-static bool leaf_accepts(struct builder *builder, const struct leaf *leaf, struct plan_name name)
+static enum leaf_crossing check_leaf(struct builder *builder, const struct leaf *leaf,
+                                     struct plan_name name)
 {
     uint32_t known = builder->leaf_count < RECENT_LEAFS ? builder->leaf_count : RECENT_LEAFS;
     uint32_t at = builder->leaf_count % RECENT_LEAFS;
 
     for (uint32_t i = 0; i < known; i++) {
         if (builder->leafs[i].leaf == leaf && builder->leafs[i].name.end == name.end)
-            return builder->leafs[i].accepts;
+            return builder->leafs[i].crossing;
     }
     builder->leaf_count++;
-    builder->listed_bytes += leaf_permissions_bytes(&leaf->accepts);
+    builder->listed_bytes += leaf->rules.listed_bytes[LEAF_OUTWARD];
     builder->leafs[at].leaf = leaf;
     builder->leafs[at].name = name;
-    builder->leafs[at].accepts =
-        leaf_permissions_allow(&leaf->accepts, plan_subject_for(builder->plan, name));
-    return builder->leafs[at].accepts;
+    builder->leafs[at].crossing =
+        leaf_rules_check(leaf, LEAF_OUTWARD, plan_subject_for(builder->plan, name));
+    builder->plan->is_held_back |= builder->leafs[at].crossing == LEAF_HELD_BACK;
+    return builder->leafs[at].crossing;
 }
 
 static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
@@ -289,7 +291,9 @@ static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
 
     if (imported != NULL && !find_imported_name(builder, imported, leaf->link.account, &name))
         return false;
-    if ((imported != NULL && name.len == 0) || !leaf_accepts(builder, leaf, name))
+    if ((imported != NULL && name.len == 0) ||
+        !leaf_rules_reach(sub, plan_subject_for(builder->plan, name),
+                          check_leaf(builder, leaf, name)))
         return true;
     match = add_match(builder, sub);
     if (match == NULL)
@@ -679,7 +683,7 @@ static void plan_clear(struct plan *p)
     p->copies = 0;
     p->delivers_singly = false;
     p->crosses_accounts = false;
-    p->is_stored = p->may_wait = false;
+    p->is_stored = p->may_wait = p->is_held_back = false;
     p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = false;
 }

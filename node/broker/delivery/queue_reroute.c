@@ -147,10 +147,11 @@ struct leaf_search {
 /* How well the message goes there; 0: it must not. natter delivers it only to the queue group, so it may go to a hub
  * even from another node of this cluster, and as a last resort back to the cluster that it comes from. It returns to
  * its sender only once: the repeated name shows that it has been there. */
-static int rank_of(const struct leaf_search *search, const struct leaf *leaf,
-                   const struct stream_import *imported)
+static int rank_of(const struct leaf_search *search, const struct subscription *sub)
 {
+    const struct leaf *leaf = leaf_of(sub->peer);
     const struct delivery *d = search->delivery;
+    const struct stream_import *imported = sub->stream_import;
     char out[TRANSFORM_RESULT_MAX];
     struct bytes subject = stream_import_subject(imported, plan_subject(d->current.plan), out);
     bool is_from_node = search->from != NULL && search->from->type == PEER_ROUTE;
@@ -158,7 +159,7 @@ static int rank_of(const struct leaf_search *search, const struct leaf *leaf,
         delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->link.source.origin);
 
     if (leaf->peer.is_closing || subject.len == 0 ||
-        !leaf_permissions_allow(&leaf->accepts, subject) ||
+        !leaf_rules_reach(sub, subject, leaf_rules_check(leaf, LEAF_OUTWARD, subject)) ||
         (imported != NULL && service_import_has_left(d->source.left_accounts, leaf->link.account)))
         return 0;
     if (!leaf->is_natter)
@@ -181,7 +182,7 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
         return true;
     search->has_client |=
         is_client && (sub->peer->shard != search->delivery->shard || !sub->peer->is_closing);
-    rank = leaf == NULL ? 0 : rank_of(search, leaf, sub->stream_import);
+    rank = leaf == NULL ? 0 : rank_of(search, sub);
     if (rank > search->rank) {
         search->found = leaf;
         search->imported = sub->stream_import;

@@ -306,15 +306,6 @@ static bool is_for_operators(const struct shard *shard, const struct service_tar
            (shard->options->no_header_support || jetstream_is_for_operators(target->subject));
 }
 
-/* Whether a leaf node or hub must not publish to <subject>. As for clients, only "deny" counts: responses may go to any
- * other subject. */
-static bool is_denied_to_leaf(const struct leaf *leaf, struct bytes subject)
-{
-    struct leaf_permissions denied = {.denied = leaf->sends.denied};
-
-    return !leaf_permissions_allow(&denied, subject);
-}
-
 /* Whether a chain of imports leads back to the client's own account, to a subject that it must
  * not publish to. */
 static bool is_denied_to_client(const struct source *from, const struct service_target *target)
@@ -323,7 +314,8 @@ static bool is_denied_to_client(const struct source *from, const struct service_
     const struct leaf *leaf = from->peer == NULL ? NULL : leaf_of(from->peer);
 
     if (leaf != NULL)
-        return leaf->link.account == target->account && is_denied_to_leaf(leaf, target->subject);
+        return leaf->link.account == target->account &&
+               leaf_rules_deny(&leaf->rules, target->subject);
     return c != NULL && c->account == target->account && c->login.permissions != NULL &&
            permissions_deny_by_name(c->login.permissions, target->subject);
 }
@@ -343,7 +335,7 @@ static bool reject_reply(const struct source *from, struct bytes reply)
 
     if (leaf != NULL)
         return reply.len > 0 && !bytes_start_with(reply, bytes_of_str(INBOX_PREFIX)) &&
-               is_denied_to_leaf(leaf, reply);
+               leaf_rules_deny(&leaf->rules, reply);
     if (c == NULL || service_import_may_respond(c, reply))
         return false;
     tracing_note_denial(c, "Publish with Reply of", reply);

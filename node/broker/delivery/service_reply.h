@@ -22,7 +22,6 @@
 #define SERVICE_REPLY_MAX 65536
 #define SERVICE_REPLY_BYTES_MAX ((size_t)4 << 20)
 
-#define SERVICE_REPLY_PREFIX "_R_."
 #define SERVICE_REPLY_SUBJECT_LEN (sizeof "_R_.123456.123456" - 1)
 
 struct account;

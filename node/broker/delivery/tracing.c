@@ -144,7 +144,8 @@ static const char *find_obstacle(struct peer *from, const struct account *accoun
      * account. */
     if (from->type == PEER_ROUTE && !is_tracing_server(from))
         return "it comes from a server that does not trace";
-    if (from->type == PEER_LEAF && !leaf_permissions_allow(&leaf_of(from)->sends, headers->dest))
+    if (from->type == PEER_LEAF &&
+        leaf_rules_check(leaf_of(from), LEAF_INWARD, headers->dest) != LEAF_CROSSES)
         return "the leaf node may not publish to its destination";
     if (from->type == PEER_ROUTE &&
         work_budget_throttled_ns(&account->work_budget, from->shard->now_ns) > 0)
@@ -372,8 +373,10 @@ static const char *find_server_denial(struct others *others, struct peer *to)
     const struct account *account = others->from->account;
 
     if (to->type == PEER_LEAF) {
-        others->listed_bytes += leaf_permissions_bytes(&leaf_of(to)->accepts);
-        return leaf_permissions_allow(&leaf_of(to)->accepts, others->subject)
+        others->listed_bytes += leaf_of(to)->rules.listed_bytes[LEAF_OUTWARD];
+        if (leaf_view_holds_back(&leaf_of(to)->told, others->subject))
+            return "requests for JetStream cross leaf connections only with a domain";
+        return leaf_rules_check(leaf_of(to), LEAF_OUTWARD, others->subject) == LEAF_CROSSES
                    ? NULL
                    : "deny_exports, deny_imports, or the permissions of the leaf node's user";
     }

@@ -2,7 +2,7 @@
 
 #include "lib/base/buffer.h"
 #include "lib/nats/route_url.h"
-#include "lib/nats/subject.h"
+#include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
@@ -26,6 +26,13 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
         login_is_at_subscription_limit(&leaf->peer, (uint32_t)link_interest_count(&leaf->link)));
 }
 
+static struct interest_source source_of_subscription(const struct subscription *sub)
+{
+    if (link_of(sub->peer) != NULL)
+        return link_interest_source(sub);
+    return (struct interest_source){.members = 1};
+}
+
 /* --- rings ------------------------------------------------------------------------------------ */
 
 #define RING_SUBJECT_LEN (sizeof INTEREST_RING_PREFIX - 1 + 16)
@@ -35,7 +42,7 @@ static void write_loop_subject(const struct broker *broker, const struct account
 {
     char text[LEAF_LOOP_SUBJECT_LEN + 1];
 
-    snprintf(text, sizeof text, "$LDS.%016llx%06x",
+    snprintf(text, sizeof text, INTEREST_LOOP_PREFIX "%016llx%06x",
              (unsigned long long)bytes_digest(bytes_of_str(broker->server_id), 0),
              account->index & 0xffffff);
     memcpy(out, text, LEAF_LOOP_SUBJECT_LEN);
@@ -82,15 +89,34 @@ static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes sub
     return ring_number(broker->server_id, leaf->account) == number;
 }
 
+/* In a tree, only one way leads down to a server. */
+static bool has_come_from_another_leaf(const struct leaf *leaf, struct bytes subject)
+{
+    struct interest_entry *first;
+    bool has_come = false;
+
+    account_read(leaf->account);
+    first = interest_find_literal(&leaf->account->interest, subject);
+    for (struct interest_entry *e = first; e != NULL && !has_come;
+         e = e->next == first ? NULL : e->next) {
+        struct interest_source source = source_of_subscription(subscription_of(e));
+
+        has_come = source.origin != 0 && source.origin != leaf->told.origin && !source.is_hub;
+    }
+    account_read_end(leaf->account);
+    return has_come;
+}
+
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
 {
     char own[LEAF_LOOP_SUBJECT_LEN];
 
-    if (!bytes_start_with(subject, bytes_of_str("$LDS.")))
+    if (!interest_is_for_loops(subject))
         return false;
     write_loop_subject(leaf->peer.shard->broker, leaf->account, own);
     return bytes_equal(subject, bytes_of(own, sizeof own)) ||
-           is_ring_subject_of_cluster(leaf, subject);
+           is_ring_subject_of_cluster(leaf, subject) ||
+           (!leaf->is_hub && has_come_from_another_leaf(leaf, subject));
 }
 
 bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster)
@@ -103,13 +129,6 @@ bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster)
 }
 
 /* --- what the other side learns --------------------------------------------------------------- */
-
-static struct interest_source source_of_subscription(const struct subscription *sub)
-{
-    if (link_of(sub->peer) != NULL)
-        return link_interest_source(sub);
-    return (struct interest_source){.members = 1};
-}
 
 static bool tell_existing(struct interest_entry *entry, void *arg)
 {
@@ -125,6 +144,39 @@ static bool tell_existing(struct interest_entry *entry, void *arg)
     return !view->has_failed;
 }
 
+static bool shares_jetstream(const struct leaf *leaf)
+{
+    const struct auth *auth = leaf->peer.shard->options->auth;
+    const struct auth_account *configured =
+        auth == NULL ? NULL : auth_find_account(auth, leaf->account->name);
+
+    return configured != NULL && configured->shares_jetstream;
+}
+
+bool leaf_has_outdated_rules(const struct leaf *leaf)
+{
+    return leaf->account != NULL && leaf->told.shares_jetstream != shares_jetstream(leaf);
+}
+
+static void init_view(struct leaf *leaf, struct bytes cluster)
+{
+    const struct shard *shard = leaf->peer.shard;
+    struct leaf_view *view = &leaf->told;
+
+    view->origin = interest_origin(cluster);
+    view->cid = leaf->peer.cid;
+    view->is_hub = leaf->is_hub;
+    view->is_natter = leaf->is_natter;
+    view->is_isolated |= shard->options->leafnode_isolate;
+    view->is_guarded |= view->is_isolated && !leaf->is_hub;
+    view->may_answer_others = permissions_may_publish_some(&leaf->rules.permissions,
+                                                           bytes_of_str(SERVICE_REPLY_PREFIX ">"));
+    view->is_in_system_account = leaf->account == &shard->broker->system;
+    view->shares_jetstream = shares_jetstream(leaf);
+    view->has_changes = &leaf->leafnodes->has_changes;
+    local_interest_init(&view->interest);
+}
+
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster)
 {
     leaf->account = account;
@@ -135,12 +187,7 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
                                             .hub_cid = leaf->is_hub ? leaf->peer.cid : 0});
     atomic_fetch_add(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
-    leaf->told.origin = interest_origin(cluster);
-    leaf->told.cid = leaf->peer.cid;
-    leaf->told.is_hub = leaf->is_hub;
-    leaf->told.is_natter = leaf->is_natter;
-    leaf->told.has_changes = &leaf->leafnodes->has_changes;
-    local_interest_init(&leaf->told.interest);
+    init_view(leaf, cluster);
     account_write(account);
     tell_ring_subjects(leaf);
     leaf_view_tell_configured(&leaf->told, account, true);
@@ -198,15 +245,9 @@ static void send_text(struct leaf *leaf, struct bytes text)
     }
 }
 
-/* Whether the other side accepts interest in <subject>. It filters the messages for wildcards itself. */
-static bool is_told(const struct leaf_permissions *sends, struct bytes subject)
-{
-    return subject_has_wildcard(subject) || leaf_permissions_allow(sends, subject);
-}
-
-/* Keeps the lines about subjects that <sends> allows, and that <before> does not. <before> may be NULL. */
-static void keep_allowed(struct buffer *text, const struct leaf_permissions *sends,
-                         const struct leaf_permissions *before)
+/* Keeps the lines that concern the other side by <rules>, and that did not by <before>, which may be NULL. */
+static void keep_allowed(struct buffer *text, const struct leaf_rules *rules,
+                         const struct leaf_rules *before)
 {
     struct bytes rest = buffer_bytes(text);
     struct buffer kept;
@@ -219,7 +260,8 @@ static void keep_allowed(struct buffer *text, const struct leaf_permissions *sen
 
         bytes_take_word(&words, &subject); /* LS+ or LS- */
         bytes_take_word(&words, &subject);
-        if (is_told(sends, subject) && (before == NULL || !is_told(before, subject)))
+        if (leaf_rules_concern(rules, subject) &&
+            (before == NULL || !leaf_rules_concern(before, subject)))
             buffer_put(&kept, bytes_of(rest.data, len));
         rest = bytes_after(rest, len);
     }
@@ -239,9 +281,9 @@ static void send_changes(struct leaf *leaf)
         write_change(&text, &change);
     has_failed = leaf->told.has_failed || text.has_failed;
     account_write_end(leaf->account);
-    if (!has_failed && leaf_permissions_bytes(&leaf->sends) > 0) {
+    if (!has_failed && leaf->rules.listed_bytes[LEAF_INWARD] > 0) {
         /* may take long, so not while others wait for the account */
-        keep_allowed(&text, &leaf->sends, NULL);
+        keep_allowed(&text, &leaf->rules, NULL);
         has_failed = text.has_failed;
     }
     if (has_failed)
@@ -251,14 +293,14 @@ static void send_changes(struct leaf *leaf)
     buffer_fini(&text);
 }
 
-/* Announces or withdraws the known interest that <sends> allows, and <before> does not. */
-static void send_difference(struct leaf *leaf, const struct leaf_permissions *sends,
-                            const struct leaf_permissions *before, bool is_added)
+/* Announces or withdraws the known interest that concerns the other side by <rules>, and not by <before>. */
+static void send_difference(struct leaf *leaf, const struct leaf_rules *rules,
+                            const struct leaf_rules *before, bool is_added)
 {
     struct interest_change change;
     struct buffer text;
 
-    if (leaf->account == NULL || leaf_permissions_bytes(before) == 0)
+    if (leaf->account == NULL || before->listed_bytes[LEAF_INWARD] == 0)
         return;
     buffer_init(&text, SIZE_MAX);
     account_read(leaf->account);
@@ -268,7 +310,7 @@ static void send_difference(struct leaf *leaf, const struct leaf_permissions *se
     }
     account_read_end(leaf->account);
     if (!text.has_failed)
-        keep_allowed(&text, sends, before);
+        keep_allowed(&text, rules, before);
     if (text.has_failed)
         peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
     else if (text.len > 0)
@@ -276,13 +318,21 @@ static void send_difference(struct leaf *leaf, const struct leaf_permissions *se
     buffer_fini(&text);
 }
 
-void leaf_set_sent(struct leaf *leaf, struct leaf_permissions *sends)
+void leaf_set_rules(struct leaf *leaf, struct leaf_rules *rules)
 {
-    send_difference(leaf, &leaf->sends, sends, false);
-    send_difference(leaf, sends, &leaf->sends, true);
-    leaf_permissions_fini(&leaf->sends);
-    leaf->sends = *sends;
-    *sends = (struct leaf_permissions){0};
+    struct leaf_rules before = leaf->rules;
+
+    send_difference(leaf, &before, rules, false);
+    send_difference(leaf, rules, &before, true);
+    if (leaf->account != NULL)
+        account_write(leaf->account);
+    leaf->rules = *rules;
+    if (leaf->account != NULL) {
+        interest_touch_all(&leaf->account->interest);
+        account_write_end(leaf->account);
+    }
+    *rules = (struct leaf_rules){0};
+    leaf_rules_fini(&before);
 }
 
 void leafnodes_sync(struct leafnodes *leafnodes)
@@ -298,22 +348,6 @@ void leafnodes_sync(struct leafnodes *leafnodes)
 }
 
 /* --- messages --------------------------------------------------------------------------------- */
-
-void leaf_set_accepted(struct leaf *leaf, struct leaf_permissions *accepts)
-{
-    struct leaf_permissions before;
-
-    if (leaf->account != NULL)
-        account_write(leaf->account);
-    before = leaf->accepts;
-    leaf->accepts = *accepts;
-    *accepts = (struct leaf_permissions){0};
-    if (leaf->account != NULL) {
-        interest_touch_all(&leaf->account->interest);
-        account_write_end(leaf->account);
-    }
-    leaf_permissions_fini(&before);
-}
 
 struct account *leaf_or_client_account(struct peer *p)
 {

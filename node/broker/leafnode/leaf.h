@@ -13,7 +13,8 @@
  * Rings are found by interest that returns. The loop subject of NATS finds those that return to the same node. A node
  * with a cluster or several hubs also announces a ring subject (INTEREST_RING_PREFIX), which all nodes of its cluster
  * recognize. That one also passes from other nodes and hubs to hubs. nats-servers never learn of it: old ones return
- * such subjects to the cluster that they come from.
+ * such subjects to the cluster that they come from. A hub also closes a leaf node that sends a loop subject that it has
+ * from another one. So a leaf node that returns the subject of another only cuts off itself.
  *
  * session/leaf_session.h handles the operations.
  *
@@ -28,6 +29,7 @@
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/server_info.h"
 #include "node/broker/account/accounts.h"
+#include "node/broker/leafnode/leaf_rules.h"
 #include "node/broker/link/link_interest.h"
 #include "node/broker/login/login.h"
 #include "node/broker/shard/source.h"
@@ -67,10 +69,7 @@ struct leaf {
     char cluster[SERVER_INFO_NAME_MAX +
                  1]; /* of a leaf node, as other nodes know it; "" for a hub */
     char remote_account[ACCOUNT_NAME_MAX + 1]; /* the account on the other side, as far as known */
-    /* Subjects of messages that the other side accepts, and that it sends. Any shard may read them while the account is
-     * locked. */
-    struct leaf_permissions accepts;
-    struct leaf_permissions sends;
+    struct leaf_rules rules;                   /* replace them with leaf_set_rules() */
     struct tls_offer tls;
     bool by_websocket;
     struct login login;
@@ -134,7 +133,8 @@ static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
     return bytes_of_str(leaf->cluster);
 }
 
-/* Whether the other side's interest in <subject> shows that the connections form a ring. Looks at each node of the
+/* Whether the other side's interest in <subject> shows that the connections form a ring: it is a loop subject of this
+ * node or its cluster, or one that has come from another cluster of leaf nodes, too. Looks at each node of the
  * cluster. */
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
 
@@ -142,7 +142,8 @@ bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
 bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
- * node's cluster, or else names this connection. False when out of memory. */
+ * node's cluster, or else names this connection. Set <rules> before, and from the handshake told.is_isolated,
+ * told.is_guarded and told.domain. False when out of memory. */
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster);
 
 /* Sets the other side's interest in a subject. <weight> 0: none.
@@ -154,11 +155,12 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
 /* Takes the leaf out of its account, with all interest on both sides. */
 void leaf_unregister(struct leaf *leaf);
 
-/* Replaces what the other side accepts. Takes the strings, and leaves *accepts empty. */
-void leaf_set_accepted(struct leaf *leaf, struct leaf_permissions *accepts);
+/* Replaces the rules, and leaves *rules empty. Tells the other side of the interest that concerns it now, and withdraws
+ * what concerns it no more. */
+void leaf_set_rules(struct leaf *leaf, struct leaf_rules *rules);
 
-/* The same for what it sends. Tells it of the interest that it accepts now, and withdraws what it accepts no more. */
-void leaf_set_sent(struct leaf *leaf, struct leaf_permissions *sends);
+/* Whether the options ask for other rules about JetStream than the registered leaf has. It must then connect again. */
+bool leaf_has_outdated_rules(const struct leaf *leaf);
 
 /* Returns the account whose messages the peer sends. NULL: a route, or it has not logged in. */
 struct account *leaf_or_client_account(struct peer *p);

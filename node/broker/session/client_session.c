@@ -109,7 +109,7 @@ static bool is_reserved_subject(struct bytes subject)
            bytes_start_with(subject, bytes_of("$GR.", 4));
 }
 
-/* As in nats-server, only the system account may use the subjects of JetStream's elections, whatever the permissions. */
+/* As in nats-server, only the system account may use the subjects of JetStream's elections. */
 static bool is_reserved_for(const struct client *c, struct bytes subject)
 {
     return is_reserved_subject(subject) ||

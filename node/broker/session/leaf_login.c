@@ -1,6 +1,5 @@
 #include "node/broker/session/leaf_login.h"
 
-#include "lib/base/buffer.h"
 #include "node/auth/permissions.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/login/login_rate_limit.h"
@@ -46,113 +45,31 @@ void leaf_login_leave(struct leaf *leaf)
 
 /* --- permissions ------------------------------------------------------------------------------ */
 
-/* Writes the subjects of a list. Those that name a queue group do not allow others to receive all messages. */
-static void put_subjects(struct buffer *out, const struct permission_list *list, bool is_deny)
+static const struct permissions *permissions_of(const struct user *user)
 {
-    for (uint32_t i = 0; i < list->count; i++) {
-        if (is_deny || list->entries[i].queue.len == 0) {
-            buffer_put(out, list->entries[i].subject);
-            buffer_put_str(out, " ");
-        }
-    }
-}
-
-/* NULL if <text> is empty or has failed. */
-static char *take_text(struct buffer *text, bool *has_failed)
-{
-    char *copy = text->len == 0 || text->has_failed ? NULL : bytes_dup(buffer_bytes(text));
-
-    *has_failed |= text->has_failed || (text->len > 0 && copy == NULL);
-    buffer_fini(text);
-    return copy;
-}
-
-/* False when out of memory. */
-static bool read_lists(struct leaf_permissions *out, const struct permission_list *allow,
-                       const struct permission_list *deny, bool allows_nothing)
-{
-    bool has_failed = false;
-    struct buffer allowed;
-    struct buffer denied;
-
-    buffer_init(&allowed, SIZE_MAX);
-    buffer_init(&denied, SIZE_MAX);
-    put_subjects(&allowed, allow, false);
-    put_subjects(&denied, deny, true);
-    if (allows_nothing || (allow->count > 0 && allowed.len == 0))
-        buffer_put_str(&denied, "> ");
-    *out = (struct leaf_permissions){.allowed = take_text(&allowed, &has_failed),
-                                     .denied = take_text(&denied, &has_failed)};
-    if (has_failed)
-        leaf_permissions_fini(out);
-    return !has_failed;
-}
-
-static bool read_permissions(const struct user *user, struct leaf_permissions *accepts,
-                             struct leaf_permissions *sends)
-{
-    const struct permissions *p = user == NULL ? NULL : user->permissions;
-
-    *accepts = *sends = (struct leaf_permissions){0};
-    if (p == NULL)
-        return true;
-    if (!read_lists(accepts, &p->subscribe_allow, &p->subscribe_deny, false))
-        return false;
-    if (read_lists(sends, &p->publish_allow, &p->publish_deny, p->answers_only))
-        return true;
-    leaf_permissions_fini(accepts);
-    return false;
+    return user == NULL ? NULL : user->permissions;
 }
 
 bool leaf_login_set_permissions(struct leaf *leaf)
 {
-    struct leaf_permissions accepts;
-    struct leaf_permissions sends;
+    const struct permissions *permissions = permissions_of(leaf->login.user);
+    struct leaf_rules rules = {0};
+    bool is_done = leaf_rules_add_user(&rules, permissions) &&
+                   leaf_rules_add(&rules, LEAF_OUTWARD, &leaf->connect->permissions);
 
-    if (!read_permissions(leaf->login.user, &accepts, &sends))
-        return false;
-    if (!leaf_permissions_deny(&accepts, leaf->connect->permissions.denied)) {
-        leaf_permissions_fini(&accepts);
-        leaf_permissions_fini(&sends);
-        return false;
-    }
-    leaf_set_accepted(leaf, &accepts);
-    leaf->sends = sends;
-    return true;
+    leaf->told.is_guarded = !permissions_have_same_lists(permissions, NULL);
+    if (is_done)
+        leaf_set_rules(leaf, &rules);
+    leaf_rules_fini(&rules);
+    return is_done;
 }
 
 /* --- reload and end --------------------------------------------------------------------------- */
 
-static bool is_equal_text(const char *a, const char *b)
-{
-    return a == b || (a != NULL && b != NULL && strcmp(a, b) == 0);
-}
-
-static bool has_same_permissions(const struct user *a, const struct user *b)
-{
-    struct leaf_permissions accepts[2];
-    struct leaf_permissions sends[2];
-    bool is_same = false;
-
-    if (!read_permissions(a, &accepts[0], &sends[0]))
-        return false;
-    if (read_permissions(b, &accepts[1], &sends[1])) {
-        is_same = is_equal_text(accepts[0].allowed, accepts[1].allowed) &&
-                  is_equal_text(accepts[0].denied, accepts[1].denied) &&
-                  is_equal_text(sends[0].allowed, sends[1].allowed) &&
-                  is_equal_text(sends[0].denied, sends[1].denied);
-        leaf_permissions_fini(&accepts[1]);
-        leaf_permissions_fini(&sends[1]);
-    }
-    leaf_permissions_fini(&accepts[0]);
-    leaf_permissions_fini(&sends[0]);
-    return is_same;
-}
-
 static bool may_stay_as(const struct leaf *leaf, const struct user *user)
 {
     return strcmp(account_of_user(leaf, user), leaf->account->name) == 0 &&
-           has_same_permissions(leaf->login.user, user);
+           permissions_have_same_lists(permissions_of(leaf->login.user), permissions_of(user));
 }
 
 enum status leaf_login_options_changed(struct leaf *leaf)

@@ -88,8 +88,8 @@ static void send_info(struct leaf *leaf, bool is_accepted)
     if (leaf->account != NULL && is_accepted) {
         info.connect_info = true;
         info.remote_account = leaf->account->name;
-        info.import = import = leaf_permissions_write(&leaf->accepts);
-        info.export = export = leaf_permissions_write(&leaf->sends);
+        info.import = import = leaf_rules_write(&leaf->rules, LEAF_OUTWARD);
+        info.export = export = leaf_rules_write(&leaf->rules, LEAF_INWARD);
     }
     len = server_info_write(&info, line, sizeof line);
     if (len == 0)
@@ -234,6 +234,8 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->is_natter = strstr(text_or_empty(connect->common.version), "natter") != NULL;
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
+    leaf->told.is_isolated = connect->isolate;
+    leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
     if (st != STATUS_OK)
         return st;
@@ -337,6 +339,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
                                          .user = leaf->url->user,
                                          .pass = leaf->url->password,
                                          .is_hub = leaf->remote->is_leaf,
+                                         .isolate = leaf->remote->requests_isolation,
                                          .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
     size_t len;
@@ -363,6 +366,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     snprintf(leaf->name, sizeof leaf->name, "%s", text_or_empty(info->server_name));
     leaf->is_natter = strstr(text_or_empty(info->version), "natter") != NULL;
     leaf->proto = info->proto;
+    leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
     if (!leaf->peer.is_in_handshake)
@@ -376,6 +380,7 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
 {
     struct leaf_permissions accepts = {0};
     struct leaf_permissions sends = {0};
+    struct leaf_rules rules = {0};
     enum status st = leaf_permissions_read(info->export, &accepts);
 
     if (st == STATUS_OK)
@@ -383,13 +388,17 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
     if (st == STATUS_LINE_TOO_LONG)
         snprintf(leaf->failure, sizeof leaf->failure, "its permissions have more than %d subjects",
                  LEAF_PERMISSIONS_MAX);
-    if (st == STATUS_OK && !(leaf_permissions_deny(&accepts, leaf->remote->denied_exports) &&
-                             leaf_permissions_deny(&sends, leaf->remote->denied_imports)))
+    if (st == STATUS_OK &&
+        !(leaf_rules_add(&rules, LEAF_OUTWARD, &accepts) &&
+          leaf_rules_add(&rules, LEAF_INWARD, &sends) &&
+          leaf_rules_add(&rules, LEAF_OUTWARD,
+                         &(struct leaf_permissions){.denied = leaf->remote->denied_exports}) &&
+          leaf_rules_add(&rules, LEAF_INWARD,
+                         &(struct leaf_permissions){.denied = leaf->remote->denied_imports})))
         st = STATUS_OUT_OF_MEMORY;
-    if (st == STATUS_OK) {
-        leaf_set_accepted(leaf, &accepts);
-        leaf_set_sent(leaf, &sends);
-    }
+    if (st == STATUS_OK)
+        leaf_set_rules(leaf, &rules);
+    leaf_rules_fini(&rules);
     leaf_permissions_fini(&accepts);
     leaf_permissions_fini(&sends);
     return st;
@@ -421,6 +430,9 @@ static enum status enter_remote_account(struct leaf *leaf, const struct server_i
 
     snprintf(leaf->remote_account, sizeof leaf->remote_account, "%s",
              text_or_empty(info->remote_account));
+    leaf->told.is_isolated = leaf->remote->is_isolated;
+    leaf->told.is_guarded = leaf->is_hub && (info->import != NULL || info->export != NULL ||
+                                             leaf->remote->requests_isolation);
     st = enter_account(leaf, broker_account(broker, bytes_of_str(leaf->remote->account)), cluster);
     if (st == STATUS_OK && leaf->is_hub && leaf_has_cluster_below(leaf, cluster))
         return refuse_loop(leaf);
@@ -471,6 +483,16 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
 
 /* --- interest and messages -------------------------------------------------------------------- */
 
+/* Whether no message would pass, so that other nodes need not know of the interest. A hub's permissions may change, so
+ * its interest is kept. Loop subjects are no queue groups. */
+static bool is_needless(const struct leaf *leaf, const struct interest_change *change)
+{
+    if (interest_is_for_loops(change->pattern))
+        return change->queue.len > 0;
+    return leaf->dial == NULL && !subject_has_wildcard(change->pattern) &&
+           leaf_rules_check(leaf, LEAF_OUTWARD, change->pattern) != LEAF_CROSSES;
+}
+
 static enum status set_interest(struct link *link, const struct route_event *e, uint32_t weight)
 {
     struct leaf *leaf = (struct leaf *)link;
@@ -482,9 +504,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
         leaf->peer.shard->delivery->work_ns += cluster->route_count * WORK_NS_A_NODE;
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
         return refuse_loop(leaf);
-    /* No message would pass, so other nodes need not know. */
-    if (weight > 0 && leaf->login.user != NULL && !subject_has_wildcard(e->message.subject) &&
-        !leaf_permissions_allow(&leaf->accepts, e->message.subject))
+    if (weight > 0 && is_needless(leaf, &change))
         return STATUS_OK;
     /* Other nodes would take the name for an origin: see service_import.h. */
     if (bytes_start_with(e->message.queue, bytes_of_str(LEFT_ACCOUNT_PREFIX)))
@@ -495,6 +515,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
 static enum status on_message(struct link *link, const struct route_event *e, struct block *holder)
 {
     struct leaf *leaf = (struct leaf *)link;
+    enum leaf_crossing crossing = leaf_rules_check(leaf, LEAF_INWARD, e->message.subject);
 
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,
@@ -502,7 +523,9 @@ static enum status on_message(struct link *link, const struct route_event *e, st
                                                             .subject = e->message.subject,
                                                             .size = e->message.payload.len});
     }
-    if (!leaf_permissions_allow(&leaf->sends, e->message.subject)) { /* old hubs do not filter */
+    if (crossing == LEAF_HELD_BACK) {
+        delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_JETSTREAM_DOMAIN, &e->message);
+    } else if (crossing == LEAF_DENIED) { /* old hubs do not filter */
         delivery_refuse_routed(&leaf->peer, leaf->account,
                                leaf->is_hub ? LOSS_ROUTE_DENIED : LOSS_PUBLISH_DENIED, &e->message);
     } else if (leaf->login.has_dropping_limit &&
@@ -581,6 +604,8 @@ static void leaf_session_options_changed(struct peer *p)
     uint32_t payload_max = p->limits.payload_max;
 
     link_set_limits(&leaf->link, payload_max_of(leaf));
+    if (st == STATUS_OK && leaf_has_outdated_rules(leaf))
+        st = STATUS_ACCOUNT_CHANGED;
     if (st == STATUS_OK)
         st = link_rebuild_imports(&leaf->link);
     if (st != STATUS_OK)
@@ -642,8 +667,7 @@ static void leaf_session_free(struct peer *p)
     LIST_REMOVE(leaf);
     leaf_login_forget_connect(leaf);
     login_end(p);
-    leaf_permissions_fini(&leaf->accepts);
-    leaf_permissions_fini(&leaf->sends);
+    leaf_rules_fini(&leaf->rules);
     link_fini(&leaf->link);
     free(leaf);
 }

@@ -354,6 +354,10 @@ static void read_member(struct reading *r, const struct options *options,
         read_flag(r, value, &remote->is_leaf);
     else if (is_key(value, "ignore_discovered_servers"))
         read_flag(r, value, &remote->ignores_learned);
+    else if (is_key(value, "isolate_leafnode_interest isolate"))
+        read_flag(r, value, &remote->is_isolated);
+    else if (is_key(value, "request_isolation"))
+        read_flag(r, value, &remote->requests_isolation);
     else if (is_key(value, "no_randomize dont_randomize"))
         read_flag(r, value, &remote->keeps_order);
     else if (is_key(value, "disabled"))

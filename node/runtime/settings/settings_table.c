@@ -412,6 +412,10 @@ static const struct option options_table[] = {
      FIELD(leafnode_min_version), .default_label = "any", .is_reloadable = true,
      .help = "Refuse new leaf nodes that are older than this version of nats-server, such as "
              "\"2.10.0\". A natter-node counts as the version in its INFO"},
+    {"leafnodes.isolate_leafnode_interest", "isolate", NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL,
+     FIELD(leafnode_isolate),
+     .help = "Tell leaf nodes and hubs only what the clients of this cluster subscribe to, and not "
+             "what other leaf nodes do. See [the guide](../guides/leaf-nodes.md#many-leaf-nodes)"},
     TLS_OPTIONS("leafnodes.tls.", SECTION_LEAFNODES, leafnode_tls, TLS_NO_FLAG),
     {"leafnodes.tls.handshake_first", "first immediate", NULL, NULL, SECTION_LEAFNODES,
      OPTION_DURATION, FIELD(leafnode_tls_first_ns), .min = 0, .max = DURATION_MAX,
@@ -533,8 +537,6 @@ static const struct unsupported_option unsupported_table[] = {
      .instead = "set verify, and give the users passwords"},
     {"leafnodes.authorization.token", .feature = "tokens for leaf nodes",
      .instead = "set user and password"},
-    {"leafnodes.isolate_leafnode_interest leafnodes.isolate",
-     .feature = "this option of leaf nodes yet", .instead = "remove it"},
     {"leafnodes.compression", .ignored = "connections to leaf nodes and hubs are not compressed"},
     {"leafnodes.write_deadline leafnodes.write_timeout",
      .ignored = "the write_deadline of clients applies"},

@@ -31,7 +31,8 @@ describe('clients of a leaf node use streams of the hub', () => {
 jetstream { domain: hub, store_dir: "${folder}" }`), process.env.NATTER_NATS_SERVER);
             return free;
         });
-        leaf = await Server.start(undefined, configure('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${port}" } ] }`));
+        leaf = await Server.start(undefined, configure('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${port}" } ] }
+default_js_domain { "$G": hub }`));
         nc = await connect({ servers: leaf.address, ignoreClusterUpdates: true });
         await until(async () => await jetstreamManager(nc, { timeout: 1000 }), 'the leaf node knows the streams', TIMEOUT_MS);
     });
@@ -59,9 +60,11 @@ jetstream { domain: hub, store_dir: "${folder}" }`), process.env.NATTER_NATS_SER
         });
     }
 
-    it('and its key-value stores, with its domain', async () => {
-        const bucket = await new Kvm(jetstream(nc, { domain: 'hub', timeout: TIMEOUT_MS })).create('settings');
-        await bucket.put('color', 'red');
-        assert.equal((await bucket.get('color')).string(), 'red');
-    });
+    for (const domain of [undefined, 'hub']) {
+        it(`and its key-value stores, ${domain ? 'with its domain' : 'without a domain'}`, async () => {
+            const bucket = await new Kvm(jetstream(nc, { domain, timeout: TIMEOUT_MS })).create(domain ?? 'none');
+            await bucket.put('color', 'red');
+            assert.equal((await bucket.get('color')).string(), 'red');
+        });
+    }
 });

@@ -252,6 +252,15 @@ static struct expected route_denied(void)
     return (struct expected){"$G", 1};
 }
 
+/* One would go to the hub, and one comes from there. */
+static struct expected jetstream_domain(void)
+{
+    fake_leafs_begin();
+    fake_leaf_say(fake_hub_accepts(""), "LS+ >\r\nLMSG $KV.b.key 0\r\n\r\n");
+    say(join(0), "PUB $KV.b.key 0\r\n\r\nPUB $JS.hub.API.$KV.b.key 0\r\n\r\n");
+    return (struct expected){"$G", 2};
+}
+
 static struct expected account_throttled(void)
 {
     static char lines[32 * 20000];
@@ -317,6 +326,7 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_LEAFNODE_FULL] = leafnode_full,
     [LOSS_ROUTE_CLOSED] = route_closed,
     [LOSS_ROUTE_DENIED] = route_denied,
+    [LOSS_JETSTREAM_DOMAIN] = jetstream_domain,
     [LOSS_ACCOUNT_THROTTLED] = account_throttled,
     [LOSS_SYSTEM_BUSY] = system_busy,
     [LOSS_OUT_OF_MEMORY] = out_of_memory,

@@ -64,25 +64,20 @@ Test(leaf_connect, lists_of_permissions_are_limited)
     cr_expect_eq(read_connect(json), STATUS_LINE_TOO_LONG);
 }
 
-static bool allows(const struct leaf_permissions *permissions, const char *subject)
-{
-    return leaf_permissions_allow(permissions, bytes_of_str(subject));
-}
-
-Test(leaf_connect, permissions_deny_what_is_listed_or_missing)
+Test(leaf_connect, permissions_are_read_without_queue_groups)
 {
     struct leaf_permissions permissions = {0};
 
-    cr_expect(allows(&permissions, "any"));
-    cr_assert_eq(leaf_permissions_read("{\"allow\":[\"up.>\",\"x\"],\"deny\":[\"up.*.secret\"]}",
-                                       &permissions),
-                 STATUS_OK);
-    cr_expect(allows(&permissions, "up.1") && allows(&permissions, "x"));
-    cr_expect(!allows(&permissions, "y") && !allows(&permissions, "up.1.secret"));
-    cr_expect(allows(&permissions, "$LDS.abc") && allows(&permissions, "_R_.abc"));
+    cr_assert_eq(
+        leaf_permissions_read("{\"allow\":[\"up.>\",\"x\"],\"deny\":[\"up.*.secret\",\"x q\"]}",
+                              &permissions),
+        STATUS_OK);
+    cr_expect_str_eq(permissions.allowed, "up.> x ");
+    cr_expect_str_eq(permissions.denied, "up.*.secret ");
     cr_expect_eq(leaf_permissions_read("{\"deny\":7}", &permissions), STATUS_BAD_CONNECT);
-    cr_expect(!allows(&permissions, "y"), "nothing changes after an error");
+    cr_expect_str_eq(permissions.allowed, "up.> x ", "nothing changes after an error");
+    cr_assert_eq(leaf_permissions_read("{\"allow\":[\"x q\"]}", &permissions), STATUS_OK);
+    cr_expect_str_eq(permissions.allowed, "");
     cr_assert_eq(leaf_permissions_read(NULL, &permissions), STATUS_OK);
-    cr_expect(allows(&permissions, "y"));
-    leaf_permissions_fini(&permissions);
+    cr_expect(permissions.allowed == NULL && permissions.denied == NULL);
 }

@@ -214,3 +214,15 @@ Test(settings_leafnodes, unfinished_options_are_refused)
                        err_text);
     cr_expect_null(config("leafnodes { port: 7422, authorization { nkey: U } }"));
 }
+
+Test(settings_leafnodes, isolation_is_set_for_the_node_or_for_a_remote)
+{
+    const struct options *o =
+        config("leafnodes { isolate: true, remotes: [ { url: a, isolate: true }\n"
+               "{ url: b, request_isolation: true } ] }");
+
+    cr_assert_not_null(o, "%s", err_text);
+    cr_expect(o->leafnode_isolate);
+    cr_expect(o->leaf_remotes[0].is_isolated && !o->leaf_remotes[0].requests_isolation);
+    cr_expect(!o->leaf_remotes[1].is_isolated && o->leaf_remotes[1].requests_isolation);
+}

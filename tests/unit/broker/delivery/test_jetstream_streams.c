@@ -230,7 +230,7 @@ Test(jetstream_streams, hub_gets_requests_only_if_the_own_cluster_has_no_streams
         struct client *c;
         struct leaf *hub;
 
-        open_cluster(shards, "");
+        open_cluster(shards, "default_js_domain { \"$G\": \"\" }");
         fake_leafs_begin();
         hub = fake_hub_accepts("");
         fake_leaf_say(hub, "LS+ $JS.API.>\r\n");

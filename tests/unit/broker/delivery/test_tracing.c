@@ -544,8 +544,12 @@ Test(tracing, search_for_members_ends_if_the_permissions_of_leaf_nodes_are_long)
     fake_leafs_begin();
     for (size_t i = 0; i < LEAFS; i++) {
         struct leaf *leaf = fake_leaf_joins((char[]){(char)('a' + i), '\0'});
+        struct leaf_permissions lists = {
+            .denied = (char *)(uintptr_t)large('x', TRACING_LISTED_BYTES_MAX / 2 - 1)};
+        struct leaf_rules rules = {0};
 
-        cr_assert(leaf_permissions_deny(&leaf->accepts, large('x', TRACING_LISTED_BYTES_MAX / 2)));
+        cr_assert(leaf_rules_add(&rules, LEAF_OUTWARD, &lists));
+        leaf_set_rules(leaf, &rules);
         fake_leaf_say(leaf, "LS+ a w 1\r\n");
     }
     steps = trace(join(0), "a", ONLY);

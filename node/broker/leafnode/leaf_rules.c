@@ -1,0 +1,215 @@
+#include "node/broker/leafnode/leaf_rules.h"
+
+#include "lib/base/array.h"
+#include "lib/base/buffer.h"
+#include "lib/nats/jetstream.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/leafnode/leaf.h"
+
+#include <stdlib.h>
+
+/* nats-servers with gateways put "_GR_.<cluster>.<server>." before a reply subject. */
+#define GATEWAY_REPLY_PREFIX "_GR_."
+#define GATEWAY_REPLY_LEN (sizeof "_GR_.123456.123456." - 1)
+
+/* --- the lists -------------------------------------------------------------------------------- */
+
+/* One allocation holds the subject and the queue group. */
+static bool add_entry(struct permission_list *list, struct bytes subject, struct bytes queue)
+{
+    char *text = malloc(subject.len + queue.len);
+
+    if (text == NULL ||
+        !array_grow(&list->entries, &list->cap, list->count + 1, sizeof *list->entries)) {
+        free(text);
+        return false;
+    }
+    memcpy(text, subject.data, subject.len);
+    if (queue.len > 0)
+        memcpy(text + subject.len, queue.data, queue.len);
+    list->entries[list->count++] = (struct permission_entry){
+        .subject = bytes_of(text, subject.len), .queue = bytes_of(text + subject.len, queue.len)};
+    return true;
+}
+
+static bool add_subject(struct leaf_rules *rules, enum leaf_direction direction, bool is_denied,
+                        struct bytes subject)
+{
+    struct permissions *p = &rules->permissions;
+    struct permission_list *lists[2][2] = {
+        [LEAF_INWARD] = {&p->publish_allow, &p->publish_deny},
+        [LEAF_OUTWARD] = {&p->subscribe_allow, &p->subscribe_deny}};
+
+    rules->listed_bytes[direction] += subject.len + 1;
+    return add_entry(lists[direction][is_denied], subject, bytes_of("", 0));
+}
+
+static bool deny_all(struct leaf_rules *rules, enum leaf_direction direction)
+{
+    return add_subject(rules, direction, true, bytes_of_str(">"));
+}
+
+static bool add_list(struct leaf_rules *rules, enum leaf_direction direction, bool is_denied,
+                     const struct permission_list *list)
+{
+    bool is_done = true;
+
+    for (uint32_t i = 0; i < list->count && is_done; i++) {
+        const struct permission_entry *entry = &list->entries[i];
+
+        if (entry->queue.len == 0)
+            is_done = add_subject(rules, direction, is_denied, entry->subject);
+        else if (is_denied)
+            is_done = add_entry(&rules->denied_groups, entry->subject, entry->queue);
+    }
+    return is_done;
+}
+
+bool leaf_rules_add_user(struct leaf_rules *rules, const struct permissions *p)
+{
+    if (p == NULL)
+        return true;
+    return add_list(rules, LEAF_INWARD, false, &p->publish_allow) &&
+           add_list(rules, LEAF_INWARD, true, &p->publish_deny) &&
+           add_list(rules, LEAF_OUTWARD, false, &p->subscribe_allow) &&
+           add_list(rules, LEAF_OUTWARD, true, &p->subscribe_deny) &&
+           (!p->answers_only || deny_all(rules, LEAF_INWARD)) &&
+           (p->subscribe_allow.count == 0 || rules->permissions.subscribe_allow.count > 0 ||
+            deny_all(rules, LEAF_OUTWARD));
+}
+
+static bool add_words(struct leaf_rules *rules, enum leaf_direction direction, bool is_denied,
+                      const char *words)
+{
+    struct bytes rest = bytes_of_str(words == NULL ? "" : words);
+    struct bytes subject;
+
+    while (bytes_take_word(&rest, &subject)) {
+        if (!add_subject(rules, direction, is_denied, subject))
+            return false;
+    }
+    return true;
+}
+
+bool leaf_rules_add(struct leaf_rules *rules, enum leaf_direction direction,
+                    const struct leaf_permissions *lists)
+{
+    return add_words(rules, direction, false, lists->allowed) &&
+           add_words(rules, direction, true, lists->denied) &&
+           (lists->allowed == NULL || lists->allowed[0] != '\0' || deny_all(rules, direction));
+}
+
+static void free_list(struct permission_list *list)
+{
+    for (uint32_t i = 0; i < list->count; i++)
+        free((void *)(uintptr_t)list->entries[i].subject.data);
+    free(list->entries);
+}
+
+void leaf_rules_fini(struct leaf_rules *rules)
+{
+    free_list(&rules->permissions.publish_allow);
+    free_list(&rules->permissions.publish_deny);
+    free_list(&rules->permissions.subscribe_allow);
+    free_list(&rules->permissions.subscribe_deny);
+    free_list(&rules->denied_groups);
+    *rules = (struct leaf_rules){0};
+}
+
+/* NULL if the list is empty, or memory is out. */
+static char *words_of(const struct permission_list *list)
+{
+    struct buffer text;
+    char *words;
+
+    buffer_init(&text, SIZE_MAX);
+    for (uint32_t i = 0; i < list->count; i++) {
+        buffer_put(&text, list->entries[i].subject);
+        buffer_put_str(&text, " ");
+    }
+    words = text.len == 0 || text.has_failed ? NULL : bytes_dup(buffer_bytes(&text));
+    buffer_fini(&text);
+    return words;
+}
+
+char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direction)
+{
+    const struct permissions *p = &rules->permissions;
+    bool is_inward = direction == LEAF_INWARD;
+    struct leaf_permissions lists = {
+        .allowed = words_of(is_inward ? &p->publish_allow : &p->subscribe_allow),
+        .denied = words_of(is_inward ? &p->publish_deny : &p->subscribe_deny)};
+    char *json = leaf_permissions_write(&lists);
+
+    leaf_permissions_fini(&lists);
+    return json;
+}
+
+/* --- decisions -------------------------------------------------------------------------------- */
+
+/* Whether the message answers a request from another account, or acknowledges a stored message. Servers make up these
+ * subjects, and accept them whatever the permissions. */
+static bool is_answer(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) ||
+           jetstream_is_ack(subject);
+}
+
+static bool is_permitted(const struct leaf_rules *rules, enum leaf_direction direction,
+                         struct bytes subject)
+{
+    if (direction == LEAF_INWARD && is_answer(subject))
+        return true;
+    if (subject.len > GATEWAY_REPLY_LEN &&
+        bytes_start_with(subject, bytes_of_str(GATEWAY_REPLY_PREFIX)))
+        subject = bytes_after(subject, GATEWAY_REPLY_LEN);
+    if (direction == LEAF_INWARD)
+        return permissions_may_publish(&rules->permissions, subject);
+    return permissions_may_subscribe(&rules->permissions, subject, bytes_of("", 0)) ==
+           SUBSCRIBE_ALLOWED;
+}
+
+enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
+                                    struct bytes subject)
+{
+    /* A hub accepts these subjects: the leaf node decides whether it sends them. */
+    if ((direction == LEAF_OUTWARD || leaf->is_hub) && leaf_view_holds_back(&leaf->told, subject))
+        return LEAF_HELD_BACK;
+    if (leaf->rules.listed_bytes[direction] == 0 || is_permitted(&leaf->rules, direction, subject))
+        return LEAF_CROSSES;
+    return LEAF_DENIED;
+}
+
+/* The server that makes up such subjects subscribes to them before it sends a request. So a subscription that is the
+ * only one with its pattern belongs to that server, or to one on the way there. */
+static bool awaits_own_answers(const struct subscription *sub)
+{
+    return interest_is_for_answers(subscription_pattern(sub)) && subscription_is_plain(sub) &&
+           sub->stream_import == NULL && sub->entry.next == &sub->entry;
+}
+
+bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
+                      enum leaf_crossing crossing)
+{
+    const struct leaf_rules *rules = &leaf_of(sub->peer)->rules;
+
+    if (crossing != LEAF_CROSSES)
+        return awaits_own_answers(sub) &&
+               permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
+    return rules->denied_groups.count == 0 || subscription_is_plain(sub) ||
+           permissions_may_receive(&(struct permissions){.subscribe_deny = rules->denied_groups},
+                                   subject, subscription_queue(sub));
+}
+
+bool leaf_rules_deny(const struct leaf_rules *rules, struct bytes subject)
+{
+    return !is_answer(subject) &&
+           permissions_find_publish_denial(&rules->permissions, subject) != NULL;
+}
+
+bool leaf_rules_concern(const struct leaf_rules *rules, struct bytes pattern)
+{
+    return interest_is_for_loops(pattern) || interest_is_for_answers(pattern) ||
+           bytes_equal_str(pattern, GATEWAY_REPLY_PREFIX ">") ||
+           permissions_may_publish_some(&rules->permissions, pattern);
+}

@@ -1,0 +1,69 @@
+/* leaf_rules: which messages cross a leaf connection.
+ *
+ * The other side is treated like a client with permissions (node/auth/permissions.h): it publishes the messages that
+ * come in, and subscribes to those that go out. The permissions are those of its user, or those that a hub names in
+ * INFO, together with deny_imports and deny_exports. JetStream's subjects stay on their side, whatever the permissions.
+ *
+ * The rules are those of nats-server, which closes the connection if the other side breaks them, and names only the
+ * permissions in INFO. docs/reference/leaf-rules.md lists them. leaf_view_learns() in account/account.h decides which
+ * interest crosses.
+ *
+ * Ownership  Rules own copies of their subjects.
+ * Threads    Constant once a leaf has them. Any shard may read those of a leaf while its account is locked.
+ * Cost       One comparison for each subject in the lists; none without permissions. */
+#ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_RULES_H
+#define NATTER_NODE_BROKER_LEAFNODE_LEAF_RULES_H
+
+#include "lib/nats/leaf_connect.h"
+#include "node/auth/permissions.h"
+
+struct leaf;
+struct subscription;
+
+enum leaf_direction { LEAF_INWARD, LEAF_OUTWARD };
+
+/* Zeroed: everything is allowed. */
+struct leaf_rules {
+    struct permissions permissions; /* only the four lists, without queue groups */
+    struct permission_list
+        denied_groups;      /* the entries of subscribe.deny that name a queue group */
+    size_t listed_bytes[2]; /* by direction; for work_budget.h. 0: there are no lists */
+};
+
+/* Add the permissions of a user, which may be NULL, or lists for one direction. Only one call may bring allowed
+ * subjects for a direction. As in nats-server, an entry that allows only a queue group allows nothing. False when out
+ * of memory; call leaf_rules_fini() in any case. */
+bool leaf_rules_add_user(struct leaf_rules *rules, const struct permissions *permissions);
+bool leaf_rules_add(struct leaf_rules *rules, enum leaf_direction direction,
+                    const struct leaf_permissions *lists);
+void leaf_rules_fini(struct leaf_rules *rules);
+
+/* Returns the lists for one direction as JSON, for INFO. The caller frees it. NULL: no lists, or memory is out. */
+char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direction);
+
+enum leaf_crossing {
+    LEAF_CROSSES,
+    LEAF_DENIED,   /* by the permissions */
+    LEAF_HELD_BACK /* it is one of JetStream's subjects, and names no domain */
+};
+
+/* Whether a message to <subject> may cross the connection. <subject> is the one on the wire. */
+enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
+                                    struct bytes subject);
+
+/* Whether <sub>, of a leaf node or hub, receives a message to <subject>, which matches it. <crossing> is the result of
+ * leaf_rules_check(), which callers may keep for all subscriptions of the connection. Only two kinds of subscription
+ * differ from it: one in a denied queue group, and the one for the answers to the other side's own service imports.
+ * The account must be locked. */
+bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
+                      enum leaf_crossing crossing);
+
+/* Whether an entry of "deny" forbids the other side to publish to <subject>. Nothing else limits the subjects where it
+ * can ask for responses. */
+bool leaf_rules_deny(const struct leaf_rules *rules, struct bytes subject);
+
+/* Whether the permissions let the other side send any message that <pattern> matches, so that the interest concerns
+ * it. Also true for the few patterns that servers need among themselves. */
+bool leaf_rules_concern(const struct leaf_rules *rules, struct bytes pattern);
+
+#endif

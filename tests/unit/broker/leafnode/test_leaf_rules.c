@@ -1,0 +1,422 @@
+/* Which interest and which messages cross a leaf connection: docs/reference/leaf-rules.md. */
+#include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
+
+#include <criterion/criterion.h>
+
+static void begin(void)
+{
+    cluster_open(2);
+    fake_leafs_begin();
+}
+
+TestSuite(leaf_rules, .init = begin, .fini = fixture_close);
+
+#define USER(name, permissions)                                                                    \
+    "{ user: " name ", password: x, permissions: { " permissions " } }\n"
+#define SHOP(site_permissions, more)                                                               \
+    "accounts { SHOP { users: [ " USER("ali", "") USER("site", site_permissions) " ]\n" more " }"  \
+                                                                                 "\n"
+#define SHARED "default_js_domain { \"$G\": \"\" }"
+#define JETSTREAM "$JS.API.INFO $KV.b.key $OBJ.b.C.1"
+
+static const char *greeting; /* what the last leaf node or hub has heard when it connected */
+
+static struct leaf *leaf_joins_as(const char *user, const char *cluster, const char *more)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(leaf, text_of("CONNECT {\"name\":\"%s\",\"user\":\"%s\",\"pass\":\"x\"%s}\r\n",
+                                cluster, user, more));
+    greeting = fake_leaf_heard(leaf);
+    cr_assert(!leaf->peer.is_closing, "%s", greeting);
+    return leaf;
+}
+
+/* <first> and <second>: further members of its two INFOs. */
+static struct leaf *hub_accepts(const char *first, const char *second)
+{
+    struct leaf *hub = fake_hub_is_reached();
+
+    fake_leaf_say(
+        hub, text_of("INFO {\"client_id\":3,\"leafnode_urls\":[],\"info_on_connect\":true%s}\r\n"
+                     "INFO {\"connect_info\":true%s}\r\n",
+                     first, second));
+    greeting = fake_leaf_heard(hub);
+    return hub;
+}
+
+/* Another node, which says from which leaf nodes its interest comes. */
+static struct fake_route *node_joins(void)
+{
+    struct fake_route *b = fake_route_connects("b");
+
+    b->more = ",\"lnoc\":true,\"lnocu\":true";
+    fake_route_introduces_itself(b);
+    return b;
+}
+
+/* Subscribes to each of the patterns, and returns those that the other side learns. */
+static const char *learned(struct client *c, struct leaf *leaf, const char *patterns)
+{
+    static int sid;
+    const char *result = "";
+    struct bytes pattern;
+
+    for (struct bytes rest = bytes_of_str(patterns); bytes_take_word(&rest, &pattern);) {
+        sayf(c, "SUB %.*s %d\r\n", BYTES_ARG(pattern), ++sid);
+        if (count_of(fake_leaf_heard(leaf), "LS+ ") > 0)
+            result = text_of("%s%s%.*s", result, result[0] == '\0' ? "" : " ", BYTES_ARG(pattern));
+    }
+    return result;
+}
+
+/* Publishes to each of the subjects, and returns those that the other side receives. */
+static const char *sent(struct client *c, struct leaf *leaf, const char *subjects)
+{
+    const char *result = "";
+    struct bytes subject;
+
+    for (struct bytes rest = bytes_of_str(subjects); bytes_take_word(&rest, &subject);) {
+        sayf(c, "PUB %.*s 0\r\n\r\n", BYTES_ARG(subject));
+        if (count_of(fake_leaf_heard(leaf), "LMSG ") > 0)
+            result = text_of("%s%s%.*s", result, result[0] == '\0' ? "" : " ", BYTES_ARG(subject));
+    }
+    return result;
+}
+
+/* The other side sends to each of the subjects. Returns those that <c> receives. */
+static const char *accepted(struct leaf *leaf, struct client *c, const char *subjects)
+{
+    const char *result = "";
+    struct bytes subject;
+
+    say(c, "SUB > all\r\n");
+    heard(c);
+    for (struct bytes rest = bytes_of_str(subjects); bytes_take_word(&rest, &subject);) {
+        fake_leaf_say(leaf, text_of("LMSG %.*s 0\r\n\r\n", BYTES_ARG(subject)));
+        if (heard(c)[0] != '\0')
+            result = text_of("%s%s%.*s", result, result[0] == '\0' ? "" : " ", BYTES_ARG(subject));
+    }
+    return result;
+}
+
+/* --- JetStream -------------------------------------------------------------------------------- */
+
+Test(leaf_rules, hub_learns_no_interest_that_would_make_it_close_the_connection)
+{
+    struct leaf *hub = hub_accepts(",\"domain\":\"d\"", "");
+    struct client *c = join(1);
+
+    cr_expect_str_eq(learned(c, hub, JETSTREAM " $KV.> $JSC.x $NRG.x $JS.d.API.INFO $LDS.x"), "");
+    say(c, "SUB $KV.b.key workers q\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "");
+    cr_expect_str_eq(learned(c, hub, "$JS.e.API.INFO $JS.d.API.* $JS.API $JS.ACK.S.C *.b.key"),
+                     "$JS.e.API.INFO $JS.d.API.* $JS.API $JS.ACK.S.C *.b.key");
+}
+
+Test(leaf_rules, hub_that_connects_names_its_domain_in_connect)
+{
+    struct leaf *hub = leaf_joins_as("", "west", ",\"is_hub\":true,\"domain\":\"d\"");
+
+    cr_expect_str_eq(learned(join(0), hub, JETSTREAM " $JS.d.API.INFO a"), "a");
+}
+
+Test(leaf_rules, jetstream_crosses_to_and_from_a_hub_only_with_a_domain)
+{
+    struct leaf *hub = fake_hub_accepts("");
+
+    fake_leaf_say(hub, "LS+ >\r\n");
+    cr_expect_str_eq(sent(join(1), hub, JETSTREAM " $JS.d.API.INFO $JS.ACK.S $JS.FC.S $JSC.x"),
+                     "$JS.d.API.INFO $JS.ACK.S $JS.FC.S $JSC.x");
+    cr_expect_str_eq(accepted(hub, join(0), JETSTREAM " $JS.d.API.INFO"), "$JS.d.API.INFO");
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_JETSTREAM_DOMAIN], 6);
+}
+
+Test(leaf_rules, hub_accepts_jetstream_from_a_leaf_node_but_sends_none)
+{
+    struct leaf *leaf = fake_leaf_joins("west");
+
+    fake_leaf_say(leaf, "LS+ >\r\n");
+    fake_leaf_say(fake_leaf_joins("north"), "LMSG $KV.b.key 0\r\n\r\n");
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_JETSTREAM_DOMAIN], 1);
+    cr_expect_str_eq(sent(join(0), leaf, JETSTREAM " a"), "a");
+    cr_expect_str_eq(learned(join(0), leaf, JETSTREAM " $KV.> a"), "a");
+    cr_expect_str_eq(accepted(leaf, join(0), JETSTREAM), JETSTREAM);
+}
+
+Test(leaf_rules, only_leaf_nodes_learn_that_the_cluster_takes_requests_for_streams)
+{
+    configure("");
+    leaf_joins_as("", "west", "");
+    cr_expect_eq(count_of(greeting, "LS+ $JS.API.>\r\n"), 1, "%s", greeting);
+    hub_accepts("", "");
+    cr_expect_eq(count_of(greeting, "LS+ $JS"), 0, "%s", greeting);
+}
+
+Test(leaf_rules, empty_default_domain_lets_jetstream_cross)
+{
+    struct leaf *hub;
+
+    configure(SHARED);
+    hub = fake_hub_accepts("");
+    fake_leaf_say(hub, "LS+ >\r\n");
+    cr_expect_str_eq(sent(join(0), hub, JETSTREAM), JETSTREAM);
+    cr_expect_str_eq(learned(join(0), hub, JETSTREAM " $KV.>"), "$KV.>", "it may still close");
+    cr_expect_str_eq(accepted(hub, join(0), "$KV.b.key"), "$KV.b.key");
+    configure(SHARED);
+    cr_expect(!hub->peer.is_closing);
+    configure("");
+    cr_expect_eq(hub->peer.status, STATUS_ACCOUNT_CHANGED);
+}
+
+Test(leaf_rules, default_domain_takes_requests_to_the_hub)
+{
+    struct leaf *hub;
+
+    configure("default_js_domain { \"$G\": d }");
+    hub = hub_accepts("", "");
+    cr_expect_eq(count_of(greeting, "LS+ $JS") + count_of(greeting, "LS+ $KV"), 0, "%s", greeting);
+    fake_leaf_say(hub, "LS+ $JS.d.API.$KV.>\r\n");
+    say(join(0), "PUB $KV.b.key in 0\r\n\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LMSG $JS.d.API.$KV.b.key in 0\r\n\r\n");
+}
+
+/* --- the permissions that a hub names --------------------------------------------------------- */
+
+Test(leaf_rules, subjects_of_servers_need_permission_to_reach_a_hub)
+{
+    struct leaf *hub =
+        fake_hub_accepts(",\"import\":{\"allow\":[\"down.>\"]},\"export\":{\"allow\":[\"up.>\"]}");
+
+    cr_expect_str_eq(learned(join(0), hub, "_R_.x $JS.ACK.S $GR.x $SYS.x x.* *.x down.x"),
+                     "*.x down.x");
+    fake_leaf_say(hub, "LS+ >\r\n");
+    cr_expect_str_eq(sent(join(0), hub, "$LDS.x _R_.x.y $JS.ACK.S $JS.FC.S up.x"), "up.x");
+    cr_expect_str_eq(
+        accepted(hub, join(0),
+                 "$LDS.x $GR.x _R_.x.y $JS.ACK.S _GR_.abcdef.ghijkl.x _GR_.abcdef.ghijkl.down.x"),
+        "_R_.x.y $JS.ACK.S _GR_.abcdef.ghijkl.down.x");
+}
+
+Test(leaf_rules, hub_may_name_permissions_with_queue_groups)
+{
+    struct leaf *hub =
+        fake_hub_accepts(",\"import\":{\"allow\":[\"a q\",\"b\"],\"deny\":[\"b q\"]}");
+
+    cr_assert(!hub->peer.is_closing);
+    cr_expect_str_eq(learned(join(0), hub, "a b"), "b");
+    hub = fake_hub_accepts(",\"import\":{\"allow\":[\"c q\"]}");
+    cr_expect_str_eq(learned(join(0), hub, "c d"), "");
+}
+
+/* --- the permissions of a leaf node's user ---------------------------------------------------- */
+
+Test(leaf_rules, wildcard_gives_a_leaf_node_no_answers_of_others)
+{
+    struct leaf *leaf;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    fake_leaf_say(
+        leaf,
+        "LS+ >\r\nLS+ _R_.>\r\nLS+ _R_.*.>\r\nLS+ _R_.a.*\r\nLS+ _R_.a.b\r\nLS+ _R_.a.> q 1\r\n");
+    cr_expect_str_eq(sent(join_as(1, "ali"), leaf, "_R_.a.b $JS.ACK.S.C $LDS.x pub.a"), "pub.a");
+}
+
+Test(leaf_rules, leaf_node_receives_answers_to_its_own_imports_and_stored_messages)
+{
+    struct fake_route *b;
+    struct leaf *leaf;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    b = node_joins();
+    leaf = leaf_joins_as("site", "west", "");
+    fake_route_say(b, "RS+ SHOP _R_.other.>\r\n");
+    fake_leaf_say(leaf, "LS+ _R_.own.>\r\nLS+ _R_.other.>\r\nLS+ pub.in\r\n");
+    cr_expect_str_eq(sent(join_as(1, "ali"), leaf, "_R_.own.1 _R_.other.1"), "_R_.own.1");
+    fake_route_say(b, "RMSG SHOP pub.in $JS.ACK.S.C.1.2.3.4.0@orders 0\r\n\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG pub.in $JS.ACK.S.C.1.2.3.4.0@orders 0\r\n\r\n");
+}
+
+Test(leaf_rules, leaf_node_answers_other_accounts_but_cannot_read_the_answers_of_others)
+{
+    struct client *ali;
+    struct client *web;
+    struct leaf *leaf;
+    const char *reply;
+
+    configure(
+        SHOP("subscribe: ask, publish: up", "exports: [ { service: ask } ]") "WEB { users: [ " USER(
+            "web", "") " ], imports: [ { service: { account: SHOP, subject: ask } } ] } }");
+    leaf = leaf_joins_as("site", "west", "");
+    ali = join_as(0, "ali");
+    web = join_as(0, "web");
+    fake_leaf_say(leaf, "LS+ ask\r\n");
+    say(web, "SUB in 1\r\nPUB ask in 0\r\n\r\n");
+    greeting = fake_leaf_heard(leaf);
+    cr_assert_eq(count_of(greeting, "LS+ _R_."), 1, "%s", greeting);
+    reply = text_of("%.17s", strstr(greeting, "ask _R_.") + strlen("ask "));
+    fake_leaf_say(leaf, text_of("LS+ %.11s>\r\nLMSG %s 2\r\nhi\r\n", reply, reply));
+    cr_expect_str_eq(heard(web), "MSG in 1 2\r\nhi\r\n");
+    cr_expect_str_eq(sent(ali, leaf, reply), "");
+}
+
+Test(leaf_rules, leaf_node_learns_only_interest_that_it_may_publish_to)
+{
+    struct leaf *leaf;
+
+    configure(SHOP("publish: { allow: \"site.7.>\", deny: \"site.7.x.>\" }", "") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    cr_expect_str_eq(
+        learned(join_as(0, "ali"), leaf,
+                "_INBOX.a.* site.8.> site.7.x.* $JS.ACK.S.> _R_.x > site.*.t site.7.a"),
+        "> site.*.t site.7.a");
+    fake_leaf_say(leaf_joins_as("ali", "north", ""), "LS+ _R_.north.>\r\nLS+ a.*\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "");
+    leaf_joins_as("site", "south", "");
+    cr_expect_eq(count_of(greeting, "LS+ ") - count_of(greeting, "LS+ $LDS."), 3, "%s", greeting);
+}
+
+Test(leaf_rules, denied_queue_group_does_not_keep_messages_from_others)
+{
+    struct leaf *leaf;
+
+    configure(SHOP("subscribe: { deny: \"a q\" }", "") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    fake_leaf_say(leaf, "LS+ a q 1\r\nLS+ a r 1\r\n");
+    say(join_as(0, "ali"), "PUB a 0\r\n\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG a | r 0\r\n\r\n");
+}
+
+/* --- loop subjects ---------------------------------------------------------------------------- */
+
+#define NATTER ",\"version\":\"2.10.0-natter\""
+
+Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_of_others)
+{
+    struct leaf *north;
+    struct leaf *west;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    north = leaf_joins_as("ali", "north", NATTER);
+    fake_leaf_say(north, "LS+ $LDS.before\r\n");
+    west = leaf_joins_as("site", "west", NATTER);
+    cr_expect_eq(count_of(greeting, "$LDS.before"), 0);
+    fake_leaf_say(north, "LS+ $LDS.after\r\nLS+ $LDS.natter.0123456789abcdef\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "");
+    fake_leaf_say(west, "LS+ $LDS.west\r\n");
+    cr_expect_str_eq(fake_leaf_heard(north), "LS+ $LDS.west\r\n");
+}
+
+Test(leaf_rules, forged_loop_subject_cuts_off_only_its_sender)
+{
+    struct fake_route *b = node_joins();
+    struct leaf *north = fake_leaf_joins("north");
+    struct leaf *west = fake_leaf_joins("west");
+    struct leaf *south = fake_leaf_joins("south");
+
+    fake_leaf_say(north, "LS+ $LDS.north\r\n");
+    fake_route_say(b, "LS+ far $G $LDS.far\r\n");
+    fake_route_heard(b);
+    fake_leaf_heard(north);
+    fake_leaf_say(west, "LS+ $LDS.x q 1\r\nLS+ $LDS.north\r\n");
+    fake_leaf_say(south, "LS+ $LDS.far\r\n");
+    say(join(0), "SUB $LDS.north 1\r\nSUB $LDS.far 2\r\n");
+    cr_expect_eq(west->peer.status, STATUS_LEAF_LOOP);
+    cr_expect_eq(south->peer.status, STATUS_LEAF_LOOP);
+    cr_expect_str_eq(fake_leaf_heard(north), "");
+    cr_expect_eq(count_of(fake_route_heard(b), "$LDS."), 0);
+}
+
+Test(leaf_rules, loop_subject_does_not_follow_an_import)
+{
+    struct leaf *north;
+
+    configure(SHOP("", "exports: [ { stream: \">\" } ]") "WEB { users: [ " USER(
+        "web",
+        "") " ], imports: [ { stream: { account: SHOP, subject: \">\" }, prefix: shop } ] } }");
+    north = leaf_joins_as("site", "north", "");
+    fake_leaf_say(leaf_joins_as("web", "west", ""), "LS+ shop.$LDS.north\r\nLS+ shop.a\r\n");
+    cr_expect_str_eq(fake_leaf_heard(north), "LS+ a\r\n");
+}
+
+Test(leaf_rules, nodes_of_one_cluster_may_send_the_same_loop_subject)
+{
+    struct leaf *one = leaf_joins_as("", "one", ",\"cluster\":\"west\"");
+    struct leaf *two = leaf_joins_as("", "two", ",\"cluster\":\"west\"");
+
+    fake_leaf_say(one, "LS+ $LDS.below\r\n");
+    fake_leaf_say(two, "LS+ $LDS.below\r\n");
+    cr_expect(!one->peer.is_closing && !two->peer.is_closing);
+}
+
+/* Two leaf nodes with the same two hubs form a ring. */
+Test(leaf_rules, hub_that_hides_loop_subjects_learns_those_of_other_hubs)
+{
+    struct leaf *guarding = hub_accepts(NATTER, ",\"import\":{\"deny\":[\"secret\"]}");
+    struct leaf *open = hub_accepts(NATTER, "");
+
+    fake_leaf_say(fake_hub_accepts(""), "LS+ $LDS.third\r\n");
+    cr_expect_str_eq(fake_leaf_heard(guarding), "LS+ $LDS.third\r\n");
+    cr_expect_str_eq(fake_leaf_heard(open), "");
+}
+
+/* --- isolation -------------------------------------------------------------------------------- */
+
+/* Returns a leaf node that has heard of the clients of two nodes, and maybe of leaf nodes at both. */
+static struct leaf *join_crowd(const char *more)
+{
+    struct fake_route *b = node_joins();
+    struct leaf *north = fake_leaf_joins("north");
+    struct leaf *west;
+
+    say(join(1), "SUB own 1\r\n");
+    fake_route_say(b, "RS+ $G own.b\r\nLS+ far $G other.far\r\n");
+    fake_leaf_say(north, "LS+ other.north\r\nLS+ $LDS.other\r\n");
+    west = leaf_joins_as("", "west", more);
+    fake_route_say(b, "RS+ $G own.later\r\nLS+ far $G other.later q 2\r\n");
+    fake_leaf_say(north, "LS+ other.later\r\nLS- other.north\r\n");
+    greeting = text_of("%s%s", greeting, fake_leaf_heard(west));
+    cr_expect_eq(count_of(greeting, "LS+ own"), 3, "%s", greeting);
+    return west;
+}
+
+Test(leaf_rules, leaf_nodes_learn_the_interest_of_each_other_by_default)
+{
+    join_crowd("");
+    cr_expect_eq(count_of(greeting, "other"), 6, "%s", greeting);
+}
+
+Test(leaf_rules, leaf_node_can_ask_for_isolation)
+{
+    struct leaf *west = join_crowd(",\"isolate\":true");
+
+    cr_expect_eq(count_of(greeting, "other"), 0, "%s", greeting);
+    fake_leaf_say(west, "LS+ mine\r\n");
+    leaf_joins_as("", "south", "");
+    cr_expect_eq(count_of(greeting, "LS+ mine\r\n"), 1, "others still learn of it");
+}
+
+Test(leaf_rules, node_can_isolate_all_connections)
+{
+    fixture.options.leafnode_isolate = true;
+    join_crowd("");
+    cr_expect_eq(count_of(greeting, "other"), 0, "%s", greeting);
+    hub_accepts("", "");
+    cr_expect_eq(count_of(greeting, "LS+ other"), 0, "%s", greeting);
+}
+
+Test(leaf_rules, remote_can_be_isolated_and_can_ask_for_isolation)
+{
+    fake_leaf_say(fake_leaf_joins("west"), "LS+ below\r\nLS+ $LDS.below\r\n");
+    fake_hub_remote.requests_isolation = true;
+    hub_accepts("", "");
+    cr_expect_eq(count_of(greeting, "\"isolate\":true") + count_of(greeting, "LS+ below"), 2);
+    fake_hub_remote.requests_isolation = false;
+    fake_hub_remote.is_isolated = true;
+    hub_accepts("", "");
+    cr_expect_eq(count_of(greeting, "isolate") + count_of(greeting, "LS+ below"), 0);
+    cr_expect_eq(count_of(greeting, "LS+ $LDS.below"), 1, "rings are still found");
+}
