@@ -212,3 +212,41 @@ Test(pressure_with_routes, memory_pressure_slows_clients_but_not_routes)
     wire_close(&publisher);
     wire_close(&route);
 }
+
+/* --- leaf nodes --- */
+
+static uint16_t leaf_port;
+
+static void start_hub(void)
+{
+    char config[128];
+    int holder;
+
+    leaf_port = node_hold_port(&holder);
+    snprintf(config, sizeof config, "max_memory: 64mb\nleafnodes { listen: \"127.0.0.1:%u\" }\n",
+             leaf_port);
+    node = node_start_with(&(struct node_options){.config = config, .route_port = leaf_port});
+    close(holder);
+}
+
+TestSuite(pressure_with_leaf_nodes, .init = start_hub, .fini = stop_node, .timeout = 300);
+
+Test(pressure_with_leaf_nodes, leaf_node_whose_interest_fills_the_memory_is_closed)
+{
+    static char line[4000];
+    struct wire leaf;
+    struct wire client;
+
+    if (!node_has_steady_memory())
+        return;
+    cr_assert(wire_join(&client, node_port(node), "CONNECT {\"verbose\":false}\r\n"));
+    cr_assert(wire_open(&leaf, leaf_port, 0));
+    wire_send_text(&leaf, "CONNECT {\"name\":\"greedy\"}\r\n");
+    for (int i = 0; i < LIMIT_KIB / 2 && !leaf.broken; i++)
+        wire_send(&leaf, line, (size_t)snprintf(line, sizeof line, "LS+ %03900d\r\n", i));
+    cr_expect(node_logs(node, "memory.subscriptions"));
+    cr_expect(node_logs(node, "leafnode.disconnected"));
+    wait_for_pong(&client);
+    wire_close(&leaf);
+    wire_close(&client);
+}

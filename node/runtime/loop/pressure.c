@@ -283,29 +283,40 @@ bool pressure_must_pause(const struct pressure_end *end, struct peer *p)
                            : end->budget.level >= MEMORY_SHORT && uses_much_memory(end, account);
 }
 
-/* Closes the client whose subscriptions use most memory, at most one a second: it takes time until memory is free
+/* The memory for the subscriptions of a client or a leaf node. 0 for others: a route or hub serves many tenants. */
+static uint64_t subscription_bytes_of(struct peer *p)
+{
+    if (leaf_of(p) != NULL && !leaf_of(p)->is_hub)
+        return link_of(p)->subscription_bytes;
+    return client_of(p) == NULL ? 0 : client_of(p)->subscription_bytes;
+}
+
+/* Closes the peer whose subscriptions use most memory, at most one a second: it takes time until memory is free
  * again. */
 static void close_largest_subscriber(struct pressure_end *end, struct shard *shard)
 {
-    struct client *largest = NULL;
+    struct peer *largest = NULL;
+    uint64_t largest_bytes = LARGE_SUBSCRIBER_BYTES - 1;
 
     if (shard->now_ns - end->closed_ns < CLOCK_NS_A_SECOND)
         return;
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        struct client *c = client_of(p);
-
-        if (c != NULL && !peer_is_closing(p) && c->subscription_bytes >= LARGE_SUBSCRIBER_BYTES &&
-            (largest == NULL || c->subscription_bytes > largest->subscription_bytes) &&
-            uses_much_memory(end, c->account))
-            largest = c;
+        if (!peer_is_closing(p) && subscription_bytes_of(p) > largest_bytes &&
+            uses_much_memory(end, p->kind->account_of(p))) {
+            largest = p;
+            largest_bytes = subscription_bytes_of(p);
+        }
     }
     if (largest == NULL)
         return;
     end->closed_ns = shard->now_ns;
-    log_event(LOG_WARN, "memory.subscriptions", "cid=%llu account=\"%s\" count=%u bytes=%llu",
-              (unsigned long long)largest->peer.cid, largest->account->name,
-              client_subscription_count(largest), (unsigned long long)largest->subscription_bytes);
-    peer_close(&largest->peer, STATUS_TOO_MANY_SUBSCRIPTIONS);
+    log_event(LOG_WARN, "memory.subscriptions", "cid=%llu account=\"%s\" count=%llu bytes=%llu",
+              (unsigned long long)largest->cid, largest->kind->account_of(largest)->name,
+              (unsigned long long)(client_of(largest) != NULL
+                                       ? client_subscription_count(client_of(largest))
+                                       : link_interest_count(link_of(largest))),
+              (unsigned long long)largest_bytes);
+    peer_close(largest, STATUS_TOO_MANY_SUBSCRIPTIONS);
 }
 
 /* --- closing connections ----------------------------------------------------------------------- */
