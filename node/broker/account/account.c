@@ -185,6 +185,8 @@ void leaf_view_tell_configured(struct leaf_view *view, const struct account *acc
     const struct imports *imports = atomic_load(&account->imports);
     struct bytes pattern;
 
+    for (size_t i = 0; account->node_services != NULL && account->node_services[i] != NULL; i++)
+        tell_configured(view, bytes_of_str(account->node_services[i]), is_added);
     for (uint32_t at = 0; mappings != NULL && mappings_next_source(mappings, &at, &pattern);)
         tell_configured(view, pattern, is_added);
     for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_SERVICE].count; i++) {

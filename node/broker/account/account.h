@@ -147,6 +147,9 @@ struct account {
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
 
+    /* Patterns of the requests that the node answers itself, ended by NULL; or NULL. Set before the shards run. */
+    const char *const *node_services;
+
     _Atomic(struct last_value_store *) last_values; /* NULL until it has that option */
     struct last_values *all_last_values;
 
@@ -254,8 +257,8 @@ static inline bool leaf_view_holds_back(const struct leaf_view *view, struct byt
 /* Counts interest for one leaf connection. If memory runs out, sets <has_failed>. */
 void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, bool is_added);
 
-/* Tells a leaf connection which subjects the configuration gives a meaning: sources of mappings, and services of other
- * accounts. The caller holds the lock for writing. */
+/* Tells a leaf connection which subjects the configuration gives a meaning: requests to the node, sources of mappings,
+ * and services of other accounts. The caller holds the lock for writing. */
 void leaf_view_tell_configured(struct leaf_view *view, const struct account *account,
                                bool is_added);
 

@@ -20,7 +20,10 @@
 
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change)
 {
-    leaf->peer.shard->has_new_interest = true;
+    struct shard *shard = leaf->peer.shard;
+
+    shard->has_new_interest = true;
+    shard->has_system_changes |= leaf->account == &shard->broker->system;
     return link_set_interest(
         &leaf->link, leaf->account, change,
         login_is_at_subscription_limit(&leaf->peer, (uint32_t)link_interest_count(&leaf->link)));

@@ -72,6 +72,7 @@ struct leaf {
     struct leaf_rules rules;                   /* replace them with leaf_set_rules() */
     struct tls_offer tls;
     bool by_websocket;
+    bool has_begun_events; /* see system_account/leaf_events.h */
     struct login login;
     /* for a leaf node that has connected: see session/leaf_login.h */
     bool is_counted;              /* towards the limits of connections */

@@ -8,7 +8,6 @@
 #include "lib/nats/trace_headers.h"
 #include "lib/nats/user_key.h"
 #include "lib/nats/version.h"
-#include "node/auth/auth.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
@@ -88,6 +87,7 @@ static void send_info(struct leaf *leaf, bool is_accepted)
     if (leaf->account != NULL && is_accepted) {
         info.connect_info = true;
         info.remote_account = leaf->account->name;
+        info.acc_is_sys = broker->has_system && leaf->account == &broker->system;
         info.import = import = leaf_rules_write(&leaf->rules, LEAF_OUTWARD);
         info.export = export = leaf_rules_write(&leaf->rules, LEAF_INWARD);
     }
@@ -251,11 +251,6 @@ static enum status accept_leaf(struct leaf *leaf)
 
 static enum status accept_leaf_user(struct peer *p, const struct user *user)
 {
-    const struct auth *of_clients = p->shard->options->auth;
-    const char *system = of_clients == NULL ? NULL : of_clients->system_account;
-
-    if (user != NULL && system != NULL && strcmp(user->account, system) == 0)
-        return login_refuse(p);
     login_set_user(p, user);
     return accept_leaf(leaf_of(p));
 }

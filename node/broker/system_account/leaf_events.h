@@ -1,9 +1,11 @@
 /* leaf_events: tells the system account about connections to leaf nodes and hubs.
  *
- *     $SYS.ACCOUNT.<account>.LEAFNODE.CONNECT    one is connected
+ *     $SYS.ACCOUNT.<account>.CONNECT             one is connected
+ *     $SYS.ACCOUNT.<account>.LEAFNODE.CONNECT    the same, for subscribers that do not want the events of clients
  *     $SYS.ACCOUNT.<account>.DISCONNECT          it is closed, with its traffic and the reason
+ *     $SYS.SERVER.<id>.CLIENT.AUTH.ERR           the login of a leaf node has failed
  *
- * The content is that of client_events.h, with the kind "Leafnode". nats-server publishes only the second.
+ * The content is that of client_events.h, with the kind "Leafnode". nats-server 2.15 publishes all but the second.
  *
  * Threads   the home shard's.
  * Costs     one look at a plan for each event without subscribers. */

@@ -114,7 +114,7 @@ char *system_account_write_statsz(struct system_account *system)
         .slow_consumers = usage.sum.slow_consumers,
         .routes = routes,
         .route_count = list_routes(cluster, routes),
-        .active_servers = others + 1,
+        .active_servers = others + 1 + atomic_load(&broker->system.leafnodes),
     };
     source = broker_event_source(system->home, name);
     text = server_event_write_statsz(&source, &statsz);

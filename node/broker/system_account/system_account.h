@@ -6,7 +6,8 @@
  *                                                           account_connections.h
  *     answers     $SYS.REQ.SERVER.PING ...                  requests: system_requests.h
  *
- * Users of the system account can do all of this, and so can every server that has a route.
+ * Users of the system account can do all of this, and so can every server that has a route. So can a
+ * leaf node or hub that is connected with the system account.
  *
  * Without a system account this node takes no part.
  *

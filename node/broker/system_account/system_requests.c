@@ -538,26 +538,28 @@ bool system_requests_receive(struct system_account *system, const struct event *
 
 /* --- start and end ----------------------------------------------------------------------------- */
 
-/* Other nodes are told this interest; it never changes. */
+/* Other nodes, leaf nodes and hubs are told this interest; it never changes. */
 void system_requests_open(struct system_account *system)
 {
     struct broker *broker = system->home->broker;
-    char own[SYSTEM_SUBJECT_SIZE];
-    const struct bytes patterns[] = {
-        bytes_of_str("$SYS.REQ.SERVER.PING"), bytes_of_str("$SYS.REQ.SERVER.PING.*"),
-        system_event_subject("$SYS.REQ.SERVER.", broker->server_id, ".*", own),
-        bytes_of_str("$SYS.REQ.ACCOUNT.*.*")};
+    struct system_requests *requests = &system->requests;
     bool is_complete = true;
 
-    system->requests = (struct system_requests){.deadline.act = on_due};
-    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0] && broker->cluster != NULL; i++)
-        is_complete = account_announce(&broker->system, patterns[i]) && is_complete;
+    *requests =
+        (struct system_requests){.deadline.act = on_due,
+                                 .patterns = {"$SYS.REQ.SERVER.PING", "$SYS.REQ.SERVER.PING.*",
+                                              requests->own_pattern, "$SYS.REQ.ACCOUNT.*.*"}};
+    system_event_subject("$SYS.REQ.SERVER.", broker->server_id, ".*", requests->own_pattern);
+    broker->system.node_services = requests->patterns;
+    for (size_t i = 0; requests->patterns[i] != NULL && broker->cluster != NULL; i++)
+        is_complete &= account_announce(&broker->system, bytes_of_str(requests->patterns[i]));
     if (!is_complete)
         log_event(LOG_ERROR, "system.incomplete", "reason=\"out of memory\"");
 }
 
 void system_requests_close(struct system_account *system)
 {
+    system->home->broker->system.node_services = NULL;
     timers_cancel(&system->home->timers, &system->requests.deadline.timer);
     for (size_t i = 0; i < REQUEST_QUEUES; i++) {
         struct waiting_request *request;

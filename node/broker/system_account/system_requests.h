@@ -23,6 +23,7 @@
 #include "lib/base/buffer.h"
 #include "node/broker/account/account.h"
 #include "node/broker/shard/deadline.h"
+#include "node/broker/system_account/system_event.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -72,9 +73,11 @@ struct request_queue {
 struct system_requests {
     struct deadline deadline; /* answers the next request */
     struct request_queue queues[REQUEST_QUEUES];
-    bool is_stepping;       /* the runtime writes a part of an answer */
-    uint64_t steps;         /* of all answers so far */
-    uint64_t paid_until_ns; /* earlier answers count until then */
+    bool is_stepping;                      /* the runtime writes a part of an answer */
+    uint64_t steps;                        /* of all answers so far */
+    uint64_t paid_until_ns;                /* earlier answers count until then */
+    const char *patterns[5];               /* of all requests, ended by NULL */
+    char own_pattern[SYSTEM_SUBJECT_SIZE]; /* the one with this node's id */
 };
 
 void system_requests_open(struct system_account *system);

@@ -16,7 +16,7 @@
 
 #define GLOBAL_ACCOUNT "$G"
 #define PROXY_PORT 80 /* of a URL without a port */
-#define NO_ACCOUNT "expected the name of an account in accounts, other than the system account"
+#define NO_ACCOUNT "expected the name of an account in accounts"
 
 static void report(struct reading *r, const struct conf_value *value, const char *problem)
 {
@@ -219,9 +219,9 @@ bool leaf_remotes_have_account(const struct options *options, const char *name)
         return true;
     for (size_t i = 0; auth != NULL && i < auth->account_count; i++) {
         if (strcmp(auth->accounts[i].name, name) == 0)
-            return auth->system_account == NULL || strcmp(auth->system_account, name) != 0;
+            return true;
     }
-    return false;
+    return auth != NULL && auth->system_account != NULL && strcmp(auth->system_account, name) == 0;
 }
 
 static void read_account(struct reading *r, const struct options *options,

@@ -223,7 +223,13 @@ static void check_leafnodes(struct reading *r, const struct options *o)
     if (o->leafnode_port != 0 && !leaf_remotes_have_account(o, o->leafnode_account)) {
         reading_report(r, true, reading_place(r, "leafnodes.authorization.account", NULL),
                        "leafnodes.authorization.account: expected the name of an account in "
-                       "accounts, other than the system account");
+                       "accounts");
+    }
+    if (o->leafnode_port != 0 && o->leaf_auth == NULL && o->auth->system_account != NULL &&
+        strcmp(o->auth->system_account, o->leafnode_account) == 0) {
+        reading_report(r, true, reading_place(r, "leafnodes.authorization.account", NULL),
+                       "leafnodes.authorization.account: the system account needs a login; add a "
+                       "user and a password");
     }
     if (o->leafnode_min_version[0] != '\0' && leaf_version_number(o->leafnode_min_version) == 0) {
         reading_report(r, true, reading_place(r, "leafnodes.min_version", NULL),

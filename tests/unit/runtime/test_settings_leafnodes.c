@@ -61,6 +61,18 @@ Test(settings_leafnodes, denied_subjects_are_kept)
     cr_expect_str_eq(o->leaf_remotes[0].denied_exports, "b c.* ");
 }
 
+Test(settings_leafnodes, system_account_can_be_connected_but_not_without_a_login)
+{
+    cr_expect_not_null(config("accounts { SYS {} }, system_account: SYS\n"
+                              "leafnodes { remotes: [ { url: h }, { url: h, account: SYS } ] }"),
+                       "%s", err_text);
+    cr_expect_not_null(config("leafnodes { port: 7422, authorization { user: u, password: p, "
+                              "account: \"$SYS\" } }"),
+                       "%s", err_text);
+    cr_expect_null(config("leafnodes { port: 7422, authorization { account: \"$SYS\" } }"));
+    cr_expect_not_null(strstr(err_text, "the system account needs a login"), "%s", err_text);
+}
+
 Test(settings_leafnodes, wrong_remotes_are_refused)
 {
     static const struct {
@@ -79,7 +91,6 @@ Test(settings_leafnodes, wrong_remotes_are_refused)
         {"{ url: \"leaf://h/path\" }", "remove the text after the port"},
         {"{ url: \"http://h\" }", "the URL must start with nats-leaf://, tls://, ws:// or wss://"},
         {"{ url: h, account: NONE }", "account: expected the name of an account in accounts"},
-        {"{ url: h, account: \"$SYS\" }", "account: expected the name of an account in accounts"},
         {"{ url: h, credentials: none.creds }",
          "cannot read the file in credentials: No such file"},
         {"{ url: h, credentials: /dev/null }", "the file in credentials contains no user JWT"},

@@ -150,7 +150,7 @@ Test(leaf_session, user_must_allow_leaf_nodes)
     configure("accounts { SHOP { users: [ { user: ali, password: x, clients: [LEAFNODE] } ] } }");
     cr_expect_eq(status_after(CONNECT_ALI), STATUS_OK);
     configure("accounts { $SYS { users: [ { user: ali, password: x } ] } }");
-    cr_expect_eq(status_after(CONNECT_ALI), STATUS_NOT_AUTHORIZED);
+    cr_expect_eq(status_after(CONNECT_ALI), STATUS_OK);
 }
 
 Test(leaf_session, account_limits_its_leaf_nodes)

@@ -169,12 +169,15 @@ Test(client_events, operator_sees_leaf_nodes_come_and_go)
     pass(1);
     text = heard(admin);
     cr_expect_eq(count_of(text, "MSG $SYS.ACCOUNT.SHOP.LEAFNODE.CONNECT 1 "), 1, "%s", text);
-    cr_expect_eq(count_of(text, "\"name\":\"west-1\""), 1, "%s", text);
-    cr_expect_eq(count_of(text, "\"kind\":\"Leafnode\"}"), 1, "%s", text);
+    cr_expect_eq(count_of(text, "MSG $SYS.ACCOUNT.SHOP.CONNECT 1 "), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"name\":\"west-1\""), 2, "%s", text);
+    cr_expect_eq(count_of(text, "\"kind\":\"Leafnode\"}"), 2, "%s", text);
     cr_expect_eq(count_of(text, "\"conns\":0,\"leafnodes\":1,\"total_conns\":1,"), 1, "%s", text);
     say(admin, "SUB $SYS.ACCOUNT.$G.> 2\r\n");
     fake_hub_accepts("");
-    cr_expect_eq(count_of(heard(admin), "MSG $SYS.ACCOUNT.$G.LEAFNODE.CONNECT 2 "), 1);
+    text = heard(admin);
+    cr_expect_eq(count_of(text, "MSG $SYS.ACCOUNT.$G.CONNECT 2 "), 1, "%s", text);
+    cr_expect_eq(count_of(text, "MSG $SYS.ACCOUNT.$G.LEAFNODE.CONNECT 2 "), 1, "%s", text);
     peer_close(&leaf->peer, STATUS_KICKED);
     fixture_part(&leaf->peer);
     pass(1);
@@ -184,4 +187,20 @@ Test(client_events, operator_sees_leaf_nodes_come_and_go)
                                 "\"received\":{\"msgs\":0,\"bytes\":0},\"reason\":\"Kicked\"}"),
                  1, "%s", text);
     cr_expect_eq(count_of(text, "\"conns\":0,\"leafnodes\":0,\"total_conns\":0,"), 1, "%s", text);
+}
+
+Test(client_events, refused_leaf_node_causes_only_an_error_event)
+{
+    struct leaf *leaf;
+    const char *text;
+
+    fake_leafs_begin();
+    say(admin, "SUB $SYS.SERVER.*.CLIENT.AUTH.ERR 1\r\nSUB $SYS.ACCOUNT.*.* 2\r\n");
+    leaf = fake_leaf_connects();
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"user\":\"ali\",\"pass\":\"wrong\"}\r\n");
+    fixture_part(&leaf->peer);
+    text = heard(admin);
+    cr_expect_eq(count_of(text, "MSG "), 1, "%s", text);
+    cr_expect_eq(count_of(text, ".CLIENT.AUTH.ERR 1 "), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"user\":\"ali\",\"name\":\"w\""), 1, "%s", text);
 }

@@ -2,6 +2,7 @@
 
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/beside_b.h"
+#include "tests/unit/broker/fake_leaf.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -475,4 +476,59 @@ Test(system_requests, node_without_a_cluster_refuses_to_drain)
                                text_of("$SYS.REQ.SERVER.%s.DRAIN", fixture.broker.server_id), "");
 
     cr_expect_eq(count_of(text, "the node has no cluster"), 1, "%s", text);
+}
+
+/* --- leaf nodes and hubs ---------------------------------------------------------------------- */
+
+/* <announced>: what it has received so far. */
+static void expect_answers_and_load(struct leaf *leaf, const char *announced)
+{
+    const char *text;
+
+    cr_expect_eq(count_of(announced, "LS+ $SYS.REQ.SERVER.PING\r\n"), 1, "%s", announced);
+    cr_expect_eq(
+        count_of(announced, text_of("LS+ $SYS.REQ.SERVER.%s.*\r\n", fixture.broker.server_id)), 1);
+    fake_leaf_say(leaf, "LS+ in\r\nLMSG $SYS.REQ.SERVER.PING in 0\r\n\r\n");
+    pass(1);
+    text = fake_leaf_heard(leaf);
+    cr_expect_eq(count_of(text, "LMSG in "), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"active_servers\":2"), 1, "%s", text);
+    fake_leaf_say(leaf, "LS+ $SYS.SERVER.*.STATSZ\r\n");
+    pass(1);
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), ".STATSZ "), 1);
+}
+
+Test(system_requests_over_shards, leaf_node_in_the_system_account_can_ask_the_node)
+{
+    struct leaf *leaf;
+
+    fake_leafs_begin();
+    leaf = fake_leaf_connects();
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"user\":\"admin\",\"pass\":\"x\"}\r\n");
+    expect_answers_and_load(leaf, fake_leaf_heard(leaf));
+}
+
+Test(system_requests, hub_in_the_system_account_can_ask_the_node)
+{
+    struct leaf *hub;
+
+    fake_leafs_begin();
+    fake_hub_remote.account = fixture.broker.system.name;
+    hub = fake_hub_is_reached();
+    fake_leaf_say(hub, fake_hub_info);
+    fake_leaf_say(hub, "INFO {\"connect_info\":true}\r\n");
+    expect_answers_and_load(hub, fake_leaf_heard(hub));
+}
+
+Test(system_requests, leaf_node_in_another_account_cannot_ask_the_node)
+{
+    struct leaf *leaf;
+
+    fake_leafs_begin();
+    leaf = fake_leaf_connects();
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"user\":\"ali\",\"pass\":\"x\"}\r\n"
+                        "LS+ in\r\nLMSG $SYS.REQ.SERVER.PING in 0\r\n\r\n");
+    pass(1);
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "SERVER"), 0);
+    cr_expect_eq(leaf->peer.out_msgs, 0);
 }
