@@ -155,6 +155,30 @@ Test(leaf_login, login_that_had_to_wait_can_still_be_refused)
     cr_expect_eq(leaf->peer.status, STATUS_SAME_CLUSTER);
 }
 
+Test(leaf_login, dead_connection_does_not_keep_out_its_leaf_node)
+{
+    fixture.options.max_connections = 1;
+    fixture.options.max_connections_per_ip = 1;
+    fake_leaf_joins("west");
+    cr_expect(!fake_leaf_joins("west")->peer.is_closing);
+    cr_expect_eq(fake_leaf_joins("north")->peer.status, STATUS_TOO_MANY_CONNECTIONS);
+}
+
+Test(leaf_login, user_of_leaf_nodes_can_have_a_rate_limit)
+{
+    struct leaf *leaf = fake_leaf_connects();
+    struct client *to;
+
+    configure("leaf_users: [ { user: ali, password: x, limits { max_messages_per_second: 1 } } ]");
+    to = join(0);
+    say(to, "SUB news 1\r\n");
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"user\":\"ali\",\"pass\":\"x\"}\r\n"
+                        "LMSG news 1\r\n1\r\nLMSG news 1\r\n2\r\n");
+    cr_expect_str_eq(heard(to), "MSG news 1 1\r\n1\r\n");
+    pass(1.5);
+    cr_expect_str_eq(heard(to), "MSG news 1 1\r\n2\r\n");
+}
+
 /* --- the node as a leaf node ------------------------------------------------------------------ */
 
 static struct leaf *hub_after_connect(void)
