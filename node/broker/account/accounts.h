@@ -78,8 +78,8 @@ static inline struct account *accounts_next(const struct account *account)
 bool account_configure(struct account *account, const struct auth_account *configured);
 
 /* At the start and for a reload: creates the accounts of the configuration, and calls account_configure() for each
- * account of the node. Returns false if accounts are missing, because memory ran out or more than ACCOUNTS_MAX have been
- * created since the node started. */
+ * account of the node. Returns false if accounts are missing, because memory ran out or more than ACCOUNTS_MAX have
+ * been created since the node started. */
 bool accounts_configure(struct accounts *accounts, const struct auth *auth);
 
 /* From now on, maintain local_interest for other nodes. Call it before any shard runs. */

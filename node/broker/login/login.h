@@ -1,8 +1,8 @@
 /* login: the user of a client or a leaf node, and the limits that apply to its connection.
  *
  * Each kind of connection with users embeds a struct login, and describes itself in a struct login_rules. Everything
- * else exists once, here: the timeout, the check of credentials, failed logins, the limits of connections, and the check
- * after a reload.
+ * else exists once, here: the timeout, the check of credentials, failed logins, the limits of connections, and the
+ * check after a reload.
  *
  *     login_begin() --> login_check() --right--------------------------> rules->accept() --> login_set_user()
  *          |                 |  +--takes long--> login_answer() --user--^
@@ -11,7 +11,8 @@
  * A check that takes long, such as that of a bcrypt hash, runs elsewhere (struct verify_callbacks). Its answer is a
  * user. Meanwhile the peer is suspended.
  *
- * A hub that this node has dialled does not log in. Its login stays without a user, and serves the account's rate limit.
+ * A hub that this node has dialled does not log in. Its login stays without a user, and serves the account's rate
+ * limit.
  *
  * Ownership  Has a reference to its user (node/auth/user.h), so a reload never frees the user of a connection.
  * Threads    The peer's shard. Any shard may read <user> and <permissions> of a peer with subscriptions, while the

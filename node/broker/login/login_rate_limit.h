@@ -2,8 +2,8 @@
  *
  * Many connections share a rate limit (node/auth/rate_limit.h), which either delays or drops the messages above it.
  * While a peer is delayed, the node does not read from it, so TCP slows it down. Peers wait in the order of their
- * requests, so a busy one does not starve others. Waits shorter than LOGIN_RATE_LIMIT_WAIT_MIN_NS are not worth a timer:
- * the next message makes up for them.
+ * requests, so a busy one does not starve others. Waits shorter than LOGIN_RATE_LIMIT_WAIT_MIN_NS are not worth a
+ * timer: the next message makes up for them.
  *
  *     peer.has_delaying_limit     publish --> login_rate_limit_allows() --yes--> continue
  *                                                    +-- no --> wait --> the same publish again, already counted
@@ -31,8 +31,8 @@ void login_rate_limit_reset(struct peer *p);
 /* Ends the wait of a message, and returns its tokens. login_rate_limit_reset() does that, too. */
 void login_rate_limit_end(struct peer *p);
 
-/* Whether a message of <bytes> may be published now, by the limits that delay. If not, the peer is suspended or closing,
- * and the caller presents the message again later. */
+/* Whether a message of <bytes> may be published now, by the limits that delay. If not, the peer is suspended or
+ * closing, and the caller presents the message again later. */
 bool login_rate_limit_allows(struct peer *p, size_t bytes);
 
 /* Whether the message may be published, by the limits that drop. If not, the caller counts the loss. */

@@ -54,8 +54,8 @@ struct verification; /* a check of credentials in progress; belongs to the runti
  * passes the user that it finds to login_answer(), on the shard's thread and in a later turn. */
 struct verify_callbacks {
     void *arg;
-    /* Starts a check. Copies the strings, and takes a reference to the user. Returns NULL if too many checks are running
-     * or memory runs out. */
+    /* Starts a check. Copies the strings, and takes a reference to the user. Returns NULL if too many checks are
+     * running or memory runs out. */
     struct verification *(*begin)(void *arg, struct shard *shard, uint64_t cid,
                                   const struct credentials_result *claim);
     /* Cancels a check. There will be no result. */

@@ -222,14 +222,13 @@ static const struct option options_table[] = {
     {"max_connections", "max_conn", NULL, NULL, SECTION_LIMITS, OPTION_INTEGER,
      FIELD(max_connections), .default_number = 65536, .min = -1, .max = INT32_MAX,
      .is_reloadable = true,
-     .help = "Maximum number of connected clients. 0 closes all clients and accepts none, for "
-             "maintenance; -1 means unlimited"},
+     .help = "Maximum number of connected clients and leaf nodes. 0 closes all clients and accepts "
+             "no new connections, for maintenance; -1 means unlimited"},
     {"max_connections_per_ip", NULL, NULL, NULL, SECTION_LIMITS, OPTION_INTEGER,
      FIELD(max_connections_per_ip), .min = 0, .max = INT32_MAX, .default_label = "unlimited",
      .is_reloadable = true,
-     .help =
-         "Maximum number of connected clients from one IP address, or from one IPv6 /64 network. "
-         "0 means unlimited. For public nodes"},
+     .help = "Maximum number of clients and leaf nodes from one IP address, or from one IPv6 /64 "
+             "network. 0 means unlimited. For public nodes"},
     {"max_failed_logins_per_ip", NULL, NULL, NULL, SECTION_LIMITS, OPTION_INTEGER,
      FIELD(max_failed_logins_per_ip), .min = 0, .max = INT32_MAX, .default_label = "unlimited",
      .is_reloadable = true,
