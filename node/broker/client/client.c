@@ -46,6 +46,10 @@ void client_deny(struct client *c, const struct denial *denial)
     send_text(c, denial->what);
     send_text(c, " \"");
     peer_send(&c->peer, denial->name);
+    if (denial->queue.len > 0) {
+        send_text(c, "\" using queue \"");
+        peer_send(&c->peer, denial->queue);
+    }
     send_text(c, "\"");
     send_text(c, denial->more);
     if (denial->of.len > 0)

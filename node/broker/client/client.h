@@ -49,10 +49,12 @@ struct client {
     struct permission_cache *permission_cache; /* NULL if login.permissions is */
 };
 
-/* The parts of "Permissions Violation for <what> "<name>"<more><of><end>". The last three may be empty or NULL. */
+/* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two
+ * may be empty or NULL. */
 struct denial {
     const char *what;
     struct bytes name;
+    struct bytes queue;
     const char *more;
     struct bytes of;
     const char *end;

@@ -46,6 +46,7 @@ static enum status drop_denied_subscriptions(struct client *c)
     for (uint32_t i = 0; i < denied_count; i++) {
         client_deny(c, &(struct denial){.what = "Subscription to",
                                         .name = subscription_pattern(denied[i]),
+                                        .queue = subscription_queue(denied[i]),
                                         .more = " (sid \"",
                                         .of = subscription_sid(denied[i]),
                                         .end = "\")"});

@@ -31,14 +31,8 @@
 
 static void deny_subscription(struct client *c, const struct event *e)
 {
-    struct denial denial = {.what = "Subscription to", .name = e->subject};
-
-    if (e->queue.len > 0) {
-        denial.more = " using queue \"";
-        denial.of = e->queue;
-        denial.end = "\"";
-    }
-    client_deny(c, &denial);
+    client_deny(c,
+                &(struct denial){.what = "Subscription to", .name = e->subject, .queue = e->queue});
 }
 
 static bool may_subscribe(const struct client *c, const struct event *e)

@@ -640,6 +640,19 @@ Test(client_auth, reload_removes_denied_subscriptions)
     cr_expect_str_eq(heard(eve), "-ERR 'Permissions Violation for Publish to \"foo.a\"'\r\n");
 }
 
+Test(client_auth, reload_names_the_queue_group_of_a_denied_subscription)
+{
+    struct client *eve;
+
+    open(LIMITED);
+    eve = log_in(1, "eve");
+    say(eve, "SUB foo.b workers 1\r\n");
+    reload("authorization { users: [ { user: eve, password: eve, permissions { subscribe: foo.a } "
+           "} ] }");
+    cr_expect_str_eq(heard(eve), "-ERR 'Permissions Violation for Subscription to \"foo.b\" "
+                                 "using queue \"workers\" (sid \"1\")'\r\n");
+}
+
 Test(client_auth, reload_applies_new_denials_on_every_shard)
 {
     struct client *ali;
