@@ -139,13 +139,19 @@ static inline bool delivery_may_reach(const struct delivery *d, const struct sub
 }
 
 /* Whether the current batch would return to where it came from, if it went to the link <cid> for the sake of the
- * cluster <origin> (interest_origin(), or 0). <place> is the link's TO_ flag. A route carries all accounts, so a
- * message may return there in another one. */
+ * cluster <origin> (interest_origin(), or 0). <place> is the link's TO_ flag. <is_imported>: the link's account imports
+ * the subject as a stream. A route carries all accounts, so a message may return there in another one.
+ *
+ * As in nats-server, an import may send a message back to a leaf node, but not back to a hub. Otherwise imports on both
+ * sides could pass it to each other for ever. */
 static inline bool delivery_would_return(const struct delivery *d, unsigned place, uint64_t cid,
-                                         uint64_t origin)
+                                         uint64_t origin, bool is_imported)
 {
-    return (origin != 0 && origin == d->current.origin_id) ||
-           (place != TO_NODES && cid == d->source.client_ref.cid);
+    if (place != TO_NODES && cid == d->source.client_ref.cid)
+        return true;
+    if (origin == 0 || origin != d->current.origin_id)
+        return false;
+    return place == TO_HUBS ? is_imported || d->source.left_accounts.len > 0 : !is_imported;
 }
 
 /* Returns the whole current batch for shard <to>, which sees a source of this <kind> that names no queue groups. */

@@ -332,7 +332,7 @@ static uint32_t forward_plain(struct shard *shard)
         while (next < d->scratch.assignment_count && d->scratch.assignments[next].link < r)
             next++;
         if ((link->place & places) == 0 ||
-            delivery_would_return(d, link->place, link->cid, link->origin) ||
+            delivery_would_return(d, link->place, link->cid, link->origin, link->name.len > 0) ||
             (next < d->scratch.assignment_count && d->scratch.assignments[next].link == r))
             continue;
         if (link->name.end != name_end) {

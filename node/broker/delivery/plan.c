@@ -302,7 +302,7 @@ static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
     match->name = name;
     match->cid = sub->peer->cid;
     match->tier = PLAN_LEAF_TIER;
-    match->origin = leaf->link.source.origin;
+    match->origin = leaf->origin;
     match->headers = false;
     return true;
 }

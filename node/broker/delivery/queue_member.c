@@ -44,7 +44,7 @@ static uint32_t choose_far_member(struct shard *shard, const struct plan_queue *
         const struct plan_link *link = remote->is_far ? &p->links[remote->at] : NULL;
 
         if (link == NULL || (link->place & places) == 0 ||
-            delivery_would_return(d, link->place, link->cid, remote->origin))
+            delivery_would_return(d, link->place, link->cid, remote->origin, link->name.len > 0))
             continue;
         weight += remote->weight;
         if (random_below(&shard->random, weight) < remote->weight)

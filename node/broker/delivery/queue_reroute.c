@@ -156,7 +156,7 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
     struct bytes subject = stream_import_subject(imported, plan_subject(d->current.plan), out);
     bool is_from_node = search->from != NULL && search->from->type == PEER_ROUTE;
     bool returns =
-        delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->link.source.origin);
+        delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->origin, imported != NULL);
 
     if (leaf->peer.is_closing || subject.len == 0 ||
         !leaf_rules_reach(sub, subject, leaf_rules_check(leaf, LEAF_OUTWARD, subject)) ||

@@ -208,7 +208,8 @@ static bool write_request(struct shard *shard, const struct source *from, const 
 }
 
 /* Sends the request to the exporting account. A hub has sent it to each node of this cluster, so each serves only its
- * own clients and leaf nodes. The system account is different: only some servers answer there. */
+ * own clients and leaf nodes. The system account is different: only some servers answer there. The request
+ * keeps only the origin of a hub: see delivery_would_return(). */
 static uint32_t send_request(struct shard *shard, const struct source *from, const struct event *e,
                              const struct service_target *target)
 {
@@ -220,7 +221,7 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
                            .kind = stays_here ? SOURCE_HUB_RENAMED : SOURCE_CLIENT,
                            .hops = (uint8_t)(from->hops + 1),
                            .is_shared = from->is_shared,
-                           .origin = from->origin,
+                           .origin = stays_here ? from->origin : bytes_of("", 0),
                            .left_accounts = add_left_account(from, left_accounts)};
     struct trace_crossing crossing = {
         .from = from->account, .subject = e->subject, .allows_trace = target->allows_trace};
@@ -442,7 +443,7 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
                            .kind = SOURCE_RESPONSE,
                            .hops = (uint8_t)(from->hops + 1),
                            .stored_subject = from->stored_subject,
-                           .origin = from->origin,
+                           .origin = bytes_of("", 0),
                            .left_accounts = add_left_account(from, left_accounts)};
     char reply[SERVICE_REPLY_SUBJECT_LEN];
     struct trace_crossing crossing = {.from = from->account, .subject = e->subject};

@@ -66,8 +66,8 @@ struct leaf {
     bool is_natter;             /* the other side is natter, by its version */
     int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
     char name[SERVER_INFO_NAME_MAX + 1];
-    char cluster[SERVER_INFO_NAME_MAX +
-                 1]; /* of a leaf node, as other nodes know it; "" for a hub */
+    char cluster[SERVER_INFO_NAME_MAX + 1];    /* of the other side, as other nodes know it */
+    uint64_t origin;                           /* interest_origin() of that name */
     char remote_account[ACCOUNT_NAME_MAX + 1]; /* the account on the other side, as far as known */
     struct leaf_rules rules;                   /* replace them with leaf_set_rules() */
     struct tls_offer tls;

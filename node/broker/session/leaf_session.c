@@ -116,7 +116,7 @@ void leaf_session_update_urls(struct leafnodes *leafnodes)
     }
 }
 
-/* Writes the name of a leaf node's cluster as other nodes learn it: without blanks, and never empty. */
+/* Writes the name of the other side's cluster as other nodes learn it: without blanks, and never empty. */
 static enum status set_cluster(struct leaf *leaf, const char *name)
 {
     size_t len = strlen(name);
@@ -127,6 +127,7 @@ static enum status set_cluster(struct leaf *leaf, const char *name)
         leaf->cluster[i] = (char)((unsigned char)name[i] <= ' ' ? '_' : name[i]);
     if (len == 0)
         snprintf(leaf->cluster, sizeof leaf->cluster, "_%llu", (unsigned long long)leaf->peer.cid);
+    leaf->origin = interest_origin(leaf_cluster_name(leaf));
     return STATUS_OK;
 }
 
@@ -145,7 +146,7 @@ static void charge_login(struct leaf *leaf)
 static enum status enter_account(struct leaf *leaf, struct account *account, const char *cluster)
 {
     struct peer *p = &leaf->peer;
-    enum status st = leaf->is_hub ? STATUS_OK : set_cluster(leaf, cluster);
+    enum status st = set_cluster(leaf, cluster);
     char hub[32];
 
     if (st != STATUS_OK)

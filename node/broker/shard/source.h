@@ -79,8 +79,7 @@ struct source {
     struct client_ref
         client_ref;      /* the same, as other shards know it; delivery fills it in from <peer> */
     struct bytes queues; /* the queue groups that the sender has named, separated by blanks */
-    struct bytes
-        origin; /* the cluster of leaf nodes that the message comes from; empty: none, or a hub */
+    struct bytes origin; /* the cluster of leaf nodes or hubs that it comes from; empty: none */
     struct bytes left_accounts; /* that it has left by service imports: see service_import.h */
     /* the subject that clients see, in messages of a JetStream consumer (jetstream.h); empty: none */
     struct bytes stored_subject;

@@ -153,6 +153,67 @@ Test(leaf_imports, a_request_does_not_return_by_a_stream)
     cr_expect_str_eq(fake_leaf_heard(leaf), "");
 }
 
+#define SERVICE "{service: {account: SHOP, subject: \"ev.ask\"}}"
+
+Test(leaf_imports, a_stream_returns_to_the_same_leaf_node_in_the_other_account)
+{
+    struct leaf *web = leaf_with("west", "bob", "LS+ shop.ev.1\r\nLS+ shop.ev.2 q 1\r\n");
+    struct leaf *shop = leaf_with("west", "ali", "");
+
+    fake_leaf_heard(web);
+    fake_leaf_say(shop, "LMSG ev.1 1\r\nx\r\nLMSG ev.2 | q 1\r\ny\r\n");
+    cr_expect_str_eq(fake_leaf_heard(web),
+                     "LMSG shop.ev.1 1\r\nx\r\nLMSG shop.ev.2 | q 1\r\ny\r\n");
+}
+
+Test(leaf_imports, a_request_and_its_response_return_to_the_same_leaf_node)
+{
+    struct leaf *web;
+    struct leaf *shop;
+    const char *reply;
+
+    configure(ACCOUNTS(SERVICE));
+    web = leaf_with("west", "bob", "LS+ in\r\n");
+    shop = leaf_with("west", "ali", "LS+ ev.ask\r\n");
+    fake_leaf_heard(web);
+    fake_leaf_say(web, "LMSG ev.ask in 1\r\nx\r\n");
+    reply = strstr(fake_leaf_heard(shop), "HMSG ev.ask _R_.");
+    cr_assert_not_null(reply);
+    reply += strlen("HMSG ev.ask ");
+    fake_leaf_say(shop, text_of("LMSG %.*s 1\r\ny\r\n", (int)strcspn(reply, " "), reply));
+    cr_expect_str_eq(fake_leaf_heard(web), "LMSG in 1\r\ny\r\n");
+}
+
+static struct leaf *hub_with(const char *cluster, const char *account, const char *interest)
+{
+    struct leaf *hub;
+
+    fake_hub_remote.account = (char *)(uintptr_t)account;
+    hub = fake_hub_accepts(text_of(",\"cluster\":\"%s\"", cluster));
+    fake_leaf_say(hub, interest);
+    return hub;
+}
+
+Test(leaf_imports, an_import_sends_a_message_of_a_hub_only_to_other_hubs)
+{
+    struct leaf *web;
+    struct leaf *shop;
+    struct leaf *other_web;
+    struct leaf *other_shop;
+
+    configure(ACCOUNTS(STREAM("shop") SERVICE));
+    web = hub_with("main", "WEB", "LS+ shop.ev.1\r\n");
+    shop = hub_with("main", "SHOP", "LS+ ev.ask\r\n");
+    other_web = hub_with("other", "WEB", "LS+ shop.ev.1\r\n");
+    other_shop = hub_with("other", "SHOP", "LS+ ev.ask\r\n");
+    fake_leaf_say(shop, "LMSG ev.1 1\r\nx\r\n");
+    fake_leaf_say(web, "LMSG ev.ask 1\r\nx\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(web), "MSG "), 0);
+    cr_expect_eq(count_of(fake_leaf_heard(shop), "MSG "), 0);
+    cr_expect_eq(count_of(fake_leaf_heard(other_web), "MSG shop.ev.1 "), 1);
+    cr_expect_eq(count_of(fake_leaf_heard(other_shop), "MSG ev.ask "), 1);
+}
+
 Test(leaf_imports, a_reload_changes_them)
 {
     struct leaf *leaf = leaf_with("west", "bob", "LS+ >\r\n");
