@@ -159,6 +159,7 @@ void lame_duck_begin(struct lame_duck *duck, struct node *node)
     client_ports_close(node);
     ev_init(&duck->timer, start_closing);
     announce(duck, node);
+    leaf_io_hand_over(&node->leaf_io);
     if (node_connection_count(node) == 0) {
         leave_node(duck);
         return;
@@ -233,6 +234,7 @@ static void stop_accepting(struct ev_loop *loop, ev_timer *timer, int events)
     struct lame_duck *duck = timer->data;
 
     client_ports_close(duck->node);
+    leaf_io_hand_over(&duck->node->leaf_io);
     duck->asking_since_ns = clock_now_ns();
     ev_set_cb(timer, on_ask_step);
     on_ask_step(loop, timer, events);

@@ -2,7 +2,8 @@
  *
  * Other nodes and lookup daemons hear of it first, and send no more clients here. Clients are asked to move by INFO
  * with "ldm": true. The node closes those that stay, one by one, so that they do not all arrive at another node at
- * once. It exits when no client is left. docs/reference/protocol.md has the rules.
+ * once. It exits when no client is left. docs/reference/protocol.md has the rules. Leaf nodes move first, when the
+ * port closes: see leaf_handover.h.
  *
  *     lame_duck_begin()    "ldm" by signal     the port closes, and all clients are asked, at once
  *                          grace period        clients can move

@@ -165,7 +165,8 @@ static void on_closed(void *arg, void *of_leaf, const struct leaf_end *end)
 {
     struct leaf_io *leaf_io = arg;
     struct leaf_dial *dial = of_leaf;
-    uint64_t usual_ns = (uint64_t)leaf_io->home->shard.options->leafnode_reconnect_ns;
+    uint64_t usual_ns =
+        end->is_handed_over ? 0 : (uint64_t)leaf_io->home->shard.options->leafnode_reconnect_ns;
 
     if (end->reason != NULL)
         log_failure(dial, true, end->reason);
@@ -571,6 +572,12 @@ bool leaf_io_start(struct leaf_io *leaf_io)
     for (struct leaf_dial *dial = leaf_io->dials; dial != NULL; dial = dial->next)
         connect_after(dial, 0);
     return true;
+}
+
+void leaf_io_hand_over(struct leaf_io *leaf_io)
+{
+    acceptor_close(&leaf_io->acceptor);
+    leaf_handover_begin(&leaf_io->leafnodes);
 }
 
 void leaf_io_stop(struct leaf_io *leaf_io)

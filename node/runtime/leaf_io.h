@@ -15,7 +15,7 @@
 #include "lib/net/address.h"
 #include "lib/net/resolver.h"
 #include "lib/net/tls/context.h"
-#include "node/broker/leafnode/leaf.h"
+#include "node/broker/leafnode/leaf_handover.h"
 
 #include <stdbool.h>
 
@@ -50,6 +50,9 @@ bool leaf_io_start(struct leaf_io *leaf_io);
 /* Returns which of <count> URLs follows the one at <index>, in a circle whose order depends on <seed>. Otherwise all
  * leaf nodes of a hub that fails would go to the same next one. */
 size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count);
+
+/* Closes the port, and sends the leaf nodes to other nodes of the cluster: see leaf_handover_begin(). */
+void leaf_io_hand_over(struct leaf_io *leaf_io);
 
 /* Closes the port and stops connecting. Existing connections stay until the worker closes them. */
 void leaf_io_stop(struct leaf_io *leaf_io);

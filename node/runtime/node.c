@@ -294,18 +294,20 @@ static bool is_all_written(struct node *node)
     return true;
 }
 
-/* True if no more messages from other nodes are on their way. Queue messages among them are still passed on. */
+/* True if the leaf nodes have moved, and no more messages from other nodes are on their way. Queue messages among them
+ * are still passed on. */
 static bool is_cluster_flushed(struct node *node)
 {
     struct cluster *cluster = node->broker.cluster;
 
     if (cluster == NULL)
         return true;
-    if (!node->is_flushing) {
+    if (!node->is_flushing && leaf_handover_is_done(&node->leaf_io.leafnodes)) {
         node->is_flushing = true;
         cluster_flush(cluster);
     }
-    return cluster_is_flushed(cluster) || clock_now_ns() + CLOSE_ROUTES_NS >= node->leaves_by_ns;
+    return (node->is_flushing && cluster_is_flushed(cluster)) ||
+           clock_now_ns() + CLOSE_ROUTES_NS >= node->leaves_by_ns;
 }
 
 /* Closes the routes last: they still carry messages that clients have published. */
@@ -340,6 +342,7 @@ void node_leave(struct node *node)
     client_ports_close(node);
     system_account_say_shutdown(&node->system_account);
     stop_the_world(node, close_clients, NULL);
+    leaf_io_hand_over(&node->leaf_io);
     ev_timer_init(&node->leave_timer, continue_leaving, 0, LEAVE_SECONDS);
     node->leave_timer.data = node;
     ev_timer_start(node->workers[0].loop, &node->leave_timer);

@@ -516,6 +516,37 @@ Test(leafnodes, leaf_node_of_a_natter_hub_connects_to_another_server)
     connect_to_another_server("natter nats nats");
 }
 
+/* Otherwise the leaf node would wait for an hour. */
+Test(leafnodes, hub_node_that_drains_hands_over_its_leaf_node)
+{
+    static const char hub[] = "leafnodes { listen: \"127.0.0.1:%d\" }\n"
+                              "cluster { name: hub, listen: \"127.0.0.1:%d\" %s }";
+    int route_holder, port = node_hold_port(&port_holder), route = node_hold_port(&route_holder);
+    struct node *first, *second, *leaf;
+    char config[256], routes[64];
+
+    if (node_is_reference())
+        return; /* it keeps its leaf nodes to the end */
+    snprintf(config, sizeof config, hub, port, route, "");
+    first = node_start(config);
+    snprintf(routes, sizeof routes, ", routes: [ \"nats://127.0.0.1:%d\" ]", route);
+    snprintf(config, sizeof config, hub, -1, -1, routes);
+    second = node_start(config);
+    cr_assert(node_logs(first, "cluster.joined"));
+    snprintf(config, sizeof config,
+             "leafnodes { reconnect: 3600, remotes: [ { url: \"nats://127.0.0.1:%d\", "
+             "dial_timeout: 45, first_info_timeout: 45 } ] }",
+             port);
+    leaf = node_start(config);
+    cr_assert(node_logs(leaf, "leafnode.connected"));
+    cr_expect(node_stop(first));
+    cr_expect(node_logs(second, "leafnode.connected"));
+    cr_expect(node_stop(leaf));
+    cr_expect(node_stop(second));
+    close(port_holder);
+    close(route_holder);
+}
+
 /* --- two servers without clusters ------------------------------------------------------------- */
 
 /* Hosted services identify their users like this. */

@@ -249,6 +249,7 @@ void membership_urls_changed(struct cluster *cluster)
 {
     gossip_send_info_to_all(cluster);
     notify_info_changed(cluster);
+    cluster->has_changed = true; /* for the addresses that leaf nodes know */
 }
 
 void membership_begin_lame_duck(struct cluster *cluster)

@@ -7,6 +7,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
+#include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
@@ -22,8 +23,11 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
 {
     struct shard *shard = leaf->peer.shard;
 
+    if (leaf->is_withdrawn)
+        return STATUS_OK;
     shard->has_new_interest = true;
     shard->has_system_changes |= leaf->account == &shard->broker->system;
+    leaf_handover_note_interest(&leaf->link, leaf->account, change);
     return link_set_interest(
         &leaf->link, leaf->account, change,
         login_is_at_subscription_limit(&leaf->peer, (uint32_t)link_interest_count(&leaf->link)));
@@ -202,10 +206,34 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
     return !leaf->told.has_failed;
 }
 
+static void end_interest(struct leaf *leaf)
+{
+    struct leaf_view **at = &leaf->account->leaf_views;
+
+    if (leaf->is_withdrawn)
+        return;
+    leaf->is_withdrawn = true;
+    account_write(leaf->account);
+    while (*at != &leaf->told)
+        at = &(*at)->next;
+    *at = leaf->told.next;
+    account_write_end(leaf->account);
+    link_remove_interest(&leaf->link);
+    leaf->peer.shard->has_system_changes = true;
+    leaf->peer.shard->has_new_interest = true;
+}
+
+void leaf_withdraw(struct leaf *leaf)
+{
+    end_interest(leaf);
+    local_interest_remove_all(&leaf->told.interest);
+    atomic_store(&leaf->leafnodes->has_changes, true);
+    leafnodes_sync(leaf->leafnodes);
+}
+
 void leaf_unregister(struct leaf *leaf)
 {
     struct account *account = leaf->account;
-    struct leaf_view **at;
     struct shard_stats traffic;
 
     if (account == NULL)
@@ -215,16 +243,10 @@ void leaf_unregister(struct leaf *leaf)
     usage_sum(&leaf->leafnodes->past, &traffic);
     atomic_fetch_sub(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
-    account_write(account);
-    for (at = &account->leaf_views; *at != &leaf->told;)
-        at = &(*at)->next;
-    *at = leaf->told.next;
-    account_write_end(account);
-    link_remove_interest(&leaf->link);
+    end_interest(leaf);
     leaf->link.is_registered = false;
     local_interest_fini(&leaf->told.interest);
     leaf->account = NULL;
-    leaf->peer.shard->has_new_interest = true;
 }
 
 static void write_change(struct buffer *text, const struct interest_change *change)
@@ -384,12 +406,12 @@ struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const 
          r != NULL; r = r->next) {
         const struct server_urls *urls = &r->info.leafnode_urls;
 
-        if (cluster_has_node(r) && urls->count > 0 && can_dial(ip, urls->items[0]))
+        if (cluster_has_node(r) && !r->info.ldm && urls->count > 0 && can_dial(ip, urls->items[0]))
             items[count++ % (LEAF_URLS_MAX - 1)] = urls->items[0];
     }
     if (count >= LEAF_URLS_MAX)
         count = LEAF_URLS_MAX - 1;
-    if (can_dial(ip, broker->leafnode_url))
+    if (can_dial(ip, broker->leafnode_url) && (count == 0 || !broker_is_leaving(broker)))
         items[count++] = broker->leafnode_url;
     return (struct server_urls){.items = items, .count = count};
 }

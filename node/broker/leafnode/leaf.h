@@ -55,6 +55,8 @@ struct leaf {
     struct account *account; /* link.account, but NULL again when it closes */
     struct leaf_view told;   /* what the other side knows of the account's interest */
     bool has_learned;        /* the first LS+ were sent */
+    bool must_move;          /* it is being handed over: see leaf_handover.h */
+    bool is_withdrawn;       /* see leaf_withdraw() */
     /* if this node has connected to a hub; otherwise NULL */
     const struct leaf_remote *remote;
     const struct seed_url *url;
@@ -62,6 +64,7 @@ struct leaf {
     void *dial;                 /* for leaf_callbacks */
     bool needs_tls;             /* whatever the first INFO says, which is not encrypted */
     uint64_t pause_ns;          /* at least, before it connects again */
+    bool is_hub_leaving;        /* so another node of the hub expects this one at once */
     bool is_hub;                /* the other side is the hub */
     bool is_natter;             /* the other side is natter, by its version */
     int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
@@ -82,8 +85,9 @@ struct leaf {
 
 /* How a connection to a hub has ended. */
 struct leaf_end {
-    uint64_t pause_ns;  /* at least, before the next attempt */
-    const char *reason; /* why the hub could not be used; NULL: it was connected */
+    uint64_t pause_ns;   /* at least, before the next attempt */
+    bool is_handed_over; /* the next attempt needs no pause */
+    const char *reason;  /* why the hub could not be used; NULL: it was connected */
 };
 
 /* Functions that the runtime provides. */
@@ -106,6 +110,7 @@ struct leafnodes {
     struct leaf *first;
     struct unauthenticated_links unauthenticated;
     struct leaf_callbacks callbacks;
+    struct deadline handover; /* see leaf_handover.h */
     struct shard_stats past;  /* traffic of closed connections */
     uint16_t port;            /* that leaf nodes connect to; 0: none */
     uint64_t urls_digest;     /* of the addresses that leaf nodes were told last */
@@ -153,6 +158,9 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
  *   STATUS_OUT_OF_MEMORY */
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change);
 
+/* Ends all interest on both sides for good, and tells the other side. Messages that are on their way still pass. */
+void leaf_withdraw(struct leaf *leaf);
+
 /* Takes the leaf out of its account, with all interest on both sides. */
 void leaf_unregister(struct leaf *leaf);
 
@@ -175,8 +183,8 @@ struct shard_stats leafnodes_traffic(const struct leafnodes *leafnodes);
 const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
                                       const struct leaf_remote *remote);
 
-/* Lists where a leaf node at <ip> can connect to this cluster: this node, and those that it has known longest. The
- * strings are valid until a route changes. */
+/* Lists where a leaf node at <ip> can connect to this cluster: this node, and those that it has known longest.
+ * Nodes that drain are left out, unless this is the last one. The strings are valid until a route changes. */
 struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const char *ip,
                                        const char *items[LEAF_URLS_MAX]);
 

@@ -12,7 +12,7 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
-#include "node/broker/leafnode/leaf.h"
+#include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/link_session.h"
@@ -440,6 +440,7 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
     enum status st = STATUS_OK;
 
+    leaf->is_hub_leaving |= info->ldm && leaf->link.is_registered;
     if (info->max_payload > 0)
         leaf->link.sent_payload_max = (size_t)info->max_payload;
     if (!leaf->link.has_connected) {
@@ -569,6 +570,9 @@ static enum status on_other(struct link *link, const struct route_event *e)
         return on_info(leaf, e);
     case ROUTE_ERROR:
         return on_error(leaf, e);
+    case ROUTE_PONG:
+        leaf_handover_pong(leaf);
+        return STATUS_OK;
     default:
         return STATUS_OK;
     }
@@ -626,7 +630,7 @@ static struct ping_rules leaf_session_ping_rules(const struct peer *p)
 static void report_end(struct leaf *leaf)
 {
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
-    struct leaf_end end = {.pause_ns = leaf->pause_ns};
+    struct leaf_end end = {.pause_ns = leaf->pause_ns, .is_handed_over = leaf->is_hub_leaving};
 
     if (leaf->account != NULL)
         end.reason = NULL;

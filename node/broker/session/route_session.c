@@ -13,6 +13,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/service_import.h"
+#include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/session/link_session.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -137,6 +138,7 @@ static enum status on_route_interest(struct link *link, const struct route_event
         return STATUS_OK;
     if (!route_set_interest(route, account, &interest_change))
         return STATUS_OUT_OF_MEMORY;
+    leaf_handover_note_interest(link, account, &interest_change);
     delivery_charge_collisions(route->peer.shard, account);
     if (account == &route->peer.shard->broker->system)
         route->peer.shard->has_system_changes = true;

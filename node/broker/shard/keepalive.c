@@ -27,6 +27,12 @@ static uint64_t next_socket_check_ns(const struct peer *p)
     return p->blocked_ns + (p->write_checked_ns < p->blocked_ns ? deadline_ns / 2 : deadline_ns);
 }
 
+/* Leaf nodes may be far away. */
+static uint64_t probe_end_ns(const struct peer *p)
+{
+    return p->probed_ns + PROBE_NS + (p->type == PEER_LEAF ? 2 * p->rtt_ns : 0);
+}
+
 void keepalive_set_timer(struct peer *p)
 {
     uint64_t due = p->ping_due_ns;
@@ -35,8 +41,8 @@ void keepalive_set_timer(struct peer *p)
         due = next_socket_check_ns(p);
     if (p->admit_due_ns != 0 && p->admit_due_ns < due)
         due = p->admit_due_ns;
-    if (p->probed_ns != 0 && p->probed_ns + PROBE_NS < due)
-        due = p->probed_ns + PROBE_NS;
+    if (p->probed_ns != 0 && probe_end_ns(p) < due)
+        due = probe_end_ns(p);
     if (p->resume_due_ns != 0 && p->resume_due_ns < due)
         due = p->resume_due_ns;
     if (!timers_set(&p->shard->timers, &p->deadline.timer, due) && p->resume_due_ns != 0)
@@ -113,7 +119,7 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
     }
     if (p->admit_due_ns != 0 && now_ns >= p->admit_due_ns)
         return STATUS_AUTH_TIMEOUT;
-    if (p->probed_ns != 0 && now_ns >= p->probed_ns + PROBE_NS) {
+    if (p->probed_ns != 0 && now_ns >= probe_end_ns(p)) {
         /* A node that flushes is stopping, so it does not wait until the rest is written. */
         if (!is_alive(p, p->probed_ns))
             return p->flushed_in > 0 ? STATUS_SLOW_DEADLINE : STATUS_STALE;

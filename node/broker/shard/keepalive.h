@@ -62,8 +62,8 @@ void keepalive_expect(struct peer *p, uint64_t due_ns);
 /* Call this after writing to the socket: <n> bytes were written, and <is_blocked> if it accepts no more. */
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns);
 
-/* Sends a PING, and closes the peer unless it sends or accepts anything within PROBE_NS. Used if
- * another connection claims to be the same node. */
+/* Sends a PING, and closes the peer unless it sends or accepts anything within PROBE_NS. A leaf node has two round
+ * trips more. Used if another connection claims to be the same server. */
 #define PROBE_NS (UINT64_C(2) * 1000 * 1000 * 1000)
 void keepalive_probe(struct peer *p);
 

@@ -8,6 +8,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/delivery/service_reply.h"
+#include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
@@ -121,6 +122,8 @@ static char *set_drained(struct system_account *system, bool is_drained)
     if (membership_set_drained(broker->cluster, is_drained))
         log_event(LOG_INFO, is_drained ? "node.drained" : "node.undrained", "lame_duck=%s",
                   atomic_load(&broker->is_lame_duck) ? "yes" : "no");
+    if (is_drained)
+        leaf_handover_begin(broker->leafnodes);
     return server_event_write_flag(&source, "drained", is_drained);
 }
 

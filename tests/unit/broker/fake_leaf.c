@@ -29,6 +29,7 @@ static void note_closed(void *arg, void *dial, const struct leaf_end *end)
     (void)dial;
     lost_hubs.count++;
     lost_hubs.pause_ns = end->pause_ns;
+    lost_hubs.is_handed_over = end->is_handed_over;
     snprintf(lost_hubs.reason, sizeof lost_hubs.reason, "%s",
              end->reason == NULL ? "" : end->reason);
 }

@@ -21,7 +21,8 @@ struct lost_hubs {
     int count;
     uint64_t pause_ns; /* before it connects to the last one again */
     char reason[200];  /* why the last login failed; empty if it did not */
-    size_t learned;    /* addresses in the last INFO */
+    bool is_handed_over;
+    size_t learned; /* addresses in the last INFO */
 };
 
 extern struct lost_hubs lost_hubs;

@@ -1,0 +1,84 @@
+#include "node/broker/leafnode/leaf_handover.h"
+
+#include "lib/base/clock.h"
+#include "node/broker/cluster/cluster.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/shard.h"
+
+#include <stddef.h>
+
+/* --- a node that drains ----------------------------------------------------------------------- */
+
+/* If this node advertises no address for leaf nodes, the others probably do not either. */
+static bool has_other_node(const struct broker *broker)
+{
+    for (const struct route *r = broker->cluster == NULL ? NULL : broker->cluster->routes;
+         r != NULL; r = r->next) {
+        if (cluster_has_node(r) && !r->info.ldm && !r->has_left &&
+            (r->info.leafnode_urls.count > 0 || broker->leafnode_url == NULL))
+            return true;
+    }
+    return false;
+}
+
+/* Withdrawing all interest takes as long as a login, so other connections have their turn in between. */
+static void hand_over_next(struct deadline *deadline, uint64_t now_ns)
+{
+    struct leafnodes *leafnodes =
+        (struct leafnodes *)((char *)deadline - offsetof(struct leafnodes, handover));
+    struct leaf *leaf = leafnodes->first;
+
+    while (leaf != NULL && (!leaf->must_move || leaf->is_withdrawn))
+        leaf = leaf->next;
+    if (leaf == NULL)
+        return;
+    leaf_withdraw(leaf);
+    if (leaf->is_natter)
+        peer_send(&leaf->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
+    keepalive_flush(&leaf->peer);
+    timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
+}
+
+void leaf_handover_begin(struct leafnodes *leafnodes)
+{
+    if (leafnodes == NULL || leafnodes->first == NULL || !has_other_node(leafnodes->home->broker))
+        return;
+    leafnodes->handover.act = hand_over_next;
+    if (!timers_set(&leafnodes->home->timers, &leafnodes->handover.timer, leafnodes->home->now_ns))
+        return;
+    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next)
+        l->must_move |= l->link.is_registered && !l->link.is_dialled && !l->is_hub;
+}
+
+bool leaf_handover_is_done(const struct leafnodes *leafnodes)
+{
+    const struct leaf *l = leafnodes->first;
+
+    while (l != NULL && (!l->must_move || l->peer.is_closing))
+        l = l->next;
+    return l == NULL;
+}
+
+void leaf_handover_pong(struct leaf *leaf)
+{
+    if (leaf->is_withdrawn && keepalive_is_flushed(&leaf->peer))
+        peer_close(&leaf->peer, STATUS_SHUTDOWN);
+}
+
+/* --- connections that may be dead ------------------------------------------------------------- */
+
+void leaf_handover_note_interest(const struct link *from, const struct account *account,
+                                 const struct interest_change *change)
+{
+    const struct leafnodes *leafnodes = from->peer.shard->broker->leafnodes;
+    uint64_t origin;
+
+    if (leafnodes == NULL || change->weight == 0 || !interest_is_for_loops(change->pattern))
+        return;
+    origin = from->source.is_node ? interest_origin(change->origin) : from->source.origin;
+    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next) {
+        if (view->origin == origin && view->cid != from->peer.cid)
+            keepalive_probe(shard_find(leafnodes->home, view->cid));
+    }
+}

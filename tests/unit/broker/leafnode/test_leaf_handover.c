@@ -1,0 +1,164 @@
+/* A leaf node moves from this node to node "b" of the same hub. */
+#include "node/broker/cluster/membership.h"
+#include "node/broker/leafnode/leaf_handover.h"
+#include "node/broker/session/turn.h"
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
+
+#include <criterion/criterion.h>
+
+#define LOOP_SUBJECT "$LDS.0123456789012345678901"
+
+static struct fake_route *other_node;
+
+static void hub_of_two_nodes(void)
+{
+    cluster_open(1);
+    fake_leafs_begin();
+    fixture.options.cluster_ping_interval_ns = fixture.options.ping_interval_ns;
+    fixture.broker.leafnode_url = "10.0.0.13:7422";
+    other_node = fake_route_connects("b");
+    other_node->more = ",\"lnoc\":true,\"lnocu\":true,\"leafnode_urls\":[\"10.0.0.2:7422\"]";
+    fake_route_introduces_itself(other_node);
+    fake_route_heard(other_node);
+}
+
+TestSuite(leaf_handover, .init = hub_of_two_nodes, .fini = fixture_close);
+
+/* It has a member of a queue group, and has answered its first PING. */
+static struct leaf *site_joins(const char *name)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(
+        leaf, text_of("CONNECT {\"name\":\"%s\",\"version\":\"2.10.0-natter\"}\r\nLS+ jobs w 1\r\n",
+                      name));
+    pass(2.5);
+    fake_leaf_say(leaf, "PONG\r\n");
+    pass(1);
+    fake_leaf_heard(leaf);
+    fake_route_heard(other_node);
+    return leaf;
+}
+
+/* --- dead connections ------------------------------------------------------------------------- */
+
+Test(leaf_handover, other_nodes_learn_that_a_leaf_node_has_connected)
+{
+    fake_leaf_say(site_joins("west"), "LS+ " LOOP_SUBJECT "\r\n");
+    cr_expect_str_eq(fake_route_heard(other_node), "LS+ west $G " LOOP_SUBJECT "\r\n");
+}
+
+Test(leaf_handover, dead_connection_gets_no_queue_messages_after_the_leaf_node_has_moved)
+{
+    struct client *publisher;
+
+    site_joins("west");
+    fake_route_say(other_node, "LS+ west $G " LOOP_SUBJECT "\r\nLS+ west $G jobs w 1\r\n");
+    pass(5);
+    publisher = join(0);
+    for (int i = 0; i < 50; i++)
+        say(publisher, "PUB jobs 2\r\nhi\r\n");
+    cr_expect_eq(count_of(fake_route_heard(other_node), "RMSG $G jobs | w 2\r\n"), 50);
+}
+
+Test(leaf_handover, leaf_node_that_answers_stays_when_another_uses_its_name)
+{
+    struct leaf *leaf = site_joins("west");
+    struct leaf *stranger = site_joins("north");
+
+    fake_route_say(other_node, "LS+ west $G " LOOP_SUBJECT "\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "PING\r\n"), 1);
+    cr_expect_eq(count_of(fake_leaf_heard(stranger), "PING\r\n"), 0);
+    pass(1);
+    fake_leaf_say(leaf, "PONG\r\n");
+    pass(5);
+    cr_expect_eq(leafnodes_count(fixture.broker.leafnodes), 2);
+}
+
+Test(leaf_handover, dead_connection_to_this_node_ends_when_its_cluster_connects_again)
+{
+    struct leaf *dead = site_joins("west");
+
+    fake_leaf_say(fake_leaf_joins("west"), "LS+ " LOOP_SUBJECT "\r\n");
+    pass(5);
+    cr_expect_eq(dead->peer.status, STATUS_STALE);
+}
+
+/* --- drain ------------------------------------------------------------------------------------ */
+
+static void drain(void)
+{
+    membership_begin_lame_duck(&test_cluster);
+    leaf_handover_begin(fixture.broker.leafnodes);
+    turn_end(fixture.shards[0]);
+    pass(0.1);
+}
+
+Test(leaf_handover, messages_on_their_way_arrive_before_the_connection_closes)
+{
+    struct leaf *leaf = site_joins("west");
+    struct client *client = join(0);
+    const char *text;
+
+    say(client, "SUB news 1\r\nPUB jobs 2\r\nhi\r\n");
+    drain();
+    heard(client);
+    text = fake_leaf_heard(leaf);
+    cr_expect_eq(count_of(text, "LMSG jobs | w 2\r\n"), 1);
+    cr_expect_eq(count_of(text, "\"leafnode_urls\":[\"10.0.0.2:7422\"]"), 1, "%s", text);
+    cr_expect_eq(count_of(text, "\"ldm\":true"), 1);
+    cr_expect_eq(count_of(text, "LS- news\r\n"), 1);
+    cr_expect_str_eq(text + strlen(text) - 6, "PING\r\n");
+    cr_expect_eq(count_of(fake_route_heard(other_node), "LS- west $G jobs w\r\n"), 1);
+
+    fake_leaf_say(leaf, "LS+ late\r\nLMSG news 2\r\nhi\r\n");
+    say(client, "SUB more 2\r\nPUB late 2\r\nhi\r\n");
+    cr_expect_str_eq(heard(client), "MSG news 1 2\r\nhi\r\n");
+    cr_expect_str_empty(fake_leaf_heard(leaf));
+    cr_expect_not(leaf_handover_is_done(fixture.broker.leafnodes));
+    fake_leaf_say(leaf, "PONG\r\n");
+    cr_expect_eq(leaf->peer.status, STATUS_SHUTDOWN);
+    cr_expect(leaf_handover_is_done(fixture.broker.leafnodes));
+}
+
+Test(leaf_handover, silent_leaf_nodes_do_not_hold_up_the_node)
+{
+    site_joins("west");
+    site_joins("north");
+    drain();
+    pass(5);
+    cr_expect(leaf_handover_is_done(fixture.broker.leafnodes));
+    cr_expect_eq(leafnodes_count(fixture.broker.leafnodes), 0);
+}
+
+Test(leaf_handover, last_node_of_a_hub_keeps_its_leaf_nodes)
+{
+    struct leaf *leaf = site_joins("west");
+
+    fake_route_leaves(other_node);
+    drain();
+    say(join(0), "PUB jobs 2\r\nhi\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG jobs"), 1);
+    cr_expect(leaf_handover_is_done(fixture.broker.leafnodes));
+}
+
+Test(leaf_handover, node_that_drains_keeps_its_own_hub)
+{
+    struct leaf *hub = fake_hub_accepts("");
+
+    drain();
+    cr_expect_str_empty(fake_leaf_heard(hub));
+}
+
+Test(leaf_handover, leaf_node_connects_again_at_once_only_if_it_was_handed_over)
+{
+    struct leaf *hub = fake_hub_accepts("");
+
+    peer_close(&hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_not(lost_hubs.is_handed_over);
+    hub = fake_hub_accepts("");
+    fake_leaf_say(hub, "INFO {\"ldm\":true}\r\n");
+    peer_close(&hub->peer, STATUS_PEER_CLOSED);
+    cr_expect(lost_hubs.is_handed_over);
+}
