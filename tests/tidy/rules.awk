@@ -112,6 +112,7 @@ BEGIN {
     broker = layer("node/broker/shard", broker)
     broker = layer("node/broker/login", broker)
     broker = layer("node/broker/client", broker)
+    broker = layer("node/broker/link", broker)
     broker = layer("node/broker/cluster", broker)
     broker = layer("node/broker/leafnode", broker)
     broker = layer("node/broker/delivery", broker)
