@@ -100,6 +100,8 @@ const struct user *auth_find_again(const struct auth *auth, const struct user *u
 {
     const struct user *current = &auth->sole;
 
+    if (user->is_issued)
+        return user;
     if (auth->kind == AUTH_OPEN)
         return current;
     if (auth->kind != user->kind)

@@ -42,6 +42,7 @@ struct user_owner {
 struct user {
     struct user_owner *owner; /* NULL: the user outlives all connections */
     enum auth_kind kind;      /* how it logs in */
+    bool is_issued;           /* it was made at login, so no configuration lists it */
     bool is_mapped;           /* verify_and_map applies to it */
     const char *name;         /* empty for nkey users, and if no user name is required */
     const char *password; /* or the token; plain text or a bcrypt hash; empty if none is required */

@@ -1,6 +1,6 @@
 #include "node/broker/session/leaf_login.h"
 
-#include "node/auth/permissions.h"
+#include "node/auth/auth.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
@@ -10,12 +10,13 @@
 
 /* --- the account and its limits --------------------------------------------------------------- */
 
+/* The user that all connections share has no account of its own. */
 static const char *account_of_user(const struct leaf *leaf, const struct user *user)
 {
-    bool is_listed = user != NULL && user->kind == AUTH_USERS &&
-                     (user->name[0] != '\0' || user->nkey[0] != '\0');
+    const struct options *options = leaf->peer.shard->options;
 
-    return is_listed ? user->account : leaf->peer.shard->options->leafnode_account;
+    return user == NULL || user == &options_leaf_auth(options)->sole ? options->leafnode_account
+                                                                     : user->account;
 }
 
 const char *leaf_login_account(const struct leaf *leaf)

@@ -585,7 +585,7 @@ static void leaf_session_resumed(struct peer *p)
     struct leaf *leaf = leaf_of(p);
     enum status st;
 
-    if (leaf->connect == NULL)
+    if (leaf->connect == NULL || !leaf->login.is_admitted)
         return;
     st = accept_leaf(leaf); /* see delay_login() */
     if (st != STATUS_OK)

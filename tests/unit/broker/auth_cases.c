@@ -81,6 +81,7 @@ void configure(const char *text)
             .unrouted = conf_find(conf_root(current.conf), "unrouted"),
             .last_value = conf_find(conf_root(current.conf), "last_value"),
             .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
+            .maps_certificates = conf_find(conf_root(current.conf), "verify_and_map") != NULL,
             .is_in_cluster = fixture.broker.cluster != NULL,
             .no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text,
             .of_nodes = conf_find(conf_root(current.conf), "of_nodes")},

@@ -12,7 +12,7 @@
 #include "tests/unit/broker/fixture.h"
 
 /* Applies this configuration, as at the start or in a reload. "of_nodes" stands for
- * cluster.permissions. */
+ * cluster.permissions, and "verify_and_map" for that option of tls. */
 void configure(const char *text);
 
 /* Returns a client of this user with the password "x". It supports headers and no_responders. */

@@ -261,6 +261,13 @@ static bool no_auth_user(void)
     return was_in && is_refused(p, VIOLATION);
 }
 
+/* Such users have no password, so their name must not be enough at any port. */
+static bool verify_and_map(void)
+{
+    set_up((struct setup){.password = "", .top = "verify_and_map: true"});
+    return is_refused(open_with(",\"user\":\"u\""), VIOLATION);
+}
+
 static bool reload_checks_again(void)
 {
     struct peer *p;
@@ -672,6 +679,7 @@ static const struct row {
     {ROW(slow_password_check), FOR_LOGINS},
     {ROW(connection_types), FOR_LOGINS},
     {ROW(no_auth_user), FOR_LOGINS},
+    {ROW(verify_and_map), FOR_LOGINS},
     {ROW(reload_checks_again), FOR_LOGINS},
     {ROW(failed_logins), FOR_LOGINS},
     {ROW(max_connections), FOR_LOGINS},
