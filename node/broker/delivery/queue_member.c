@@ -87,7 +87,7 @@ static uint32_t choose_member(struct shard *shard, const struct plan_queue *q, u
     const struct plan *p = d->current.plan;
     uint32_t pick;
 
-    if (q->local_count == 0)
+    if (q->local_count + equal == 0)
         return choose_elsewhere(shard, q, equal);
     pick = random_below(&shard->random, q->local_count + equal);
     if (pick >= q->local_count)
