@@ -214,11 +214,12 @@ Test(pending_interest, much_of_it_does_not_make_a_route_slow)
 Test(pending_interest, new_route_learns_the_interest_of_all_accounts_in_turns)
 {
     struct fake_route *c = fake_route_connects("c");
+    struct client *other = join_account("OTHER"); /* it begins in $G, which is throttled later */
     const char *text;
     const char *at;
 
     subscribe_to_much(join(0), MUCH);
-    say(join_account("OTHER"), "SUB bar 1\r\n");
+    say(other, "SUB bar 1\r\n");
     fake_route_introduces_itself(c);
     text = fake_route_heard(c);
     at = strstr(text, "RS+ OTHER bar\r\n");
