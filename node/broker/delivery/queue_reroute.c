@@ -343,7 +343,7 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
     return reached;
 }
 
-/* Links all messages of the batch to one chain. */
+/* Joins all messages of the batch into one chain. */
 static uint16_t chain_all_messages(struct delivery *d)
 {
     for (uint32_t i = 0; i < d->batch.count; i++)
