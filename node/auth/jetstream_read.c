@@ -179,7 +179,8 @@ static void report_missing_cluster(struct auth_reading *r, const struct conf_val
     if (block != NULL && auth_is_on(block)) {
         auth_report(r, block->key_place,
                     "jetstream: natter-node stores nothing itself; add a cluster block to use the "
-                    "streams of nats-servers in the same cluster, or remove the option");
+                    "streams of nats-servers in the same cluster, or remove the option. For "
+                    "streams behind a hub, see default_js_domain");
     }
 }
 

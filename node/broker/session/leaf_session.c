@@ -636,10 +636,14 @@ static void report_end(struct leaf *leaf)
         end.reason = NULL;
     else if (leaf->failure[0] != '\0')
         end.reason = leaf->failure;
+    else if (leaf->peer.status == STATUS_PEER_CLOSED && leaf->by_websocket)
+        end.reason = "it closed the connection; is this a WebSocket port, and does the hub have "
+                     "leafnodes.listen?";
     else if (leaf->peer.status == STATUS_PEER_CLOSED)
         end.reason = "it closed the connection; is this the port for leaf nodes?";
     else if (leaf->peer.status == STATUS_AUTH_TIMEOUT && !leaf->link.has_connected)
-        end.reason = "it sent no INFO in time; see first_info_timeout and tls.handshake_first";
+        end.reason = "it sent no INFO in time; a WebSocket port needs ws://, otherwise see "
+                     "first_info_timeout and tls.handshake_first";
     else
         end.reason = status_reason(leaf->peer.status);
     callbacks->closed(callbacks->arg, leaf->dial, &end);

@@ -41,7 +41,7 @@ static void read_flag(struct reading *r, const struct conf_value *value, bool *f
         *flag = value->boolean;
     else
         reading_report(r, true, value->place, "leafnodes.remotes: %s: expected true or false",
-                       conf_shown_key(value));
+                       value->key);
 }
 
 /* Follows the rules of leafnodes.dial_timeout. 0 remains 0: see choose_timeouts(). */
@@ -327,7 +327,7 @@ static void report_unread(struct reading *r, const struct conf_value *value)
     for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++) {
         if (is_key(value, ignored[i].names)) {
             reading_report(r, false, value->key_place, "leafnodes.remotes: %s is ignored: %s",
-                           conf_shown_key(value), ignored[i].reason);
+                           value->key, ignored[i].reason);
             return;
         }
     }
@@ -427,6 +427,16 @@ static void free_remote(struct leaf_remote *remote)
     free_tls(&remote->tls);
 }
 
+/* Whether <remote> has a URL, even a wrong one. */
+static bool names_url(const struct conf_value *remote)
+{
+    for (const struct conf_value *m = remote->first; m != NULL; m = m->next) {
+        if (is_key(m, "url urls") && (m->kind != CONF_ARRAY || m->first != NULL))
+            return true;
+    }
+    return false;
+}
+
 static void read_remote(struct reading *r, struct options *options, const struct conf_value *value)
 {
     struct leaf_remote remote = {.source = value};
@@ -445,7 +455,7 @@ static void read_remote(struct reading *r, struct options *options, const struct
     choose_timeouts(options, &remote);
     if (remote.account == NULL)
         report(r, value, "out of memory");
-    else if (remote.urls.count == 0)
+    else if (!names_url(value))
         report(r, value, "url is missing");
     else
         check_files(r, &remote);

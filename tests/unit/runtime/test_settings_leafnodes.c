@@ -115,6 +115,23 @@ Test(settings_leafnodes, wrong_remotes_are_refused)
     }
 }
 
+Test(settings_leafnodes, wrong_url_is_not_also_reported_as_missing)
+{
+    cr_expect_null(config("leafnodes { remotes: [ { url: \"http://h\" } ] }"));
+    cr_expect_not_null(strstr(err_text, "the URL must start with"), "%s", err_text);
+    cr_expect_null(strstr(err_text, "url is missing"), "%s", err_text);
+    cr_expect_null(config("leafnodes { remotes: [ { urls: [] } ] }"));
+    cr_expect_not_null(strstr(err_text, "url is missing"), "%s", err_text);
+}
+
+Test(settings_leafnodes, known_option_is_named_also_directly_after_a_comma)
+{
+    cr_expect_not_null(config("leafnodes { remotes: [ { url: h,ws_no_masking: true } ] }"));
+    cr_expect_not_null(strstr(err_text, "ws_no_masking is ignored"), "%s", err_text);
+    cr_expect_null(config("leafnodes { remotes: [ { url: h,disabled: maybe } ] }"));
+    cr_expect_not_null(strstr(err_text, "disabled: expected true or false"), "%s", err_text);
+}
+
 Test(settings_leafnodes, urls_have_the_schemes_and_paths_of_nats_server)
 {
     const struct options *o =

@@ -205,6 +205,15 @@ Test(leaf_login, hub_that_closes_without_a_word_may_be_another_port)
     cr_expect_eq(count_of(lost_hubs.reason, "is this the port for leaf nodes?"), 1);
 }
 
+Test(leaf_login, hub_that_closes_a_websocket_without_a_word_may_have_no_port_for_leaf_nodes)
+{
+    struct leaf *hub = fake_hub_is_reached();
+
+    hub->by_websocket = true;
+    peer_close(&hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(count_of(lost_hubs.reason, "leafnodes.listen"), 1, "%s", lost_hubs.reason);
+}
+
 Test(leaf_login, node_pauses_if_the_hub_needs_a_newer_version)
 {
     struct leaf *hub = hub_after_connect();
