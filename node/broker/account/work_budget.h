@@ -15,7 +15,7 @@
  *     enter_account()                 charges the login of a leaf node, which accept_leaf() delays if the account is
  *                                     throttled
  *     client_session_input()          suspends the client
- *     route_session_input()           lets others have their turn, but charges nobody
+ *     link_session_input()            lets others have their turn; suspends a leaf connection like a client
  *     delivery_publish_routed()       drops messages if the account is throttled, since other accounts need the route,
  *                                     and asks the other node to throttle the account, too
  *

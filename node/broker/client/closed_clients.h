@@ -49,7 +49,7 @@ struct client_facts {
     const char *name; /* this and the next two: from CONNECT */
     const char *lang;
     const char *version;
-    const char *user; /* see client_user_name() */
+    const char *user; /* see login_user_name() */
     const char *account;
     const char *slow_rule; /* see waiting_rule_text() */
 };
