@@ -420,8 +420,10 @@ bool conf_lexer_has_bare_function(const struct conf_lexer *lx)
 {
     const char *at = lx->at;
 
-    if (at < lx->end && strchr("\"'(", *at) != NULL)
+    if (at < lx->end && strchr("\"'([", *at) != NULL)
         return false;
+    if (lx->end - at >= 2 && at[0] == '{' && at[1] != '{')
+        return false; /* a map: its values are checked one by one */
     while (lx->end - at > 2 && !is_value_end((unsigned char)*at) && memcmp(at, "{{", 2) != 0)
         at++;
     if (lx->end - at <= 2 || memcmp(at, "{{", 2) != 0)

@@ -416,6 +416,12 @@ Test(conf, unquoted_mapping_function_error_asks_for_quotes)
     cr_expect_str_eq(parse_value("a{{b"), "'a{{b'");
 }
 
+Test(conf, quoted_mapping_function_needs_no_blank_before_it)
+{
+    cr_expect_str_eq(parse_value("[\"b.{{wildcard(1)}}\"]"), "['b.{{wildcard(1)}}']");
+    cr_expect(fails_with("m {a:\"b.{{wildcard(1)}}\",c:d.{{wildcard(1)}}}", 1, 28, "needs quotes"));
+}
+
 Test(conf, dollar_within_a_text_is_no_variable)
 {
     cr_expect_str_eq(parse_value("\"$HOME\""), "'$HOME'");
