@@ -1,5 +1,6 @@
 #include "node/auth/imports.h"
 
+#include "lib/nats/interest.h"
 #include "lib/nats/subject.h"
 
 #include <stdlib.h>
@@ -14,8 +15,10 @@ bool import_reaches(const struct import *import, struct bytes pattern,
     if (pattern.len + here.len > sizeof text)
         return false;
     both = subject_intersect(pattern, here, text);
-    return both.len > 0 && subject_transform_pattern(import->outward, both, out,
-                                                     TRANSFORM_RESULT_MAX, there) == TRANSFORM_DONE;
+    return both.len > 0 &&
+           subject_transform_pattern(import->outward, both, out, TRANSFORM_RESULT_MAX, there) ==
+               TRANSFORM_DONE &&
+           (!subject_has_wildcard(*there) || subject_token_count(*there) <= INTEREST_TOKENS_MAX);
 }
 
 void imports_free(struct imports *imports)

@@ -66,7 +66,8 @@ void imports_free(struct imports *imports);
 
 /* Whether a subscription to <pattern> in the importing account receives anything through the
  * import. If so, *there is the pattern to subscribe to in the exporting account, written to <out>.
- * Patterns longer than about 28 KiB receive nothing. */
+ * Patterns longer than about 28 KiB receive nothing. Nor do those with wildcards that would have more than
+ * INTEREST_TOKENS_MAX tokens there. */
 bool import_reaches(const struct import *import, struct bytes pattern,
                     char out[TRANSFORM_RESULT_MAX], struct bytes *there);
 

@@ -3,6 +3,7 @@
 #include "lib/base/buffer.h"
 #include "lib/nats/route_url.h"
 #include "node/auth/auth.h"
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
@@ -354,6 +355,7 @@ void leaf_set_rules(struct leaf *leaf, struct leaf_rules *rules)
     leaf->rules = *rules;
     if (leaf->account != NULL) {
         interest_touch_all(&leaf->account->interest);
+        stream_import_touch_all(&leaf->link.stream_imports);
         account_write_end(leaf->account);
     }
     *rules = (struct leaf_rules){0};

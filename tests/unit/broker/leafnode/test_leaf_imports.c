@@ -214,6 +214,31 @@ Test(leaf_imports, an_import_sends_a_message_of_a_hub_only_to_other_hubs)
     cr_expect_eq(count_of(fake_leaf_heard(other_shop), "MSG ev.ask "), 1);
 }
 
+Test(leaf_imports, new_permissions_of_a_hub_apply_at_once)
+{
+    struct leaf *hub = hub_with("main", "WEB", "LS+ shop.ev.1\r\n");
+    struct client *ali = join_as(1, "ali");
+
+    say(ali, "PUB ev.1 1\r\na\r\n");
+    fake_leaf_say(hub, "INFO {\"export\":{\"deny\":[\"shop.>\"]}}\r\n");
+    say(ali, "PUB ev.1 1\r\nb\r\n");
+    fake_leaf_say(hub, "INFO {\"connect_info\":true}\r\n");
+    say(ali, "PUB ev.1 1\r\nc\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LMSG shop.ev.1 1\r\na\r\nLMSG shop.ev.1 1\r\nc\r\n");
+}
+
+Test(leaf_imports, a_pattern_that_an_import_makes_too_long_does_not_end_the_connection)
+{
+    char tokens[2 * INTEREST_TOKENS_MAX] = "";
+    struct leaf *leaf;
+
+    for (size_t i = 0; i < INTEREST_TOKENS_MAX - 1; i++)
+        memcpy(tokens + 2 * i, ".*", 2);
+    configure(ACCOUNTS("{stream: {account: SHOP, subject: \"ev.a.>\"}, to: \"shop.>\"}"));
+    leaf = leaf_with("west", "bob", text_of("LS+ shop%s\r\n", tokens));
+    cr_expect(!leaf->peer.is_closing);
+}
+
 Test(leaf_imports, a_reload_changes_them)
 {
     struct leaf *leaf = leaf_with("west", "bob", "LS+ >\r\n");
