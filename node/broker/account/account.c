@@ -114,13 +114,14 @@ static bool is_forged_loop(const struct interest_source *source, struct bytes pa
 }
 
 /* A leaf node could send the loop subject of another server back, which would then close its connection. So a guarded
- * one learns none. Its hub finds rings by subjects that arrive twice instead, and needs those of other hubs. */
+ * one learns none. Its hub finds rings by subjects that arrive twice instead, and needs those of other hubs. A
+ * restricted one could claim to be a hub, so it learns none in either role. */
 static bool learns_loop(const struct leaf_view *view, const struct interest_source *source,
                         struct bytes pattern)
 {
     bool is_ring = interest_is_for_rings(pattern);
 
-    if (is_forged_loop(source, pattern) || (is_ring && !view->is_natter))
+    if (view->is_restricted || is_forged_loop(source, pattern) || (is_ring && !view->is_natter))
         return false;
     if (!view->is_hub)
         return !view->is_guarded;

@@ -97,6 +97,7 @@ struct leaf_view {
     bool is_isolated; /* it learns no interest of other leaf nodes and hubs */
     bool
         is_guarded; /* the hub, on either side, restricts the leaf node by permissions or isolation */
+    bool is_restricted; /* it has logged in here with permissions, so its claims are not trusted */
     bool
         may_answer_others; /* its permissions allow answers to the service imports of other leaf nodes */
     bool is_in_system_account;

@@ -127,13 +127,13 @@ bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
            (!leaf->is_hub && has_come_from_another_leaf(leaf, subject));
 }
 
-bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster)
+struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster)
 {
-    for (const struct leaf *l = hub->leafnodes->first; l != NULL; l = l->next) {
+    for (struct leaf *l = hub->leafnodes->first; l != NULL; l = l->next) {
         if (l->account == hub->account && !l->is_hub && strcmp(l->cluster, cluster) == 0)
-            return true;
+            return l;
     }
-    return false;
+    return NULL;
 }
 
 /* --- what the other side learns --------------------------------------------------------------- */

@@ -144,8 +144,8 @@ static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
  * cluster. */
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
 
-/* Whether a server of <cluster> is a leaf node of this one, in the account of <hub>. */
-bool leaf_has_cluster_below(const struct leaf *hub, const char *cluster);
+/* Returns a server of <cluster> that is a leaf node of this one, in the account of <hub>. NULL: there is none. */
+struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
  * node's cluster, or else names this connection. Set <rules> before, and from the handshake told.is_isolated,

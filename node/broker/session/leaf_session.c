@@ -168,6 +168,13 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
     return STATUS_OK;
 }
 
+/* Anybody can claim any name, so a user with permissions replaces only its own connections. */
+static bool may_replace(const struct leaf *leaf, const struct leaf *earlier)
+{
+    return !leaf->told.is_restricted ||
+           strcmp(login_user_name(&leaf->login), login_user_name(&earlier->login)) == 0;
+}
+
 /* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name
  * their account: they may have several connections that look alike. */
 static void close_duplicates(const struct leaf *leaf)
@@ -176,7 +183,7 @@ static void close_duplicates(const struct leaf *leaf)
         if (l != leaf && l->account != NULL && l->account == leaf->account && l->dial == NULL &&
             (l->told.origin == leaf->told.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
             strcmp(l->name, leaf->name) == 0 &&
-            strcmp(l->remote_account, leaf->remote_account) == 0)
+            strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l))
             peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
     }
 }
@@ -418,6 +425,17 @@ static enum status refuse_loop(struct leaf *leaf)
     return STATUS_LEAF_LOOP;
 }
 
+/* The cluster of a hub must not also be a leaf node of this one. A restricted leaf node gives way: otherwise it could
+ * keep out the hub by using its name. */
+static enum status break_ring(struct leaf *hub, const char *cluster)
+{
+    struct leaf *below;
+
+    while ((below = leaf_find_below(hub, cluster)) != NULL && below->told.is_restricted)
+        peer_close(&below->peer, refuse_loop(below));
+    return below == NULL ? STATUS_OK : refuse_loop(hub);
+}
+
 static enum status enter_remote_account(struct leaf *leaf, const struct server_info *info)
 {
     struct broker *broker = leaf->peer.shard->broker;
@@ -430,9 +448,7 @@ static enum status enter_remote_account(struct leaf *leaf, const struct server_i
     leaf->told.is_guarded = leaf->is_hub && (info->import != NULL || info->export != NULL ||
                                              leaf->remote->requests_isolation);
     st = enter_account(leaf, broker_account(broker, bytes_of_str(leaf->remote->account)), cluster);
-    if (st == STATUS_OK && leaf->is_hub && leaf_has_cluster_below(leaf, cluster))
-        return refuse_loop(leaf);
-    return st;
+    return st == STATUS_OK && leaf->is_hub ? break_ring(leaf, cluster) : st;
 }
 
 static enum status handle_info(struct leaf *leaf, const struct server_info *info)

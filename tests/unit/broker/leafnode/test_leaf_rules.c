@@ -310,6 +310,47 @@ Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_of_others)
     cr_expect_str_eq(fake_leaf_heard(north), "LS+ $LDS.west\r\n");
 }
 
+Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_by_posing_as_a_hub)
+{
+    struct leaf *north;
+    struct leaf *west;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    fake_hub_remote.account = (char *)(uintptr_t)"SHOP";
+    fake_leaf_say(fake_hub_accepts(""), "LS+ $LDS.above\r\n");
+    north = leaf_joins_as("ali", "north", NATTER);
+    fake_leaf_say(north, "LS+ $LDS.before\r\n");
+    west = leaf_joins_as("site", "west", NATTER ",\"is_hub\":true");
+    cr_expect_eq(count_of(greeting, "$LDS.above") + count_of(greeting, "$LDS.before"), 0);
+    fake_leaf_say(north, "LS+ $LDS.after\r\nLS+ $LDS.natter.0123456789abcdef\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "");
+}
+
+Test(leaf_rules, user_with_permissions_replaces_only_its_own_connections)
+{
+    const char *same = ",\"remote_account\":\"A\"";
+    struct leaf *other;
+    struct leaf *own;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    other = leaf_joins_as("ali", "north", same);
+    own = leaf_joins_as("site", "north", same);
+    leaf_joins_as("site", "north", same);
+    cr_expect(!other->peer.is_closing);
+    cr_expect_eq(own->peer.status, STATUS_DUPLICATE_LEAF);
+}
+
+Test(leaf_rules, leaf_node_with_permissions_cannot_keep_out_a_hub_by_using_its_name)
+{
+    struct leaf *forger;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    fake_hub_remote.account = (char *)(uintptr_t)"SHOP";
+    forger = leaf_joins_as("site", "main", "");
+    cr_expect(!fake_hub_accepts(",\"cluster\":\"main\"")->peer.is_closing);
+    cr_expect_eq(forger->peer.status, STATUS_LEAF_LOOP);
+}
+
 Test(leaf_rules, forged_loop_subject_cuts_off_only_its_sender)
 {
     struct fake_route *b = node_joins();
