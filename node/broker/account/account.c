@@ -152,11 +152,12 @@ bool leaf_view_learns(const struct leaf_view *view, const struct interest_source
         return learns_loop(view, source, pattern);
     if (is_from_afar && view->is_isolated)
         return false;
+    if (is_from_afar && !view->may_answer_others && (!view->is_hub || view->is_restricted) &&
+        interest_is_for_answers(pattern))
+        return false;
     if (view->is_hub)
         return !source->is_hub && !source->is_node && !leaf_view_holds_back(view, pattern) &&
                !offends_hub(view, pattern);
-    if (is_from_afar && !view->may_answer_others && interest_is_for_answers(pattern))
-        return false;
     /* A leaf node decides itself whether it sends requests for streams here. */
     return source->is_configured || !leaf_view_holds_back(view, pattern);
 }

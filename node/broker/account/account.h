@@ -96,7 +96,7 @@ struct leaf_view {
     bool is_natter;
     bool is_isolated; /* it learns no interest of other leaf nodes and hubs */
     bool
-        is_guarded; /* the hub, on either side, restricts the leaf node by permissions or isolation */
+        is_guarded; /* it is an isolated leaf node, or a hub that restricts or isolates this node */
     bool is_restricted; /* it has logged in here with permissions, so its claims are not trusted */
     bool
         may_answer_others; /* its permissions allow answers to the service imports of other leaf nodes */

@@ -149,7 +149,7 @@ struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
  * node's cluster, or else names this connection. Set <rules> before, and from the handshake told.is_isolated,
- * told.is_guarded and told.domain. False when out of memory. */
+ * told.is_guarded, told.is_restricted and told.domain. False when out of memory. */
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster);
 
 /* Sets the other side's interest in a subject. <weight> 0: none.

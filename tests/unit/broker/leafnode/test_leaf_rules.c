@@ -326,6 +326,16 @@ Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_by_posing_as
     cr_expect_str_eq(fake_leaf_heard(west), "");
 }
 
+Test(leaf_rules, leaf_node_learns_no_answer_subjects_of_others_by_posing_as_a_hub)
+{
+    struct leaf *west;
+
+    configure(SHOP("publish: \"site.>\"", "") "}");
+    west = leaf_joins_as("site", "west", ",\"is_hub\":true");
+    fake_leaf_say(leaf_joins_as("ali", "north", ""), "LS+ _R_.north.>\r\nLS+ site.a\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "LS+ site.a\r\n");
+}
+
 Test(leaf_rules, user_with_permissions_replaces_only_its_own_connections)
 {
     const char *same = ",\"remote_account\":\"A\"";
