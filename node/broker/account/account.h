@@ -59,6 +59,15 @@ struct interest_source {
     uint64_t hub_cid;   /* with <is_hub>: the connection */
 };
 
+/* Returns the source of a leaf connection's interest as an account sees it that exports the stream. The other side has
+ * not subscribed in that account, so its own connections there must learn of the interest, too. */
+static inline struct interest_source interest_source_imported(struct interest_source source)
+{
+    source.origin = UINT64_MAX; /* from afar, but from no cluster */
+    source.cluster = bytes_of("", 0);
+    return source;
+}
+
 /* Loop subjects show whether leaf connections form a ring. Only natter learns of those that are ring subjects: see
  * leafnode/leaf.h. */
 #define INTEREST_LOOP_PREFIX "$LDS."

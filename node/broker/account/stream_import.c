@@ -24,7 +24,7 @@ static struct interest_source source_of(const struct importer *importer,
     struct interest_source source = {.members = 1};
 
     if (importer->source != NULL) {
-        source = *importer->source;
+        source = interest_source_imported(*importer->source);
         source.members = subscription_members(sub);
     }
     return source;

@@ -151,7 +151,10 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
         return true;
     if (origin == 0 || origin != d->current.origin_id)
         return false;
-    return place == TO_HUBS ? is_imported || d->source.left_accounts.len > 0 : !is_imported;
+    if (!is_imported && d->source.left_accounts.len == 0)
+        return place !=
+               TO_HUBS; /* two connections of one account to a hub lead to different accounts */
+    return place == TO_HUBS && (d->current.rule.plain & TO_NODES) == 0; /* it comes from a hub */
 }
 
 /* Returns the whole current batch for shard <to>, which sees a source of this <kind> that names no queue groups. */

@@ -77,6 +77,13 @@ static bool find_member_here(struct interest_entry *entry, void *arg)
     return !search->has_member_here;
 }
 
+/* Whether the batch may go back to its origin as a last resort. A renamed message may not: it goes to all groups, and
+ * the sender has served its own members. */
+static bool may_return(const struct delivery *d)
+{
+    return d->current.rule.groups != GROUPS_ALL;
+}
+
 static bool find_next_node(struct interest_entry *entry, void *arg)
 {
     struct search *search = arg;
@@ -87,7 +94,7 @@ static bool find_next_node(struct interest_entry *entry, void *arg)
     search->looked_at++;
     if (route == NULL || !bytes_equal(subscription_queue(sub), search->queue) ||
         (sub->origin != 0 && sub->origin == search->shard->delivery->current.origin_id &&
-         !route_is_natter(route)) ||
+         !(route_is_natter(route) && may_return(search->shard->delivery))) ||
         (search->has_member_here && !route_is_natter(route)) ||
         !route_permissions_other_imports(route, search->shard->delivery->source.account,
                                          plan_subject(search->shard->delivery->current.plan)))
@@ -161,6 +168,8 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
     if (leaf->peer.is_closing || subject.len == 0 ||
         !leaf_rules_reach(sub, subject, leaf_rules_check(leaf, LEAF_OUTWARD, subject)) ||
         (imported != NULL && service_import_has_left(d->source.left_accounts, leaf->link.account)))
+        return 0;
+    if (returns && !may_return(d))
         return 0;
     if (!leaf->is_natter)
         return returns || (leaf->is_hub && is_from_node) ? 0 : 3;

@@ -67,6 +67,8 @@ struct interest_source link_interest_source(const struct subscription *sub)
 
     if (source.is_node)
         source.origin = sub->origin;
+    else if (sub->stream_import != NULL)
+        source = interest_source_imported(source);
     source.members = subscription_members(sub);
     return source;
 }

@@ -166,6 +166,21 @@ Test(leaf_imports, a_stream_returns_to_the_same_leaf_node_in_the_other_account)
                      "LMSG shop.ev.1 1\r\nx\r\nLMSG shop.ev.2 | q 1\r\ny\r\n");
 }
 
+Test(leaf_imports, the_same_leaf_node_learns_of_the_interest_in_the_other_account)
+{
+    struct leaf *early = leaf_with("west", "ali", "");
+    struct leaf *web = leaf_with("west", "bob", "LS+ shop.ev.1\r\n");
+    struct leaf *late = fake_leaf_connects();
+
+    cr_expect_str_eq(fake_leaf_heard(early), "LS+ ev.1\r\n");
+    fake_leaf_say(
+        late, "CONNECT {\"name\":\"w2\",\"cluster\":\"west\",\"user\":\"ali\",\"pass\":\"x\"}\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(late), "LS+ ev.1\r\n"), 1);
+    fake_leaf_say(web, "LS- shop.ev.1\r\n");
+    cr_expect_str_eq(fake_leaf_heard(early), "LS- ev.1\r\n");
+    cr_expect_str_eq(fake_leaf_heard(late), "LS- ev.1\r\n");
+}
+
 Test(leaf_imports, a_request_and_its_response_return_to_the_same_leaf_node)
 {
     struct leaf *web;

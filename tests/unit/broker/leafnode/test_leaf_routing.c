@@ -88,6 +88,18 @@ Test(leaf_routing_shards, leaf_node_may_close_during_its_own_request)
     cr_expect_eq(count_of(heard(ali), "{\"acc\":\"WEB\"}"), 1);
 }
 
+/* The leaf node has already served its own member. */
+Test(leaf_routing, a_mapped_message_does_not_return_for_a_queue_group)
+{
+    struct leaf *west;
+
+    configure("mappings { old.x: new.x }");
+    west = fake_leaf_joins("west");
+    west->is_natter = true;
+    fake_leaf_say(west, "LS+ *.x q 1\r\nLMSG old.x 2\r\nhi\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "");
+}
+
 /* The request comes from account WEB of cluster west, which also has members in SHOP. */
 Test(leaf_routing, each_request_reaches_one_member_of_its_own_or_another_cluster)
 {
