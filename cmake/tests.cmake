@@ -6,7 +6,7 @@
 # - Tests of whole programs get a network of their own (tests/own-network).
 # - In a build with sanitizers, a report about any process of the test fails it (tests/unit/support/run_sanitized).
 #
-# Labels:  unit, system, interop, bench, tidy   what kind it is
+# Labels:  unit, system, interop, bench, tidy   what kind it is; also compare
 #          threads                              worth running under ThreadSanitizer
 #          slow                                 only tests/run --all runs it; so are all tests of one shard, as
 #                                               the same test with two shards covers nearly everything
@@ -20,7 +20,7 @@ function(natter_add_test name)
     if(NATTER_SANITIZE)
         list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/support/run_sanitized)
     endif()
-    if(name MATCHES "^(system|interop|bench|timed)/" AND NOT name MATCHES "^system/commands/") # these may download
+    if(name MATCHES "^(system|interop|compare|bench|timed)/" AND NOT name MATCHES "^system/commands/") # these may download
         list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/own-network)
     endif()
     if("timed" IN_LIST arg_LABELS)

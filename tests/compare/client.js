@@ -106,4 +106,4 @@ class Client {
     }
 }
 
-module.exports = { Client, greeting, textOfStep };
+module.exports = { INBOX_SID, Client, greeting, textOfStep };

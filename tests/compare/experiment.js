@@ -23,7 +23,7 @@ const { Server } = require('./server');
 const { linksOf, named } = require('./setup');
 const { Tap } = require('./tap');
 
-const TIMEOUT_MS = 45_000;
+const TIMEOUT_MS = 45_000; // for each wait
 const PINGS_MAX = 100; // more are needed only if messages travel in a circle
 
 // Work can pass between the threads of a server unseen. Two PINGs make sure that a thread has finished its turn: first
@@ -73,6 +73,7 @@ class Experiment {
     // Waits until no server has anything left to do. A server answers a PING after all that it has read before on that
     // connection, and sends the PONG after all that it has queued for it.
     async waitUntilIdle() {
+        this.timer.refresh();
         const connections = [...this.taps, ...[...this.clients.values()].map((client) => client.connection)];
         for (let quiet = 0, pings = 0; quiet < QUIET_PINGS; pings++) {
             if (pings === PINGS_MAX) this.fail('traffic', 'endless');
@@ -180,15 +181,14 @@ class Experiment {
 // each operation, and the logs.
 async function runExperiment(setup, programs, trace = () => {}) {
     const experiment = new Experiment(setup, programs, trace);
-    let timer;
-    const timeout = new Promise((resolve) => { timer = setTimeout(resolve, TIMEOUT_MS); })
+    const timeout = new Promise((resolve) => { experiment.timer = setTimeout(resolve, TIMEOUT_MS); })
         .then(() => experiment.fail('experiment', 'hangs'));
     try {
         await Promise.race([experiment.performAll(), timeout]);
     } catch (error) {
         if (!(error instanceof Failure)) throw error;
     } finally {
-        clearTimeout(timer);
+        clearTimeout(experiment.timer);
         await experiment.stop();
     }
     return [...experiment.observations.values()].map((observation) => ({ ...observation, values: observation.values.sort() }));

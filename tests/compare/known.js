@@ -10,7 +10,8 @@
 
 const fs = require('node:fs');
 const path = require('node:path');
-const { isBelow, named, pruned, renamingOf, serverOfClient, serversOf, subjectsOf } = require('./setup');
+const { INBOX_SID } = require('./client');
+const { isBelow, linksOf, named, pruned, renamingOf, serverOfClient, serversOf, subjectsOf } = require('./setup');
 const { covers, overlap } = require('./subjects');
 
 const PAGE = path.join(__dirname, '../../docs/reference/differences.md');
@@ -56,6 +57,23 @@ function getsFurther({ kind }, further, nearer) {
 const natterDeliversMore = (difference) => getsFurther(difference, difference.actual, difference.expected);
 const natterDeliversLess = (difference) => getsFurther(difference, difference.expected, difference.actual);
 
+// Returns the mappings and service imports for a message, except those at the site where it is published.
+function renamingsAfar(setup, difference) {
+    const step = stepOf(setup, difference);
+    return setup.rules.filter((rule) => step && (rule.kind === 'mapping' || rule.type === 'service') &&
+        rule.owner !== siteOf(setup, step.client) && mayMatch(setup, step, renamingOf(rule)[0]));
+}
+
+// Returns the subscriptions of queue groups that a message may match.
+const membersFor = (setup, difference) =>
+    setup.steps.filter(({ queue, subject }) => queue && mayMatch(setup, stepOf(setup, difference), subject));
+
+// Tells whether a leaf connection has closed in only one run, and had no natter-node in that run.
+function isClosedOnlyByNatsServers({ kind, name, actual }, setup) {
+    const link = kind === 'failure' && named(linksOf(setup), name);
+    return link?.remote && (actual.length === 0 || ![link.from, link.to].some((end) => named(setup.servers, end).isNatter));
+}
+
 // --- the list
 
 const KNOWN = [
@@ -98,20 +116,63 @@ const KNOWN = [
             return isDenied(isBelow(setup, siteOf(setup, step.client), remote.site) ? 'subscribe' : 'publish');
         }),
     }, {
-        line: 'A queue group receives a message once, also if the other side has a mapping for its subject.',
-        explains: (difference, setup) => difference.queue && difference.actual.length >= 1 && natterDeliversLess(difference) &&
-            setup.remotes.length > 0 && rulesOf(setup, 'mapping').some(({ subject }) => mayMatch(setup, stepOf(setup, difference), subject)),
+        line: 'A mapping on the other side neither gives a queue group a second copy of a message, nor sends the message back.',
+        explains: (difference, setup) => natterDeliversLess(difference) &&
+            renamingsAfar(setup, difference).some(({ kind, owner }) => kind === 'mapping' &&
+                (membersFor(setup, difference).some(({ client }) => siteOf(setup, client) !== owner) ||
+                    (difference.queue && difference.actual.length > 0))),
+    }, {
+        line: 'If a mapping or a service import renames a message of the other side, all queue groups of the new subject receive it.',
+        explains: (difference, setup) => difference.queue && natterDeliversMore(difference) && difference.actual.length === 1 &&
+            renamingsAfar(setup, difference).length > 0 && membersFor(setup, difference).some(({ queue }) => queue !== difference.queue),
+    }, {
+        line: 'A response from a hub also reaches subscribers of its subject in the hub\'s other account.',
+        explains: (difference, setup) => difference.kind === 'answer' && difference.sid !== INBOX_SID && natterDeliversMore(difference) &&
+            rulesOf(setup, 'import').some((rule) => rule.type === 'service' && mayMatch(setup, stepOf(setup, difference), renamingOf(rule)[0]) &&
+                setup.remotes.filter(({ site }) => site === rule.owner).length > 1),
+    }, {
+        line: 'After a reload, the other side forgets the mappings and service imports that were removed.',
+        explains: (difference, setup) => difference.expected.length === 0 && String(difference.actual) === 'no responders' &&
+            renamingsAfar(setup, difference).some(({ when }) => when === 'before'),
+    }, {
+        line: 'A reload can remove the last of the global `mappings`.',
+        omits: (rule, setup) => rule.kind === 'mapping' && rule.account === '$G' &&
+            rulesOf(setup, 'mapping', rule.owner).every(({ when }) => when === 'before'),
+    }, {
+        line: 'A reload of `cluster.permissions` also applies to the subscriptions of leaf nodes.',
+        omits: (rule, setup) => rule.kind === 'permission' && rule.when && setup.remotes.some(({ hub }) => hub === rule.owner),
+    }, {
+        line: 'A reload applies new stream imports to the subscriptions of leaf nodes and hubs.',
+        omits: (rule, setup) => rule.type === 'stream' && rule.when && setup.remotes.some(({ site, account, hub, hubAccount }) =>
+            (site === rule.owner && account === rule.account) || (hub === rule.owner && hubAccount === rule.account)),
+    }, {
+        line: 'Permissions keep their direction with `hub: true`.',
+        omits: (rule, setup) => rule.key === 'hub' && setup.rules.some(({ owner, kind, key }) =>
+            owner === rule.owner && (kind === 'permission' || key.startsWith('deny_'))),
+    }, {
+        line: 'A message that is too large for one side of a leaf connection is dropped',
+        explains: (difference, setup) => isClosedOnlyByNatsServers(difference, setup) &&
+            setup.steps.some(({ id, size }) => id === difference.round && size > 0),
+    }, {
+        line: 'A subscription to one of JetStream\'s subjects never closes a leaf connection.',
+        explains: (difference, setup) => isClosedOnlyByNatsServers(difference, setup) &&
+            (hasOption(setup, 'default_js_domain') || rulesOf(setup, 'jetstream').some(({ domain }) => domain)) &&
+            setup.steps.some(({ action, subject }) => action === 'subscribe' && /^\$(JS|KV|OBJ)\.[^*>]*$/.test(subject)),
+    }, {
+        line: '`default_js_domain` also works after a reload, and next to the global `mappings`.',
+        omits: (rule, setup) => rule.key === 'default_js_domain' && Object.values(rule.value).includes('d') &&
+            (setup.steps.some(({ action }) => action === 'reload') ||
+                rulesOf(setup, 'mapping', rule.owner).some(({ account }) => account === '$G')),
     }, {
         line: '`acc` in the header `Nats-Request-Info` keeps the name that the account has where the service is imported.',
         explains: ({ expected, actual }, setup) => setup.remotes.some(({ account, hubAccount }) => account !== hubAccount) &&
             String(expected).replace(/Info: \w/g, '') === String(actual).replace(/Info: \w/g, ''),
     }, {
-        line: 'A request to an imported service never reaches subscribers of an imported stream.',
-        explains: (difference, setup) => natterDeliversLess(difference) && rulesOf(setup, 'import').some((service) =>
-            service.type === 'service' && serversOf(setup, service.owner).length > 1 &&
-            mayMatch(setup, stepOf(setup, difference), renamingOf(service)[0]) &&
+        line: 'A request to an imported service also reaches the accounts that import its subject as a stream',
+        omits: (step, setup) => step.action === 'publish' && !step.kind && rulesOf(setup, 'import').some((service) =>
+            service.type === 'service' && mayMatch(setup, step, renamingOf(service)[0]) &&
             rulesOf(setup, 'import', service.owner).some(({ type, from, subject }) =>
-                type === 'stream' && from === service.from && overlap(subject, service.subject))),
+                type === 'stream' && from === service.from && mayMatch(setup, step, subject))),
     },
 ];
 

@@ -33,6 +33,7 @@ test('each known difference has its line in the documentation', () => {
 test('the same program does not differ from itself', async () => {
     const isPlain = ({ kind }) => kind === 'mapping';
     const setup = firstSetup(({ servers, rules }) => servers.length >= 4 && rules.length > 0 && rules.every(isPlain));
+    setup.steps = setup.steps.filter(({ queue }) => !queue); // their members are chosen at random
     const { faults, unstable, failure, compared } = await compare(setup, { natter: NODE, reference: NODE });
     assert.deepEqual([faults, unstable, failure], [[], [], undefined]);
     assert.ok(compared > 50);
@@ -42,10 +43,10 @@ test('a server that ignores its mappings is found, and shrunk to one mapping and
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-compare-'));
     t.after(() => fs.rmSync(folder, { recursive: true }));
     const programs = { natter: path.join(folder, 'faulty'), reference: NODE };
-    fs.writeFileSync(programs.natter, `#!/bin/sh\nsed -i '/^mappings/d' "$2"\nexec "${NODE}" "$@"\n`, { mode: 0o755 });
+    fs.writeFileSync(programs.natter, `#!/bin/sh\nsed -i -e '/^mappings.*}$/d' -e '/^mappings/,/^}/d' "$2"\nexec "${NODE}" "$@"\n`, { mode: 0o755 });
 
     const setup = firstSetup((candidate) => candidate.accounts.length === 1 && candidate.servers.length === 1 &&
-        candidate.rules.filter(({ kind, subject }) => kind === 'mapping' && subject.endsWith('>')).length > 0 &&
+        candidate.rules.filter(({ kind, subject, to }) => kind === 'mapping' && subject.endsWith('>') && subject !== to).length > 0 &&
         !has(candidate, 'permission') && !candidate.steps.some(({ action }) => action === 'reload'));
     const result = await compare(setup, programs, 1);
     assert.notDeepEqual(result.faults, []);
