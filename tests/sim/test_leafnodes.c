@@ -9,6 +9,9 @@
  * To try more seeds: NATTER_SIM_SEEDS=1000 build/release/bin/test_sim_leafnodes */
 #include "tests/sim/sim.h"
 
+#include "node/auth/auth.h"
+#include "node/auth/permissions.h"
+
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -233,4 +236,48 @@ Test(leafnodes, any_further_connection_delivers_no_message_twice)
         }
         sim_free(sim);
     }
+}
+
+/* Hubs then hide the loop subjects of others from their leaf nodes. */
+static void give_leaf_nodes_permissions(struct sim *sim)
+{
+    static struct permission_entry secret = {.subject = {.data = "secret", .len = 6}};
+    static struct permissions permissions = {.publish_deny = {.entries = &secret, .count = 1}};
+    static struct auth anyone = {.kind = AUTH_OPEN,
+                                 .sole = {.name = "", .nkey = "", .permissions = &permissions}};
+
+    for (unsigned i = 0; i < NODES; i++)
+        sim->nodes[i].options.leaf_auth = &anyone;
+}
+
+Test(leafnodes, rings_of_leaf_nodes_with_permissions_are_broken)
+{
+    for (unsigned pair = 0; pair < NODES * NODES; pair++) {
+        unsigned leaf = pair / NODES;
+        unsigned hub = pair % NODES;
+        struct sim *sim;
+
+        if (keeps_tree(leaf, hub))
+            continue;
+        sim = plan(pair + seed_count());
+        give_leaf_nodes_permissions(sim);
+        sim_leaf_begin(&sim->nodes[leaf], &sim->nodes[hub]);
+        start(sim);
+        for (unsigned i = 0; i < 4; i++) {
+            sim_run_seconds(sim, SETTLE_SECONDS);
+            cr_expect_leq(count_connections(sim), 4, "n%u is a leaf node of n%u", leaf, hub);
+        }
+        sim_free(sim);
+    }
+}
+
+Test(leafnodes, tree_of_leaf_nodes_with_permissions_is_no_ring)
+{
+    struct sim *sim = plan(seed_count());
+
+    give_leaf_nodes_permissions(sim);
+    start(sim);
+    sim_run_seconds(sim, SETTLE_SECONDS);
+    cr_expect_eq(count_connections(sim), 4);
+    sim_free(sim);
 }

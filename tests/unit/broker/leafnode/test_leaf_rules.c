@@ -146,6 +146,20 @@ Test(leaf_rules, hub_accepts_jetstream_from_a_leaf_node_but_sends_none)
     cr_expect_str_eq(accepted(leaf, join(0), JETSTREAM), JETSTREAM);
 }
 
+Test(leaf_rules, system_account_also_keeps_the_subjects_of_servers_with_streams)
+{
+    struct client *ali;
+    struct leaf *leaf;
+
+    configure("accounts { $SYS { users: [ " USER("ali", "") " ] } }");
+    ali = join_as(0, "ali");
+    leaf = leaf_joins_as("ali", "west", "");
+    fake_leaf_say(leaf, "LS+ >\r\n");
+    fake_leaf_heard(leaf); /* events */
+    cr_expect_str_eq(sent(ali, leaf, JETSTREAM " $JSC.x $NRG.x a"), "a");
+    cr_expect_str_eq(learned(ali, leaf, "$JS.API.> $JSC.> $NRG.V.x a"), "a");
+}
+
 Test(leaf_rules, only_leaf_nodes_learn_that_the_cluster_takes_requests_for_streams)
 {
     configure("");
