@@ -114,20 +114,21 @@ static bool is_forged_loop(const struct interest_source *source, struct bytes pa
 }
 
 /* A leaf node could send the loop subject of another server back, which would then close its connection. So a guarded
- * one learns none. Its hub finds rings by subjects that arrive twice instead, and needs those of other hubs. A
- * restricted one could claim to be a hub, so it learns none in either role. */
+ * one learns only the hub subjects that other leaf nodes have from their further hubs. */
 static bool learns_loop(const struct leaf_view *view, const struct interest_source *source,
                         struct bytes pattern)
 {
     bool is_ring = interest_is_for_rings(pattern);
 
-    if (view->is_restricted || is_forged_loop(source, pattern) || (is_ring && !view->is_natter))
+    if (is_forged_loop(source, pattern) || (is_ring && !view->is_natter))
         return false;
+    if (leaf_view_is_guarded(view))
+        return !source->is_hub && bytes_start_with(pattern, bytes_of_str(INTEREST_HUB_PREFIX));
     if (!view->is_hub)
-        return !view->is_guarded;
+        return true;
     if (is_ring) /* between hubs in one direction only, so that only the newer connection is closed */
         return view->cid >= source->hub_cid;
-    return source->is_hub ? view->is_guarded && view->is_natter : !source->is_node;
+    return source->is_hub ? !view->returns_loops : !source->is_node;
 }
 
 /* A hub that is a nats-server closes the connection after interest in one of these subjects, unless it has wildcards.

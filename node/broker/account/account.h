@@ -72,6 +72,7 @@ static inline struct interest_source interest_source_imported(struct interest_so
  * leafnode/leaf.h. */
 #define INTEREST_LOOP_PREFIX "$LDS."
 #define INTEREST_RING_PREFIX INTEREST_LOOP_PREFIX "natter."
+#define INTEREST_HUB_PREFIX INTEREST_LOOP_PREFIX "hub."
 
 static inline bool interest_is_for_loops(struct bytes pattern)
 {
@@ -103,10 +104,9 @@ struct leaf_view {
     uint64_t cid;
     bool is_hub;
     bool is_natter;
-    bool is_isolated; /* it learns no interest of other leaf nodes and hubs */
-    bool
-        is_guarded; /* it is an isolated leaf node, or a hub that restricts or isolates this node */
+    bool is_isolated;   /* it learns no interest of other leaf nodes and hubs */
     bool is_restricted; /* it has logged in here with permissions, so its claims are not trusted */
+    bool returns_loops; /* it may pass loop subjects to the other nodes of this cluster */
     bool
         may_answer_others; /* its permissions allow answers to the service imports of other leaf nodes */
     bool is_in_system_account;
@@ -256,6 +256,12 @@ void account_change_weight(struct account *account, struct subscription *sub,
  * they are applied later, without the lock: see leaf_rules_concern() in leafnode/leaf_rules.h. */
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
                       struct bytes pattern);
+
+/* Whether the loop subjects of other servers are hidden from it. A restricted one could claim to be a hub. */
+static inline bool leaf_view_is_guarded(const struct leaf_view *view)
+{
+    return view->is_restricted || (view->is_isolated && !view->is_hub);
+}
 
 /* Whether <subject>, or a pattern, is one of JetStream's that this connection keeps on its side. */
 static inline bool leaf_view_holds_back(const struct leaf_view *view, struct bytes subject)

@@ -2,6 +2,7 @@
 
 #include "lib/base/buffer.h"
 #include "lib/nats/route_url.h"
+#include "lib/nats/trace_headers.h"
 #include "node/auth/auth.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
@@ -43,7 +44,7 @@ static struct interest_source source_of_subscription(const struct subscription *
 
 /* --- rings ------------------------------------------------------------------------------------ */
 
-#define RING_SUBJECT_LEN (sizeof INTEREST_RING_PREFIX - 1 + 16)
+#define RING_DIGITS 16
 
 static void write_loop_subject(const struct broker *broker, const struct account *account,
                                char out[LEAF_LOOP_SUBJECT_LEN])
@@ -62,30 +63,39 @@ static uint64_t ring_number(const char *server_id, const struct account *account
     return bytes_digest(bytes_of_str(server_id), bytes_digest(account_name(account), 0));
 }
 
+static void tell_ring_number(struct leaf *leaf, const char *prefix)
+{
+    char text[sizeof INTEREST_RING_PREFIX + RING_DIGITS];
+
+    snprintf(text, sizeof text, "%s%016llx", prefix,
+             (unsigned long long)ring_number(leaf->peer.shard->broker->server_id, leaf->account));
+    leaf_view_tell(&leaf->told,
+                   &(struct interest_change){.pattern = bytes_of_str(text), .weight = 1}, true);
+}
+
 static void tell_ring_subjects(struct leaf *leaf)
 {
     const struct shard *shard = leaf->peer.shard;
     char loop[LEAF_LOOP_SUBJECT_LEN] = "";
-    char ring[RING_SUBJECT_LEN + 1];
     struct interest_change what = {.pattern = bytes_of(loop, sizeof loop), .weight = 1};
 
     write_loop_subject(shard->broker, leaf->account, loop);
     leaf_view_tell(&leaf->told, &what, true);
-    if (!leaf->is_natter || (!leaf->account->has_cluster && shard->options->leaf_remote_count < 2))
-        return;
-    snprintf(ring, sizeof ring, INTEREST_RING_PREFIX "%016llx",
-             (unsigned long long)ring_number(shard->broker->server_id, leaf->account));
-    what.pattern = bytes_of_str(ring);
-    leaf_view_tell(&leaf->told, &what, true);
+    if (leaf->is_natter && (leaf->account->has_cluster || shard->options->leaf_remote_count > 1))
+        tell_ring_number(leaf, INTEREST_RING_PREFIX);
+    if (leaf_view_is_guarded(&leaf->told))
+        tell_ring_number(leaf, INTEREST_HUB_PREFIX);
 }
 
 static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
 {
     const struct broker *broker = leaf->peer.shard->broker;
-    char digits[RING_SUBJECT_LEN + 1] = "";
+    char digits[RING_DIGITS + 1] = "";
     uint64_t number;
 
-    if (subject.len != RING_SUBJECT_LEN || !bytes_skip(&subject, INTEREST_RING_PREFIX))
+    if (!(bytes_skip(&subject, INTEREST_RING_PREFIX) ||
+          bytes_skip(&subject, INTEREST_HUB_PREFIX)) ||
+        subject.len != RING_DIGITS)
         return false;
     memcpy(digits, subject.data, subject.len);
     number = strtoull(digits, NULL, 16);
@@ -176,7 +186,9 @@ static void init_view(struct leaf *leaf, struct bytes cluster)
     view->is_hub = leaf->is_hub;
     view->is_natter = leaf->is_natter;
     view->is_isolated |= shard->options->leafnode_isolate;
-    view->is_guarded |= view->is_isolated && !leaf->is_hub;
+    /* nats-servers that trace, from 2.11 on, do not */
+    view->returns_loops =
+        leaf->account->has_cluster && !leaf->is_natter && leaf->proto < TRACE_PROTOCOL;
     view->may_answer_others = permissions_may_publish_some(&leaf->rules.permissions,
                                                            bytes_of_str(SERVICE_REPLY_PREFIX ">"));
     view->is_in_system_account = leaf->account == &shard->broker->system;

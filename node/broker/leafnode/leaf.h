@@ -16,6 +16,10 @@
  * such subjects to the cluster that they come from. A hub also closes a leaf node that sends a loop subject that it has
  * from another one. So a leaf node that returns the subject of another only cuts off itself.
  *
+ * Leaf nodes with permissions do not learn the subjects of each other, which would show a ring through two hubs. So
+ * their hub announces a hub subject (INTEREST_HUB_PREFIX) to them. It passes all servers, and the hub's whole cluster
+ * recognizes it.
+ *
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
@@ -149,7 +153,7 @@ struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
  * node's cluster, or else names this connection. Set <rules> before, and from the handshake told.is_isolated,
- * told.is_guarded, told.is_restricted and told.domain. False when out of memory. */
+ * told.is_restricted and told.domain. False when out of memory. */
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster);
 
 /* Sets the other side's interest in a subject. <weight> 0: none.

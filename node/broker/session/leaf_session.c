@@ -445,8 +445,6 @@ static enum status enter_remote_account(struct leaf *leaf, const struct server_i
     snprintf(leaf->remote_account, sizeof leaf->remote_account, "%s",
              text_or_empty(info->remote_account));
     leaf->told.is_isolated = leaf->remote->is_isolated;
-    leaf->told.is_guarded = leaf->is_hub && (info->import != NULL || info->export != NULL ||
-                                             leaf->remote->requests_isolation);
     st = enter_account(leaf, broker_account(broker, bytes_of_str(leaf->remote->account)), cluster);
     return st == STATUS_OK && leaf->is_hub ? break_ring(leaf, cluster) : st;
 }
@@ -513,7 +511,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
         .pattern = e->message.subject, .queue = e->message.queue, .weight = weight};
     const struct cluster *cluster = leaf->peer.shard->broker->cluster;
 
-    if (cluster != NULL && interest_is_for_rings(e->message.subject))
+    if (cluster != NULL && interest_is_for_loops(e->message.subject))
         leaf->peer.shard->delivery->work_ns += cluster->route_count * WORK_NS_A_NODE;
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
         return refuse_loop(leaf);

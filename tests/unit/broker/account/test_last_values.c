@@ -441,6 +441,8 @@ Test(last_values, other_servers_learn_of_the_subjects_and_a_reload_leaves_no_gap
     configure("last_value: [ a ]");
     cluster_options(&fixture.options);
     cr_assert(cluster_begin());
+    configure(
+        "last_value: [ a ]"); /* in a cluster, the account also imports JetStream's requests */
     fake_leafs_begin();
     b = fake_route_dials_in("b");
     leaf = fake_leaf_joins("west");

@@ -375,6 +375,23 @@ Test(leaf_rules, leaf_node_with_permissions_cannot_keep_out_a_hub_by_using_its_n
     cr_expect_eq(forger->peer.status, STATUS_LEAF_LOOP);
 }
 
+/* Both leaf nodes also have a second hub. */
+Test(leaf_rules, hub_subjects_show_a_ring_of_leaf_nodes_with_permissions)
+{
+    struct leaf *north;
+    struct leaf *west;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    north = leaf_joins_as("site", "north", "");
+    west = leaf_joins_as("site", "west", "");
+    fake_leaf_say(north, "LS+ $LDS.hub.0123456789abcdef\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "LS+ $LDS.hub.0123456789abcdef\r\n");
+    cr_assert_eq(count_of(greeting, "LS+ $LDS.hub."), 1, "%s", greeting);
+    fake_leaf_say(north, text_of("%.29s\r\n", strstr(greeting, "LS+ $LDS.hub.")));
+    cr_expect_eq(north->peer.status, STATUS_LEAF_LOOP);
+    cr_expect(!west->peer.is_closing);
+}
+
 Test(leaf_rules, forged_loop_subject_cuts_off_only_its_sender)
 {
     struct fake_route *b = node_joins();
@@ -418,14 +435,16 @@ Test(leaf_rules, nodes_of_one_cluster_may_send_the_same_loop_subject)
 }
 
 /* Two leaf nodes with the same two hubs form a ring. */
-Test(leaf_rules, hub_that_hides_loop_subjects_learns_those_of_other_hubs)
+Test(leaf_rules, hubs_learn_the_loop_subjects_of_other_hubs_unless_they_would_return_them)
 {
-    struct leaf *guarding = hub_accepts(NATTER, ",\"import\":{\"deny\":[\"secret\"]}");
-    struct leaf *open = hub_accepts(NATTER, "");
+    struct leaf *natter = hub_accepts(NATTER, "");
+    struct leaf *recent = hub_accepts(",\"proto\":3", "");
+    struct leaf *old = hub_accepts("", "");
 
-    fake_leaf_say(fake_hub_accepts(""), "LS+ $LDS.third\r\n");
-    cr_expect_str_eq(fake_leaf_heard(guarding), "LS+ $LDS.third\r\n");
-    cr_expect_str_eq(fake_leaf_heard(open), "");
+    fake_leaf_say(fake_hub_accepts(""), "LS+ $LDS.other\r\n");
+    cr_expect_str_eq(fake_leaf_heard(natter), "LS+ $LDS.other\r\n");
+    cr_expect_str_eq(fake_leaf_heard(recent), "LS+ $LDS.other\r\n");
+    cr_expect_str_eq(fake_leaf_heard(old), "");
 }
 
 /* --- isolation -------------------------------------------------------------------------------- */
