@@ -20,7 +20,8 @@ function(natter_add_test name)
     if(NATTER_SANITIZE)
         list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/support/run_sanitized)
     endif()
-    if(name MATCHES "^(system|interop|compare|bench|timed)/" AND NOT name MATCHES "^system/commands/") # these may download
+    # The tests in system/commands may download.
+    if(name MATCHES "^(system|interop|compare|bench|timed)/" AND NOT name MATCHES "^system/commands/")
         list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/own-network)
     endif()
     if("timed" IN_LIST arg_LABELS)
