@@ -35,7 +35,8 @@ natter_fuzz(visit natter_lookupd_visit natter::jansson)
 set(fixture ${CMAKE_SOURCE_DIR}/tests/unit/broker) # a node without sockets
 target_sources(fuzz_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
 target_sources(fuzz_client_auth PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
-target_sources(fuzz_accounts PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c)
+target_sources(fuzz_accounts PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c
+    ${fixture}/fake_leaf.c ${fixture}/fake_route.c)
 target_sources(fuzz_route_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_route.c
     ${fixture}/auth_cases.c)
 target_sources(fuzz_leaf_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_leaf.c)

@@ -5,18 +5,27 @@
  *
  *     A B C   client of SHOP, WEB or FAR sends the rest; '@' stands for the last reply subject of an import
  *     a b c   this client moves to the other shard
+ *     K L     a leaf node sends the rest on its connection in SHOP or WEB
+ *     M       a hub in WEB sends the rest
+ *     k l m   this connection ends
+ *     N       another node of this cluster sends the rest
+ *     D       the node hands over its leaf nodes
  *     R       a reload changes the imports; the rest's length chooses which
  *     S       the sockets take nothing until the next S
  *     T       time passes: one second for each byte of the rest
  *
  * All structures are checked after each step, and all memory must be freed at the end. */
+#include "node/broker/leafnode/leaf_handover.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <stdio.h>
 
 #define PEOPLE 3
+#define LEAFS 3
 #define SCRIPT_MAX 4096
 #define SAID_MAX 16384
 #define REPLY_MAX 32
@@ -50,6 +59,8 @@ static const char *const configurations[] = {
 };
 
 static struct client *people[PEOPLE];
+static struct leaf *leafs[LEAFS]; /* NULL: not connected */
+static struct fake_route *node;   /* the same */
 static char last_reply[REPLY_MAX];
 static bool is_stalled;
 
@@ -60,18 +71,19 @@ static struct client *connect_client(size_t who)
     return join_as((unsigned)who % 2, names[who]);
 }
 
-/* Remembers a reply subject of an import that the client has received. */
-static void remember_reply(struct client *c)
+/* Remembers a reply subject of an import that somebody has received. */
+static void remember_reply(const char *text)
 {
-    const char *at = strstr(heard(c), "_R_.");
+    const char *at = strstr(text, "_R_.");
 
     if (at != NULL)
         snprintf(last_reply, sizeof last_reply, "%.*s", (int)strcspn(at, " \r\n"), at);
 }
 
-static void send_as(size_t who, struct bytes text)
+/* Replaces each '@'. The result is valid until the next call. */
+static struct bytes with_reply(struct bytes text)
 {
-    char said[SAID_MAX];
+    static char said[SAID_MAX];
     size_t len = 0;
 
     for (size_t i = 0; i < text.len && len + REPLY_MAX < sizeof said; i++) {
@@ -80,17 +92,55 @@ static void send_as(size_t who, struct bytes text)
         else
             said[len++] = text.data[i];
     }
-    say_bytes(people[who], bytes_of(said, len));
+    return bytes_of(said, len);
+}
+
+static void send_as(size_t who, struct bytes text)
+{
+    say_bytes(people[who], with_reply(text));
     for (size_t i = 0; i < PEOPLE; i++) {
         if (is_stalled)
             take(people[i], 0);
         else
-            remember_reply(people[i]);
+            remember_reply(heard(people[i]));
     }
     if (peer_is_closing(&people[who]->peer)) {
         leave(people[who]);
         people[who] = connect_client(who);
     }
+}
+
+static struct leaf *connect_leaf(size_t who)
+{
+    struct leaf *leaf;
+
+    fake_hub_remote.account = (char *)(uintptr_t)"WEB";
+    if (who == 2)
+        return fake_hub_accepts("");
+    leaf = fake_leaf_connects();
+    fake_leaf_say(leaf,
+                  text_of("CONNECT {\"name\":\"west\",\"version\":\"2.10.0-natter\","
+                          "\"headers\":true,\"protocol\":3,\"user\":\"%s\",\"pass\":\"x\"}\r\n",
+                          who == 0 ? "ali" : "eve"));
+    return leaf;
+}
+
+static void send_as_leaf(size_t who, struct bytes text)
+{
+    if (leafs[who] == NULL || peer_is_closing(&leafs[who]->peer))
+        leafs[who] = connect_leaf(who);
+    peer_says(&leafs[who]->peer, with_reply(text));
+    fixture_carry();
+    if (!is_stalled)
+        remember_reply(fake_leaf_heard(leafs[who]));
+}
+
+static void send_as_node(struct bytes text)
+{
+    if (node == NULL || fake_route_is_cut(node))
+        node = natter_dials_in("b");
+    fake_route_say_bytes(node, with_reply(text));
+    remember_reply(fake_route_heard(node));
 }
 
 static void run_step(struct bytes text)
@@ -104,6 +154,15 @@ static void run_step(struct bytes text)
         struct peer *p = &people[what - 'a']->peer;
 
         peer_move(p, fixture.shards[1 - p->shard->index]);
+    } else if (what >= 'K' && what < 'K' + LEAFS) {
+        send_as_leaf((size_t)(what - 'K'), rest);
+    } else if (what >= 'k' && what < 'k' + LEAFS && leafs[what - 'k'] != NULL) {
+        fixture_part(&leafs[what - 'k']->peer);
+        leafs[what - 'k'] = NULL;
+    } else if (what == 'N') {
+        send_as_node(rest);
+    } else if (what == 'D') {
+        leaf_handover_begin(fixture.broker.leafnodes);
     } else if (what == 'R') {
         configure(configurations[rest.len % 3]);
     } else if (what == 'S') {
@@ -118,7 +177,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 1 || size > SCRIPT_MAX)
         return 0;
-    fixture_open(2);
+    cluster_open(2);
+    fake_leafs_begin();
+    memset(leafs, 0, sizeof leafs);
+    node = NULL;
     fixture.pieces = (data[0] & 1) == 0 ? WHOLE : BYTE_BY_BYTE;
     configure(configurations[0]);
     last_reply[0] = '\0';
