@@ -134,7 +134,8 @@ bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
     write_loop_subject(leaf->peer.shard->broker, leaf->account, own);
     return bytes_equal(subject, bytes_of(own, sizeof own)) ||
            is_ring_subject_of_cluster(leaf, subject) ||
-           (!leaf->is_hub && has_come_from_another_leaf(leaf, subject));
+           ((!leaf->is_hub || leaf->told.is_restricted) &&
+            has_come_from_another_leaf(leaf, subject));
 }
 
 struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster)

@@ -350,6 +350,20 @@ Test(leaf_rules, leaf_node_learns_no_answer_subjects_of_others_by_posing_as_a_hu
     cr_expect_str_eq(fake_leaf_heard(west), "LS+ site.a\r\n");
 }
 
+Test(leaf_rules, leaf_node_cannot_return_the_hub_subject_of_another_by_posing_as_a_hub)
+{
+    struct leaf *north;
+    struct leaf *west;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    north = leaf_joins_as("ali", "north", NATTER);
+    fake_leaf_say(north, "LS+ $LDS.hub.0123456789abcdef\r\n");
+    west = leaf_joins_as("site", "west", NATTER ",\"is_hub\":true");
+    fake_leaf_say(west, "LS+ $LDS.hub.0123456789abcdef\r\n");
+    cr_expect_eq(west->peer.status, STATUS_LEAF_LOOP);
+    cr_expect_str_eq(fake_leaf_heard(north), "");
+}
+
 Test(leaf_rules, user_with_permissions_replaces_only_its_own_connections)
 {
     const char *same = ",\"remote_account\":\"A\"";
