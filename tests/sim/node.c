@@ -94,6 +94,12 @@ static void choose_server_id(struct sim_node *node)
                  (unsigned long long)random_next(random));
 }
 
+/* Virtual time stands still during a turn, so steps are measured by their visits. */
+static uint64_t step_clock(const struct shard *shard)
+{
+    return step_visits(&shard->step) * 200;
+}
+
 static void open_shard(struct sim_node *node, unsigned index)
 {
     struct shard *shard = &node->shard_memory[index];
@@ -105,6 +111,7 @@ static void open_shard(struct sim_node *node, unsigned index)
     shard->has_write_progress = route_has_write_progress;
     shard->options = &node->options;
     shard->now_ns = sim_host_now(&node->host);
+    shard->step.clock = (struct step_clock){.now_ns = step_clock, .thread_ns = step_clock};
     ways_connect(&node->ways, index);
 }
 

@@ -71,6 +71,7 @@ static void deliver_record(struct ways *ways, unsigned from, unsigned to)
         way->last = &way->first;
     ways->waiting--;
     delivery_receive(ways->shards[to], from, bytes_of(record->data, record->len));
+    step_end(ways->shards[to]);
     free(record->data);
     free(record);
 }

@@ -27,6 +27,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     traffic_begin_input(p, now_ns);
     taken = p->kind->input(p, in, holder);
     delivery_flush(shard);
+    step_end(shard);
     shard->is_bulk = false;
     delivery_note_receivers(shard, p);
     if (p->in_msgs != msgs_before)
@@ -73,6 +74,7 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
         shard->now_ns = now_ns;
         peer_unmark(p);
         callbacks->serve(p, is_dirty);
+        step_end(shard);
         now_ns = callbacks->now_ns(shard);
         shard->busy_ns += now_ns - before_ns;
         flows_charge(&shard->ready, now_ns - before_ns, now_ns);
@@ -111,6 +113,7 @@ static void write_slice(struct shard *shard, const struct turn_callbacks *callba
 
         peer_unmark(p);
         callbacks->write(p);
+        step_end(shard);
         now_ns = callbacks->now_ns(shard);
     }
     shard->busy_ns += now_ns - begun_ns;
@@ -150,6 +153,7 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
     }
     if (last_values_due(shard) <= now_ns)
         last_values_tick(&shard->broker->accounts.last_values, now_ns);
+    step_end(shard);
 }
 
 uint64_t turn_next_due(const struct shard *shard)
@@ -188,6 +192,7 @@ void turn_end(struct shard *shard)
     }
     if (leafnodes != NULL)
         leafnodes_sync(leafnodes);
+    step_end(shard);
 }
 
 void turn_update_info(struct shard *shard)

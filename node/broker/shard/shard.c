@@ -10,6 +10,7 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
 {
     assert(index < shard_count && shard_count <= SHARDS_MAX);
     *shard = (struct shard){.index = index, .broker = broker};
+    shard->step.visits_left = STEP_VISITS_A_READING;
     block_pool_init(&shard->blocks);
     slice_pool_init(&shard->slices);
     writer_init(&shard->writer, &shard->blocks);

@@ -24,6 +24,7 @@
 #include "node/broker/shard/flows.h"
 #include "node/broker/shard/info_broadcast.h"
 #include "node/broker/shard/shard_messages.h"
+#include "node/broker/shard/step.h"
 
 #define SHARDS_MAX 64 /* plans store sets of shards in 64 bits */
 
@@ -73,6 +74,7 @@ struct shard {
     struct shard_callbacks callbacks;
     struct verify_callbacks password_verifier;
 
+    struct step step; /* the runtime sets its clock */
     struct block_pool blocks;
     struct slice_pool slices;
     struct writer writer;
@@ -110,6 +112,40 @@ struct shard {
 bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,
                 uint64_t seed);
 void shard_fini(struct shard *shard); /* free all peers first */
+
+/* Counts <visits> for the current step (step.h), and reads the clock if there have been enough. */
+static inline void step_count(struct shard *shard, uint64_t visits)
+{
+    shard->step.visits_left -= (int64_t)visits;
+    if (shard->step.visits_left <= 0)
+        step_read_clock(shard);
+}
+
+/* Counts an operation of a peer that is no message, such as SUB or RS+. */
+static inline void step_count_operation(struct shard *shard)
+{
+    shard->step.operations++;
+    step_count(shard, STEP_VISITS_AN_OPERATION);
+}
+
+/* Counts <visits>, and returns whether the step has passed its deadline. That stays so until step_end(). */
+static inline bool step_is_over(struct shard *shard, uint64_t visits)
+{
+    step_count(shard, visits);
+    return shard->step.is_over;
+}
+
+/* Charges the payer. The work that follows is a new step, without a payer. */
+static inline void step_end(struct shard *shard)
+{
+    struct step *step = &shard->step;
+
+    if (step->payer != NULL)
+        step_read_clock(shard);
+    step->payer = NULL;
+    step->sender = NULL;
+    step->is_over = step->is_timed = step->blocks_others = false;
+}
 
 /* Discards what waits in <outbox>. It can consist of a million small pieces, so they are freed some at a time:
  * shard_free_discarded() is called in each turn. True if nothing is left. */

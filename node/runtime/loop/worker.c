@@ -182,6 +182,12 @@ static uint64_t now_ns(const struct shard *shard)
     return clock_now_ns();
 }
 
+static uint64_t thread_ns(const struct shard *shard)
+{
+    (void)shard;
+    return clock_thread_ns();
+}
+
 static const struct turn_callbacks turn_callbacks = {
     .serve = serve_peer, .write = write_peer, .publish = publish_records, .now_ns = now_ns};
 
@@ -243,6 +249,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     struct shard *shard = &worker->shard;
 
     (void)events;
+    step_end(shard); /* of commands from other threads */
     worker_receive(worker);
     turn_serve(shard, &turn_callbacks, has_handshakes(worker));
     handshake_turn(worker);
@@ -346,6 +353,7 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
         !delivery_init(&worker->shard, setup->broker, setup->index, setup->count, seed))
         return false;
     worker->shard.has_write_progress = connection_has_write_progress;
+    worker->shard.step.clock = (struct step_clock){.now_ns = now_ns, .thread_ns = thread_ns};
     worker->shard.options = setup->options;
     worker->shard.now_ns = clock_now_ns();
     malloc_trim(0); /* the first call initialises the allocator; do it before other threads exist */

@@ -99,6 +99,7 @@ static bool carry_one(unsigned from, unsigned to)
     if (record->len > fixture.longest)
         fixture.longest = record->len;
     delivery_receive(fixture.shards[to], from, bytes_of(record->data, record->len));
+    step_end(fixture.shards[to]);
     turn_end(fixture.shards[to]);
     free(record->data);
     free(record);
@@ -146,6 +147,18 @@ static const struct options stock = {
     .write_deadline_ns = 10 * (int64_t)CLOCK_NS_A_SECOND,
 };
 
+static uint64_t thread_clock(const struct shard *shard)
+{
+    return step_visits(&shard->step) * FIXTURE_NS_A_VISIT + fixture.worked_ns;
+}
+
+static uint64_t step_clock(const struct shard *shard)
+{
+    fixture.worked_ns += fixture.work_ns_a_reading;
+    fixture.absent_ns += fixture.absent_ns_a_reading;
+    return thread_clock(shard) + fixture.absent_ns;
+}
+
 static bool open_shard(unsigned index)
 {
     struct shard *shard = &fixture.shard_memory[index];
@@ -157,6 +170,7 @@ static bool open_shard(unsigned index)
     fixture.shards[index] = shard;
     shard->options = &fixture.options;
     shard->now_ns = fixture.now_ns;
+    shard->step.clock = (struct step_clock){.now_ns = step_clock, .thread_ns = thread_clock};
     shard->callbacks = (struct shard_callbacks){
         .arg = shard, .reserve = fake_ring_reserve, .commit = fake_ring_commit};
     return true;

@@ -41,6 +41,9 @@ struct fake_ring {
     bool is_full; /* set by tests: there is no room for records */
 };
 
+/* The clock of steps (step.h) advances by this for each visit. */
+#define FIXTURE_NS_A_VISIT UINT64_C(200)
+
 struct fixture {
     struct options options; /* change them before the first client joins */
     struct broker broker;
@@ -50,6 +53,9 @@ struct fixture {
     struct shard *shards[FIXTURE_SHARDS_MAX];                       /* in it */
     struct fake_ring rings[FIXTURE_SHARDS_MAX][FIXTURE_SHARDS_MAX]; /* from, to */
     uint64_t now_ns;
+    /* Each reading of the clock of steps finds that the thread has also worked, and has not run, for so long. */
+    uint64_t work_ns_a_reading, absent_ns_a_reading;
+    uint64_t worked_ns, absent_ns; /* their sums */
     enum fixture_pieces pieces;
     bool is_still;            /* records wait until fixture_carry() */
     void (*closed)(void);     /* called at the end of fixture_close(); or NULL */

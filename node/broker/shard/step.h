@@ -1,0 +1,89 @@
+/* step: measures the work of a shard, ends it at a deadline, and charges it to the account that caused it.
+ *
+ * A step is work during which the shard serves nobody else: one input, one write, the records from other shards, the
+ * timers that are due, or the end of a turn. session/turn.c ends each of them with step_end().
+ *
+ * A loop over something that a peer can enlarge asks step_is_over(), and goes on in a later step:
+ *
+ *     do
+ *         handle(next_item());
+ *     while (has_items() && !step_is_over(shard, 1));
+ *
+ * It handles at least one item, because another loop may have used up the step. The loop counts its *visits*: items,
+ * nodes of a tree, or other things that take less than a microsecond. Visits are no price. They only tell the shard
+ * when it is worth reading the clock.
+ *
+ * The *payer* is the account whose client has sent the input, or has published the message. The time between two
+ * readings of the clock is *heavy* if it is much longer than its messages and operations ordinarily take. The payer is
+ * charged for heavy time (account/work_budget.h), except for the part in which the thread did not run. Work without a
+ * payer, such as the interest of a link, only has to wait for its next step.
+ *
+ * Threads   The shard's.
+ * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or
+ *           after heavy work. A step without a payer reads no clock until it has counted STEP_VISITS_A_READING. */
+#ifndef NATTER_NODE_BROKER_SHARD_STEP_H
+#define NATTER_NODE_BROKER_SHARD_STEP_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct account;
+struct peer;
+struct shard;
+
+#define STEP_NS UINT64_C(500000) /* the deadline */
+#define STEP_VISITS_A_READING 256
+#define STEP_VISITS_AN_OPERATION 16
+
+/* Provided by the runtime, or by tests. Only differences between readings matter. */
+struct step_clock {
+    uint64_t (*now_ns)(const struct shard *shard); /* monotonic */
+    uint64_t (*thread_ns)(
+        const struct shard *shard); /* stands still while the thread does not run */
+};
+
+struct step {
+    bool is_over;        /* at the last reading of the clock */
+    bool is_timed;       /* it has read the clock */
+    bool blocks_others;  /* messages of other accounts may wait behind it, in a route or a ring */
+    int64_t visits_left; /* until the next reading */
+    struct account *payer;
+    const struct peer *sender; /* of the input, or NULL */
+    uint64_t begun_ns;
+    uint64_t operations; /* all so far; without the messages of <sender> */
+
+    struct { /* at the last reading */
+        uint64_t ns;
+        uint64_t operations; /* with the messages of <sender> */
+        uint64_t deliveries;
+        uint64_t visits;
+    } last;
+    struct { /* both clocks at the last reading of the thread's */
+        uint64_t ns;
+        uint64_t thread_ns;
+    } sample;
+
+    const struct account *last_payer;
+    uint64_t shared_until_ns; /* several accounts are active until then */
+    struct step_clock clock;
+};
+
+/* Returns all visits that have been counted on the shard. */
+static inline uint64_t step_visits(const struct step *step)
+{
+    return step->last.visits + (uint64_t)(STEP_VISITS_A_READING - step->visits_left);
+}
+
+/* Reads the clock: charges the payer, and finds out whether the step is over. See also step_is_over() and the other
+ * inline functions in shard.h. */
+void step_read_clock(struct shard *shard);
+
+/* Lets <account> pay for the work from now on. NULL: nobody pays. The system account never does. Returns the previous
+ * payer. */
+struct account *step_set_payer(struct shard *shard, struct account *account);
+
+/* Charges <account> for heavy work, and logs if that throttles it. Call it only for work that this node cannot measure,
+ * because other nodes will do it. */
+void step_charge(struct shard *shard, struct account *account, uint64_t work_ns);
+
+#endif
