@@ -74,7 +74,7 @@ struct shard {
     struct shard_callbacks callbacks;
     struct verify_callbacks password_verifier;
 
-    struct step step; /* the runtime sets its clock */
+    struct shard_step step; /* the runtime sets its clock */
     struct block_pool blocks;
     struct slice_pool slices;
     struct writer writer;
@@ -138,7 +138,7 @@ static inline bool step_is_over(struct shard *shard, uint64_t visits)
 /* Charges the payer. The work that follows is a new step, without a payer. */
 static inline void step_end(struct shard *shard)
 {
-    struct step *step = &shard->step;
+    struct shard_step *step = &shard->step;
 
     if (step->payer != NULL)
         step_read_clock(shard);

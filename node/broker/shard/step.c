@@ -17,7 +17,7 @@
 /* Reads the thread's clock. Returns for how long the thread has not run since the last call. */
 static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
 {
-    struct step *step = &shard->step;
+    struct shard_step *step = &shard->step;
     uint64_t thread_ns = step->clock.thread_ns(shard);
     uint64_t passed_ns = now_ns - step->sample.ns;
     uint64_t run_ns = thread_ns - step->sample.thread_ns;
@@ -29,7 +29,7 @@ static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
 {
-    const struct step *step = &shard->step;
+    const struct shard_step *step = &shard->step;
     uint64_t now_ns = shard->now_ns + (step->is_timed ? step->last.ns - step->begun_ns : 0);
 
     if (account == &shard->broker->system)
@@ -41,7 +41,7 @@ void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
  * nobody. */
 static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t operations)
 {
-    struct step *step = &shard->step;
+    struct shard_step *step = &shard->step;
     uint64_t spent_ns = now_ns - step->last.ns;
     uint64_t ordinary_ns = ORDINARY_NS_AN_OPERATION;
 
@@ -61,7 +61,7 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t opera
 
 void step_read_clock(struct shard *shard)
 {
-    struct step *step = &shard->step;
+    struct shard_step *step = &shard->step;
     uint64_t now_ns = step->clock.now_ns(shard);
     uint64_t operations = step->operations + (step->sender == NULL ? 0 : step->sender->in_msgs);
 
@@ -82,7 +82,7 @@ void step_read_clock(struct shard *shard)
 
 struct account *step_set_payer(struct shard *shard, struct account *account)
 {
-    struct step *step = &shard->step;
+    struct shard_step *step = &shard->step;
     struct account *before = step->payer;
 
     if (account == &shard->broker->system)

@@ -42,7 +42,7 @@ struct step_clock {
         const struct shard *shard); /* stands still while the thread does not run */
 };
 
-struct step {
+struct shard_step {
     bool is_over;        /* at the last reading of the clock */
     bool is_timed;       /* it has read the clock */
     bool blocks_others;  /* messages of other accounts may wait behind it, in a route or a ring */
@@ -69,7 +69,7 @@ struct step {
 };
 
 /* Returns all visits that have been counted on the shard. */
-static inline uint64_t step_visits(const struct step *step)
+static inline uint64_t step_visits(const struct shard_step *step)
 {
     return step->last.visits + (uint64_t)(STEP_VISITS_A_READING - step->visits_left);
 }
