@@ -79,21 +79,30 @@ static char *append_text(char *at, struct bytes text)
     return text.len == 0 ? at : mempcpy(at, text.data, text.len);
 }
 
+/* Takes the first line of *block, and writes it and the <added> headers, without the last CR LF. */
+static char *begin_block(struct bytes *block, const struct headers_field *added, char *out)
+{
+    struct bytes line;
+
+    /* The Python client also looks for headers in the first line. */
+    if (!headers_take_line(block, &line) ||
+        !bytes_start_with(line, bytes_of_str(HEADERS_VERSION)) ||
+        memchr(line.data, ':', line.len) != NULL)
+        line = bytes_of_str(HEADERS_VERSION);
+    out = append_text(out, line);
+    for (const struct headers_field *field = added; field->name != NULL; field++) {
+        out = append_text(append_text(out, bytes_of_str("\r\n")), bytes_of_str(field->name));
+        out = append_text(append_text(out, bytes_of_str(": ")), field->value);
+    }
+    return out;
+}
+
 char *headers_rewrite(struct bytes block, const struct headers_change *change, char *out)
 {
     struct bytes line;
     bool is_kept = false;
 
-    /* The Python client also looks for headers in the first line. */
-    if (!headers_take_line(&block, &line) ||
-        !bytes_start_with(line, bytes_of_str(HEADERS_VERSION)) ||
-        memchr(line.data, ':', line.len) != NULL)
-        line = bytes_of_str(HEADERS_VERSION);
-    out = append_text(out, line);
-    for (const struct headers_field *field = change->added; field->name != NULL; field++) {
-        out = append_text(append_text(out, bytes_of_str("\r\n")), bytes_of_str(field->name));
-        out = append_text(append_text(out, bytes_of_str(": ")), field->value);
-    }
+    out = begin_block(&block, change->added, out);
     while (headers_take_line(&block, &line)) {
         if (is_dropped(line, change))
             is_kept = false;
@@ -110,9 +119,54 @@ char *headers_rewrite(struct bytes block, const struct headers_change *change, c
 size_t headers_rewrite_room(struct bytes block, const struct headers_change *change)
 {
     /* A line gets a CR if the sender ended it only with LF. */
-    size_t room = 2 * block.len + sizeof HEADERS_VERSION "\r\n\r\n";
+    return block.len + headers_prepend_room(block, change->added);
+}
 
-    for (const struct headers_field *field = change->added; field->name != NULL; field++)
+static const struct headers_field no_fields[] = {{0}};
+
+size_t headers_clean(struct bytes block, const char *const *dropped, char *out)
+{
+    struct headers_change change = {no_fields, dropped};
+    size_t len = (size_t)(headers_rewrite(block, &change, out) - out);
+
+    if (len > block.len)
+        len = (size_t)(headers_rewrite(bytes_of("", 0), &change, out) - out);
+    return len > block.len ? 0 : len;
+}
+
+size_t headers_clean_room(struct bytes block)
+{
+    return headers_rewrite_room(block, &(struct headers_change){.added = no_fields});
+}
+
+char *headers_prepend(struct bytes block, const struct headers_field *added, char *out)
+{
+    out = append_text(begin_block(&block, added, out), bytes_of_str("\r\n"));
+    return append_text(out, block.len > 0 ? block : bytes_of_str("\r\n"));
+}
+
+size_t headers_prepend_room(struct bytes block, const struct headers_field *added)
+{
+    size_t room = block.len + sizeof HEADERS_VERSION "\r\n\r\n";
+
+    for (const struct headers_field *field = added; field->name != NULL; field++)
         room += strlen(field->name) + field->value.len + sizeof "\r\n: ";
     return room;
+}
+
+bool headers_mention(struct bytes block, const char *name)
+{
+    size_t len = strlen(name);
+    size_t before = strcspn(name, "-");
+
+    while (block.len >= len) {
+        const char *dash = memchr(block.data + before, '-', block.len - len + 1);
+
+        if (dash == NULL)
+            return false;
+        if (bytes_equal_nocase(bytes_of(dash - before, len), name))
+            return true;
+        block = bytes_after(block, (size_t)(dash - before - block.data) + 1);
+    }
+    return false;
 }

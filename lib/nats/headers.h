@@ -49,4 +49,19 @@ struct headers_change {
 char *headers_rewrite(struct bytes block, const struct headers_change *change, char *out);
 size_t headers_rewrite_room(struct bytes block, const struct headers_change *change);
 
+/* Copies <block> to <out> as headers_rewrite() does, without adding anything, and returns the length. The result is
+ * never longer than <block>: if a malformed block would grow, none of its headers stays, or nothing at all. <out> needs
+ * headers_clean_room() bytes. */
+size_t headers_clean(struct bytes block, const char *const *dropped, char *out);
+size_t headers_clean_room(struct bytes block);
+
+/* Copies <block> to <out> with further headers after its first line, and returns the end. Reads no other line, so
+ * <block> should be empty or a result of headers_clean(). Other bytes are safe. <added> ends with a row without name.
+ * <out> needs headers_prepend_room() bytes. */
+char *headers_prepend(struct bytes block, const struct headers_field *added, char *out);
+size_t headers_prepend_room(struct bytes block, const struct headers_field *added);
+
+/* Whether <name>, which must have a '-', occurs anywhere in <block>, in any case. Much faster than reading lines. */
+bool headers_mention(struct bytes block, const char *name);
+
 #endif

@@ -371,6 +371,23 @@ static bool is_duplicate(const struct import_list *list, const struct import *im
     return false;
 }
 
+/* The messages of an imported stream stay in the exporting account, so only that account can store them. */
+static void check_last_values(struct reading *reading, const struct entry *entry,
+                              const struct import *import, const char *account)
+{
+    const struct last_value_option *option = &find_account(reading, account)->last_value;
+
+    for (size_t i = 0; entry->kind == IMPORT_STREAM && i < option->rule_count; i++) {
+        if (!subject_overlap(bytes_of_str(option->rules[i].pattern),
+                             subject_transform_source(import->outward)))
+            continue;
+        auth_report(reading->r, entry->map->place,
+                    "last_value: \"%.60s\" of %.40s matches an imported stream. Narrow it, and add "
+                    "\"%.60s\" to last_value of %.40s: importers get its stored messages",
+                    option->rules[i].pattern, account, entry->subject, entry->account);
+    }
+}
+
 static void add_import(struct reading *reading, const struct entry *entry, struct imports *imports,
                        const char *account)
 {
@@ -391,6 +408,7 @@ static void add_import(struct reading *reading, const struct entry *entry, struc
     import.threshold_ns = export->threshold_ns;
     if (make_transforms(reading, entry, &import) && !is_duplicate(list, &import, entry->kind)) {
         list->items[list->count++] = import;
+        check_last_values(reading, entry, &import, account);
         return;
     }
     if (import.outward != NULL) {

@@ -14,9 +14,6 @@
 
 #include <stdlib.h>
 
-#define AGE_HEADER "Nats-Last-Value-Age"
-#define SUBJECT_HEADER "Nats-Subject"
-
 /* The end of the answers to a request. The numbers are those of JetStream's direct get. */
 #define STATUS_LINE(text) HEADERS_VERSION " " text "\r\n\r\n"
 #define END_OF_VALUES STATUS_LINE("204 EOB")
@@ -220,7 +217,7 @@ void replay_forget(struct client *c, const struct subscription *sub)
 struct stored {
     struct bytes subject;
     struct bytes headers;
-    const struct headers_change *change; /* NULL: send <headers> as they are */
+    const struct headers_field *added; /* NULL: send <headers> as they are */
     struct bytes body;
 };
 
@@ -237,7 +234,7 @@ static bool send_stored(struct client *c, struct subscription *sub, const struct
     size_t line_room = sizeof "HMSG    \r\n" + m->subject.len + subscription_sid(sub).len +
                        (size_t)2 * BYTES_U64_MAX;
     size_t header_room =
-        m->change == NULL ? m->headers.len : headers_rewrite_room(m->headers, m->change);
+        m->added == NULL ? m->headers.len : headers_prepend_room(m->headers, m->added);
     char *text = writer_reserve(&c->peer.shard->writer, line_room + header_room + m->body.len + 2);
     struct bytes headers = m->headers;
     char *at;
@@ -246,8 +243,8 @@ static bool send_stored(struct client *c, struct subscription *sub, const struct
         return false;
     if (!c->peer.headers) {
         headers.len = 0;
-    } else if (m->change != NULL) {
-        at = headers_rewrite(m->headers, m->change, text + line_room);
+    } else if (m->added != NULL) {
+        at = headers_prepend(m->headers, m->added, text + line_room);
         headers = bytes_of(text + line_room, (size_t)(at - (text + line_room)));
     }
     at = put_word(text, bytes_of_str(headers.len > 0 ? "HMSG" : "MSG"));
@@ -280,7 +277,6 @@ struct reading {
     struct replay *replay;
     const struct stream_import *imported; /* NULL: the client's own account */
     uint32_t sent;
-    uint64_t rewrite_ns; /* for long headers */
     bool has_failed;
 };
 
@@ -301,22 +297,18 @@ static bool has_room(const struct client *c)
     return c->peer.outbox.pending < c->waiting->replays->pending_max;
 }
 
-/* Runs while the store is locked. */
+/* Runs while the store is locked, so it only copies the value. */
 static bool send_value(void *arg, const struct last_value *value)
 {
-    static const char *const of_subscriptions[] = {AGE_HEADER, NULL};
-    static const char *const of_requests[] = {AGE_HEADER, SUBJECT_HEADER, NULL};
     struct reading *reading = arg;
     struct replay *r = reading->replay;
     char name[TRANSFORM_RESULT_MAX];
     char age[BYTES_U64_MAX];
     struct bytes subject = stream_import_subject(reading->imported, value->subject, name);
     const struct headers_field fields[] = {
-        {AGE_HEADER, bytes_of(age, bytes_put_u64(age, value->age_ns / CLOCK_NS_A_MS))},
-        {r->reply_len > 0 ? SUBJECT_HEADER : NULL, subject},
+        {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, value->age_ns / CLOCK_NS_A_MS))},
+        {r->reply_len > 0 ? LAST_VALUE_SUBJECT_HEADER : NULL, subject},
         {NULL, {0}}};
-    const struct headers_change change = {
-        .added = fields, .dropped = r->reply_len > 0 ? of_requests : of_subscriptions};
     const struct permissions *permissions = reading->client->login.permissions;
 
     if (subject.len == 0 ||
@@ -326,11 +318,9 @@ static bool send_value(void *arg, const struct last_value *value)
         !send_stored(reading->client, r->sub,
                      &(struct stored){.subject = r->reply_len > 0 ? reply_of(r) : subject,
                                       .headers = bytes_of(value->payload.data, value->header_len),
-                                      .change = &change,
+                                      .added = fields,
                                       .body = bytes_after(value->payload, value->header_len)});
     reading->sent++;
-    if (value->header_len * WORK_NS_A_HEADER_BYTE >= WORK_HEAVY_NS)
-        reading->rewrite_ns += work_ns_of_rewrite(value->header_len, value->payload.len);
     r->has_sent = true;
     return !reading->has_failed && !subscription_is_exhausted(r->sub) && has_room(reading->client);
 }
@@ -409,8 +399,6 @@ static uint32_t take_turn(struct client *c, uint32_t *visits)
         QUEUE_REMOVE(all, r);
         QUEUE_ADD(all, r);
     }
-    if (reading.rewrite_ns > 0)
-        work_budget_charge(&c->account->work_budget, c->peer.shard->now_ns, reading.rewrite_ns);
     *visits -= *visits < VISITS_AN_OPEN ? *visits : VISITS_AN_OPEN;
     client_note_delivered(c, sub, ended_soon);
     if (reading.has_failed)

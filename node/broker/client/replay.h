@@ -14,7 +14,7 @@
  * Ownership  The client's struct waiting owns its replays.
  * Threads    The client's shard.
  * Limits     REPLAY_REQUESTS_MAX unfinished requests of a client. Its account is charged for values that are looked at
- *            but not sent, and for long headers. */
+ *            but not sent. */
 #ifndef NATTER_NODE_BROKER_CLIENT_REPLAY_H
 #define NATTER_NODE_BROKER_CLIENT_REPLAY_H
 
@@ -26,6 +26,10 @@ struct subscription;
 
 #define REPLAY_REQUEST_SUBJECT "$SYS.REQ.LAST_VALUE"
 #define REPLAY_REQUESTS_MAX 256
+
+/* Headers that the node adds to stored messages. Those of publishers are removed first: see storable.h. */
+#define LAST_VALUE_AGE_HEADER "Nats-Last-Value-Age"
+#define LAST_VALUE_SUBJECT_HEADER "Nats-Subject" /* only in the answers to a request */
 
 /* Stored messages move to the outbox until it has this many bytes. If it never has fewer, they come in portions of this
  * size. */

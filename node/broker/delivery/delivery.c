@@ -12,6 +12,7 @@
 #include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/delivery/unrouted.h"
@@ -73,6 +74,7 @@ void delivery_fini(struct shard *shard)
     free(d->scratch.assignments);
     free(d->scratch.targets);
     free(d->scratch.names);
+    free(d->scratch.cleaned);
     free(d);
     shard_fini(shard);
 }
@@ -571,8 +573,9 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
 {
     const struct event *m = &event->message;
     struct bytes queues = event->queues;
-    struct bytes left_accounts = queues.len == 0 || peer->type != PEER_ROUTE
-                                     ? bytes_of("", 0)
+    struct bytes left_accounts = queues.len == 0 ? bytes_of("", 0)
+                                 : peer->type != PEER_ROUTE
+                                     ? storable_take_mark(&queues)
                                      : service_import_take_left_accounts(&queues);
     struct bytes stored_subject = jetstream_stored_subject(m->reply);
     struct bytes origin =
@@ -634,6 +637,10 @@ void delivery_publish_own(struct shard *shard, struct account *account, const st
     uint64_t receiver_shards;
     size_t least_pending;
 
+    /* The node itself has chosen the subjects of its events. */
+    if (account != &shard->broker->system ||
+        !bytes_start_with(event->subject, bytes_of_str("$SYS.")))
+        nobody.left_accounts = storable_mark_for(event->subject);
     delivery_flush(shard);
     receiver_shards = d->results.receiver_shards;
     least_pending = d->results.least_pending;

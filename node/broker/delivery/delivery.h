@@ -23,6 +23,7 @@
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/output/batch.h"
 #include "node/broker/shard/shard.h"
@@ -90,7 +91,8 @@ struct delivery_scratch {
     uint32_t assignment_cap;
     uint64_t *targets; /* cids of links */
     uint32_t target_cap;
-    char *names; /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
+    char *names;   /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
+    char *cleaned; /* the tails that storable_clean_batch() has written last */
 };
 
 struct delivery {
@@ -151,7 +153,8 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
         return true;
     if (origin == 0 || origin != d->current.origin_id)
         return false;
-    if (!is_imported && d->source.left_accounts.len == 0)
+    if (!is_imported &&
+        d->source.left_accounts.len < sizeof ANSWER_MARK) /* it has left no account */
         return place !=
                TO_HUBS; /* two connections of one account to a hub lead to different accounts */
     return place == TO_HUBS && (d->current.rule.plain & TO_NODES) == 0; /* it comes from a hub */

@@ -9,6 +9,7 @@
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -142,8 +143,11 @@ static bool receives(const struct delivery *d, struct peer *to, const struct for
 
     if (to->is_closing || to->headers != form->headers || (to->type == PEER_LEAF) != is_for_leafs)
         return false;
-    return is_for_leafs ||
-           form->has_origin == (d->source.origin.len > 0 && route_reads_origins(route_of(to)));
+    if (is_for_leafs) /* nats-server takes each name from a leaf connection for a queue group */
+        return (form->left_accounts.len > 0) ==
+               (d->source.left_accounts.len > 0 && leaf_of(to)->is_natter &&
+                storable_is_answer(d->source.left_accounts));
+    return form->has_origin == (d->source.origin.len > 0 && route_reads_origins(route_of(to)));
 }
 
 /* Sends to those of the targets that receive this form. */
@@ -246,6 +250,10 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     form.prefix = batch_write_prefix(subject, no_sid, d->scratch.prefix);
     form.prefix.len--; /* the blank after the sid */
     append_in_both_forms(shard, targets, chain, &form);
+    if (d->source.left_accounts.len > 0 && storable_is_answer(d->source.left_accounts)) {
+        form.left_accounts = bytes_of_str(ANSWER_MARK);
+        append_in_both_forms(shard, targets, chain, &form);
+    }
 }
 
 /* Sends pending RS+ lines before the messages: replies to them may come back immediately. */

@@ -13,6 +13,7 @@
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_member.h"
 #include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/protocol_log.h"
@@ -161,20 +162,17 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
 
 /* --- last values, and messages that may wait -------------------------------------------------- */
 
-/* Keeps the last message of the batch, which has just entered this node. */
+/* Keeps the last message of the batch that may be stored. The batch has just entered this node. */
 static void store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
-    const struct message *m = &d->batch.messages[d->batch.count - 1];
     const struct route *route = d->source.peer == NULL ? NULL : route_of(d->source.peer);
     struct last_value value = {
         .subject = plan_subject(d->current.plan),
-        .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
-        .header_len = m->header_len,
         .author = route == NULL ? 0 : bytes_digest(bytes_of_str(route->info.server_id), 0)};
 
     d->current.number = 0;
-    if (!tracing_note_node(shard) || d->source.stored_subject.len > 0)
+    if (!tracing_note_node(shard) || !storable_find(shard, &value))
         return;
     last_values_put(d->source.account, &value, shard->now_ns, &d->current.number);
     /* A client on another shard may have subscribed since the plan was found, and read the store before this
@@ -271,8 +269,10 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     struct block *payloads[BATCH_MAX];
 
     *is_delivered = p->may_wait || may_be_replayed(shard);
-    if (p->is_stored && d->current.rule.is_stored)
+    if (p->is_stored && d->current.rule.is_stored) {
+        storable_clean_batch(shard);
         store_batch(shard);
+    }
     if (!*is_delivered)
         return reached;
     for (uint32_t i = 0; i < count; i++)

@@ -12,6 +12,7 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/system_service.h"
 #include "node/broker/delivery/tracing.h"
@@ -97,6 +98,22 @@ static struct bytes add_left_account(const struct source *from, char out[LEFT_AC
         at = append_text(append_text(at, from->left_accounts), bytes_of_str(" "));
     at = append_text(append_text(at, bytes_of_str(LEFT_ACCOUNT_PREFIX)), name);
     return bytes_of(out, (size_t)(at - out));
+}
+
+/* The same for a response to <reply>, which is an answer: see storable.h. */
+static struct bytes add_left_account_and_mark(const struct source *from, struct bytes reply,
+                                              char out[LEFT_ACCOUNTS_MAX])
+{
+    struct bytes mark = storable_mark_for(reply);
+    struct bytes left = add_left_account(from, out);
+
+    if (mark.len == 0 || storable_is_answer(left))
+        return left;
+    if (mark.len + 1 + left.len > LEFT_ACCOUNTS_MAX)
+        return mark;
+    memmove(out + mark.len + 1, left.data, left.len);
+    *append_text(out, mark) = ' ';
+    return bytes_of(out, mark.len + 1 + left.len);
 }
 
 bool service_import_has_left(struct bytes left_accounts, const struct account *account)
@@ -444,7 +461,8 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
                            .hops = (uint8_t)(from->hops + 1),
                            .stored_subject = from->stored_subject,
                            .origin = bytes_of("", 0),
-                           .left_accounts = add_left_account(from, left_accounts)};
+                           .left_accounts =
+                               add_left_account_and_mark(from, return_path->reply, left_accounts)};
     char reply[SERVICE_REPLY_SUBJECT_LEN];
     struct trace_crossing crossing = {.from = from->account, .subject = e->subject};
     struct event response = *e;

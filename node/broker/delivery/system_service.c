@@ -3,6 +3,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -77,7 +78,9 @@ uint32_t system_service_describe_user(struct shard *shard, const struct source *
 {
     const struct system_hooks *hooks = &shard->broker->system_hooks;
     const struct client *client = from->peer == NULL ? NULL : client_of(from->peer);
-    struct source node = {.account = from->account, .kind = SOURCE_RESPONSE};
+    struct source node = {.account = from->account,
+                          .kind = SOURCE_RESPONSE,
+                          .left_accounts = storable_mark_for(event->reply)};
     struct event answer = {.kind = EVENT_PUBLISH, .subject = event->reply};
     char *text;
 

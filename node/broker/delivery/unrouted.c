@@ -3,6 +3,7 @@
 #include "lib/nats/headers.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 
@@ -43,7 +44,10 @@ static bool write_payload(struct client *c, const struct event *e, bool is_whole
 static void publish_copy(struct client *c, const struct event *e, struct bytes subject)
 {
     struct shard *shard = c->peer.shard;
-    struct source from = {.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT};
+    struct source from = {.peer = &c->peer,
+                          .account = c->account,
+                          .kind = SOURCE_CLIENT,
+                          .left_accounts = storable_mark_for(subject)};
     struct event copy = {.kind = EVENT_PUBLISH, .subject = subject, .has_headers = true};
     size_t max = c->peer.limits.payload_max;
     struct block *held;

@@ -68,3 +68,15 @@ Test(last_value_read, invalid_entries_are_rejected)
     cr_expect_null(build_auth(text));
     cr_expect_not_null(strstr(complaints, "more than 256 entries"), "%s", complaints);
 }
+
+#define IMPORTER_KEEPS(pattern)                                                                    \
+    "accounts { A { exports: [ {stream: \"p.>\"} ] }\n"                                            \
+    "B { last_value: \"" pattern                                                                   \
+    "\", imports: [ {stream: {account: A, subject: \"p.>\"}, prefix: x} ] } }"
+
+Test(last_value_read, subjects_of_an_imported_stream_are_rejected)
+{
+    cr_expect_null(build_auth(IMPORTER_KEEPS("x.*.tea")));
+    cr_expect_not_null(strstr(complaints, "add \"p.>\" to last_value of A"), "%s", complaints);
+    cr_expect_not_null(build_auth(IMPORTER_KEEPS("p.>")), "%s", complaints);
+}

@@ -1,5 +1,6 @@
 /* Last values for new subscriptions, and on request. */
 #include "lib/base/random.h"
+#include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/replay.h"
 #include "node/broker/client/waiting.h"
@@ -70,7 +71,7 @@ static const char *request(const char *pattern)
 Test(replay, new_subscription_gets_the_last_values_in_their_order_and_then_live_messages)
 {
     begin(PRICES);
-    say(feed, "PUB p.a 1\r\n1\r\nPUB p.b re 1\r\n2\r\nPUB q 1\r\n3\r\nPUB p.a 1\r\n4\r\n"
+    say(feed, "PUB p.a 1\r\n1\r\nPUB p.b 1\r\n2\r\nPUB q 1\r\n3\r\nPUB p.a 1\r\n4\r\n"
               "PUB p.c 1\r\n5\r\nPUB p.c 0\r\n\r\n");
     say(reader, "PING\r\n"); /* an INFO follows the first PONG */
     heard(reader);
@@ -398,11 +399,17 @@ Test(replay, many_subscriptions_do_not_search_at_the_same_time)
     cr_expect_lt(most, 400000);
 }
 
-Test(replay, long_headers_are_charged_to_the_account_of_the_reader)
+/* The store never gets such headers from a publisher. They come out unchanged only if nothing reads their lines. */
+Test(replay, stored_headers_are_copied_without_reading_their_lines)
 {
-    begin(IMPORTING(IMPORT("p.*", "x")));
-    sayf(feed, "HPUB p.a 100016 100017\r\nNATS/1.0\r\nA:%s\r\n\r\n1\r\n", large('x', 100000));
+    struct last_value value = {.subject = bytes_of_str("p.a"),
+                               .payload = bytes_of_str("NATS/1.0\r\nno header\r\n\r\n1"),
+                               .header_len = 23};
+    uint64_t number;
+
+    begin(PRICES);
+    cr_assert(last_values_put(feed->account, &value, fixture.shards[0]->now_ns, &number));
     say(reader, "SUB > 1\r\n");
-    cr_expect_eq(count_of(heard(reader), AGE), 1);
-    cr_expect_geq(reader->account->work_budget.heavy_ns, 100000 * WORK_NS_A_HEADER_BYTE);
+    cr_expect_str_eq(heard(reader),
+                     "HMSG p.a 1 47 48\r\nNATS/1.0\r\n" AGE "0\r\nno header\r\n\r\n1\r\n");
 }

@@ -142,7 +142,7 @@ Test(unrouted, copies_go_to_other_servers_whose_messages_have_no_copies)
     fake_leaf_say(leaf, "LMSG a 0\r\n\r\n");
     say(sender, "PUB b 0\r\n\r\n");
     cr_expect_str_eq(fake_route_heard(b),
-                     message("HMSG $G dead", BLOCK("b", "no_subscriber", ""), ""));
+                     message("HMSG $G dead | _sys_.", BLOCK("b", "no_subscriber", ""), ""));
 }
 
 Test(unrouted, large_copies_are_charged_to_the_account_of_the_sender)

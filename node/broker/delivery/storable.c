@@ -1,0 +1,139 @@
+#include "node/broker/delivery/storable.h"
+
+#include "lib/nats/headers.h"
+#include "node/broker/account/last_values.h"
+#include "node/broker/client/replay.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/service_reply.h"
+
+#include <stdlib.h>
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+static bool is_inbox(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str("_INBOX.")) ||
+           bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
+}
+
+struct bytes storable_mark_for(struct bytes subject)
+{
+    return bytes_of_str(is_inbox(subject) ? "" : ANSWER_MARK);
+}
+
+bool storable_is_answer(struct bytes left_accounts)
+{
+    return storable_take_mark(&left_accounts).len > 0;
+}
+
+struct bytes storable_take_mark(struct bytes *queues)
+{
+    struct bytes rest = *queues;
+    struct bytes word;
+
+    if (!bytes_take_word(&rest, &word) || !bytes_equal_str(word, ANSWER_MARK))
+        return bytes_of("", 0);
+    *queues = rest;
+    return word;
+}
+
+/* --- headers ---------------------------------------------------------------------------------- */
+
+static struct bytes payload_of(const struct message *m)
+{
+    return bytes_of(m->tail + m->tail_len - 2 - m->size, m->size);
+}
+
+static struct bytes headers_of(const struct message *m)
+{
+    return bytes_of(payload_of(m).data, m->header_len);
+}
+
+static bool looks_stored(const struct message *m)
+{
+    return headers_mention(headers_of(m), LAST_VALUE_AGE_HEADER);
+}
+
+/* Writes the tail of <m> without the header to <out>, which has room for the old tail, and points <m> to it. False when
+ * out of memory. */
+static bool clean_message(struct shard *shard, struct message *m, char *out)
+{
+    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, NULL};
+    struct bytes body = bytes_after(payload_of(m), m->header_len);
+    char *text = writer_reserve(&shard->writer, headers_clean_room(headers_of(m)) + body.len);
+    struct event e = {.reply = bytes_of(m->tail, m->reply_len), .has_headers = true};
+
+    if (text == NULL)
+        return false;
+    e.header_len = (uint32_t)headers_clean(headers_of(m), dropped, text);
+    memcpy(text + e.header_len, body.data, body.len);
+    e.payload = bytes_of(text, e.header_len + body.len);
+    m->tail = out;
+    m->tail_len = (uint32_t)batch_write_tail(&e, out);
+    m->size = (uint32_t)e.payload.len;
+    m->header_len = e.header_len;
+    return true;
+}
+
+void storable_clean_batch(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    uint32_t count = d->batch.count;
+    size_t room = 0;
+    char *at;
+
+    for (uint32_t i = 0; d->batch.header_bytes > 0 && i < count; i++) {
+        if (looks_stored(&d->batch.messages[i]))
+            room += d->batch.messages[i].tail_len;
+    }
+    if (room == 0)
+        return;
+    free(d->scratch.cleaned);
+    at = d->scratch.cleaned = malloc(room);
+    if (at == NULL)
+        return;
+    batch_clear(&d->batch);
+    d->batch.holder = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        struct message m = d->batch.messages[i];
+
+        if (looks_stored(&m) && clean_message(shard, &m, at))
+            at += m.tail_len;
+        batch_add(&d->batch, &m);
+    }
+}
+
+/* Does once, and without the store's lock, what each reader of the value would have to do otherwise. */
+static void clean_value(struct shard *shard, struct last_value *value)
+{
+    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER, NULL};
+    struct bytes headers = bytes_of(value->payload.data, value->header_len);
+    struct bytes body = bytes_after(value->payload, value->header_len);
+    char *text = writer_reserve(&shard->writer, headers_clean_room(headers) + body.len);
+    size_t len = text == NULL ? 0 : headers_clean(headers, dropped, text);
+
+    value->header_len = (uint32_t)len;
+    if (len == 0) {
+        value->payload = body;
+    } else if (!bytes_equal(bytes_of(text, len), headers)) {
+        memcpy(text + len, body.data, body.len);
+        value->payload = bytes_of(text, len + body.len);
+    }
+}
+
+bool storable_find(struct shard *shard, struct last_value *value)
+{
+    const struct delivery *d = shard->delivery;
+    uint32_t end = d->batch.count;
+
+    while (end > 0 && d->batch.messages[end - 1].reply_len > 0)
+        end--;
+    if (end == 0 || storable_is_answer(d->source.left_accounts) ||
+        is_inbox(plan_subject(d->current.plan)))
+        return false;
+    value->payload = payload_of(&d->batch.messages[end - 1]);
+    value->header_len = d->batch.messages[end - 1].header_len;
+    if (value->header_len > 0)
+        clean_value(shard, value);
+    return true;
+}

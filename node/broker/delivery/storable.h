@@ -1,0 +1,47 @@
+/* storable: which messages become last values, and with which headers.
+ *
+ * Only somebody who may publish to a subject changes its value. So these messages are delivered, but never stored:
+ *
+ *   - requests, which are all messages with a reply subject,
+ *   - messages to inboxes: subjects that begin with "_INBOX." or SERVICE_REPLY_PREFIX,
+ *   - answers. An answer is a message that a node publishes to a subject that a client has chosen, without checking
+ *     the client's permission: a response of the node or of an imported service, a trace event, an unrouted copy.
+ *
+ * An answer begins its left accounts (service_import.h) with ANSWER_MARK, which names no account. So the mark travels
+ * to other shards and nodes, and nats-servers ignore it. On leaf connections only natter gets it:
+ *
+ *     RMSG SHOP prices.tea | _sys_. 2             LMSG prices.tea | _sys_. 2
+ *
+ * Threads   the shard's.
+ * Costs     only messages to subjects with last values pay for the search in their headers. */
+#ifndef NATTER_NODE_BROKER_DELIVERY_STORABLE_H
+#define NATTER_NODE_BROKER_DELIVERY_STORABLE_H
+
+#include "lib/base/bytes.h"
+#include "node/broker/delivery/service_import.h"
+
+#include <stdbool.h>
+
+#define ANSWER_MARK LEFT_ACCOUNT_PREFIX
+
+struct last_value;
+
+/* Returns the left accounts for an answer to <subject>: ANSWER_MARK, or nothing if the subject is an inbox. */
+struct bytes storable_mark_for(struct bytes subject);
+
+/* Whether a message with these left accounts is an answer. */
+bool storable_is_answer(struct bytes left_accounts);
+
+/* Removes ANSWER_MARK from the front of the names in a message from a leaf node or hub, and returns it, or nothing. */
+struct bytes storable_take_mark(struct bytes *queues);
+
+/* Removes LAST_VALUE_AGE_HEADER from the messages of the shard's batch, so that no live message looks like a stored
+ * one. No message gets longer. Without memory for that, the messages stay as they are. */
+void storable_clean_batch(struct shard *shard);
+
+/* Finds the last message of the shard's batch that may be stored, and sets <payload> and <header_len> of *value. False
+ * if there is none. The headers are well-formed, and lack those that replay.h adds: see headers_clean(). The payload is
+ * valid until the shard's writer is used again. Without memory for that, the value has no headers. */
+bool storable_find(struct shard *shard, struct last_value *value);
+
+#endif
