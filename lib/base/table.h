@@ -34,8 +34,7 @@ struct table {
 typedef bool table_equal_fn(const void *item, const void *key);
 
 /* How often table_find() has met another item with the same hash, on this thread. That hardly ever happens by chance.
- * If many names collide, searches become slow: a server that reads and clears this number can hold those to account who
- * use the names. */
+ * Tests read it to see that searches would be slow. */
 extern _Thread_local uint32_t table_collisions;
 
 /* Same as zeroing the struct. */

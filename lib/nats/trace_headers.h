@@ -30,6 +30,8 @@ static inline bool trace_headers_are_in(struct bytes block)
 
     if (block.len < sizeof name)
         return false;
+    if (block.len > 1024) /* it may have very many lines */
+        return memmem(block.data, block.len, "\n" TRACE_HEADER_DEST ":", sizeof name) != NULL;
     last = block.data + block.len - sizeof name;
     while (at <= last && (at = memchr(at, '\n', (size_t)(last - at) + 1)) != NULL) {
         if (memcmp(++at, name, sizeof name - 1) == 0)

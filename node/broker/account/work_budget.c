@@ -2,17 +2,23 @@
 
 #include "lib/base/clock.h"
 
-void work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t work_ns)
+#define PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS)
+
+/* Two shards that charge at the same time may lose one charge, which does no harm. */
+bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t work_ns)
 {
-    uint64_t before_ns = atomic_load_explicit(&budget->throttled_until_ns, memory_order_relaxed);
-    uint64_t from_ns = before_ns > now_ns ? before_ns : now_ns;
+    bool was_throttled = work_budget_throttled_ns(budget, now_ns) > 0;
+    uint64_t before_ns = atomic_load(&budget->throttled_until_ns);
+    uint64_t wait_ns =
+        work_ns < PAUSE_MAX_NS ? work_ns + work_ns * work_ns / WORK_LONG_NS : PAUSE_MAX_NS;
+    uint64_t until_ns = (before_ns > now_ns ? before_ns : now_ns) + work_ns + wait_ns;
+    uint64_t latest_ns =
+        was_throttled ? atomic_load(&budget->latest_end_ns) : now_ns + work_ns + PAUSE_MAX_NS;
 
-    uint64_t wait_ns = work_ns + work_ns * work_ns / WORK_LONG_NS;
-
-    /* Two shards that charge at the same time may lose one charge, which does no harm. */
-    atomic_store_explicit(&budget->throttled_until_ns, from_ns + work_ns + wait_ns,
-                          memory_order_relaxed);
-    atomic_fetch_add_explicit(&budget->heavy_ns, work_ns, memory_order_relaxed);
+    atomic_store(&budget->latest_end_ns, latest_ns);
+    atomic_store(&budget->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
+    atomic_fetch_add(&budget->heavy_ns, work_ns);
+    return !was_throttled && work_budget_throttled_ns(budget, now_ns) > 0;
 }
 
 void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
@@ -20,7 +26,7 @@ void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
 {
     uint64_t until_ns =
         now_ns +
-        (throttle_ms < WORK_THROTTLE_MAX_MS ? throttle_ms : WORK_THROTTLE_MAX_MS) * CLOCK_NS_A_MS;
+        (throttle_ms < WORK_PAUSE_MAX_MS ? throttle_ms : WORK_PAUSE_MAX_MS) * CLOCK_NS_A_MS;
 
     if (until_ns >
         atomic_load_explicit(&budget->throttled_elsewhere_until_ns, memory_order_relaxed))

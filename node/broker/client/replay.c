@@ -25,7 +25,6 @@
 #define VISITS_MAX 500 /* values that one refill looks at */
 #define CURSORS_MAX 64 /* of one client; further replays wait until one of these has ended */
 #define VISITS_AN_OPEN 4
-#define WORK_NS_A_VISIT UINT64_C(400)
 
 /* The values of one account for one subscription or request. */
 struct replay {
@@ -416,24 +415,23 @@ static void continue_later(struct client *c, uint64_t wait_ns)
 
 void replay_refill(struct client *c)
 {
-    struct work_budget *budget = &c->account->work_budget;
-    uint64_t now_ns = c->peer.shard->now_ns;
-    uint64_t wait_ns = work_budget_throttled_ns(budget, now_ns);
+    struct shard *shard = c->peer.shard;
+    uint64_t wait_ns = work_budget_throttled_ns(&c->account->work_budget, shard->now_ns);
     uint32_t visits = VISITS_MAX;
     uint32_t sent = 0;
-    uint64_t unpaid_ns;
+    struct account *payer;
 
     if (c->waiting->replays == NULL)
         return;
+    payer = step_set_payer(shard, c->account);
     c->waiting->replays->pending_max = portion_end(c);
     while (c->waiting->replays != NULL && wait_ns == 0 && visits > 0 && has_room(c) &&
            !c->peer.is_closing)
         sent += take_turn(c, &visits);
     if (sent > 0)
         c->waiting->replayed_bytes = waiting_mark_outbox(c);
-    unpaid_ns = VISITS_MAX - visits > sent ? (VISITS_MAX - visits - sent) * WORK_NS_A_VISIT : 0;
-    if (unpaid_ns >= WORK_HEAVY_NS)
-        work_budget_charge(budget, now_ns, unpaid_ns);
+    step_count(shard, VISITS_MAX - visits);
+    step_set_payer(shard, payer);
     if (c->waiting->replays != NULL && c->peer.outbox.pending == 0 && !c->peer.is_closing)
         continue_later(c, wait_ns + 1);
 }

@@ -173,20 +173,20 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
     }
 }
 
+#define CHANGE_ELSEWHERE_NS UINT64_C(2000)
+#define CHARGED_CHANGES_MIN 10
+#define CHARGED_CHANGES_MAX 1000
+
 /* Other nodes have to process the account's changes, so it is charged for them. Otherwise one that changes its
  * subscriptions all the time would delay the messages of others on the routes. It is never throttled for more than some
  * milliseconds, since very many changes at once are normal when clients leave and return. */
 static void charge_changes(const struct cluster *cluster, struct account *account, uint64_t count)
 {
-    struct work_budget *budget = &account->work_budget;
-    uint64_t now_ns = cluster->home->now_ns;
-    uint64_t work_ns = count * WORK_NS_AN_INTEREST_CHANGE;
-
-    if (work_ns < WORK_HEAVY_NS || cluster->registered_count + cluster->lookupd_count == 0 ||
-        work_budget_throttled_ns(budget, now_ns) > 0)
-        return;
-    work_budget_charge(budget, now_ns,
-                       work_ns < WORK_CHANGES_MAX_NS ? work_ns : WORK_CHANGES_MAX_NS);
+    if (count >= CHARGED_CHANGES_MIN && cluster->registered_count + cluster->lookupd_count > 0 &&
+        work_budget_throttled_ns(&account->work_budget, cluster->home->now_ns) == 0)
+        step_charge(cluster->home, account,
+                    (count < CHARGED_CHANGES_MAX ? count : CHARGED_CHANGES_MAX) *
+                        CHANGE_ELSEWHERE_NS);
 }
 
 /* --- changes ---------------------------------------------------------------------------------- */

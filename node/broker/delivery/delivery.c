@@ -113,10 +113,11 @@ static void answer_no_responders(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
     struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
+    uint64_t visits_max = step_visits(&shard->step) + NO_RESPONDERS_VISITS_MAX;
 
     if (d->source.peer != NULL ? c == NULL || !c->no_responders : d->source.client_ref.cid == 0)
         return;
-    for (uint32_t i = 0; i < d->batch.count; i++) {
+    for (uint32_t i = 0; i < d->batch.count && step_visits(&shard->step) < visits_max; i++) {
         struct bytes reply = bytes_of(d->batch.messages[i].tail, d->batch.messages[i].reply_len);
 
         if (c != NULL)
@@ -135,13 +136,6 @@ void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const 
                                      .account = d->source.account,
                                      .subject = d->current.subject,
                                      .peer = p});
-}
-
-void delivery_charge(struct shard *shard, struct account *account, uint64_t work_ns)
-{
-    shard->delivery->work_ns += work_ns;
-    if (work_ns >= WORK_HEAVY_NS)
-        work_budget_charge(&account->work_budget, shard->now_ns, work_ns);
 }
 
 static void end_batch(struct delivery *d)
@@ -223,11 +217,21 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
     return true;
 }
 
-/* Notes that this shard is needed for an account whose client is elsewhere. */
-static void note_account(struct shard *shard, const struct account *account)
+/* Notes that this shard is needed for an account whose client is elsewhere, and lets the publisher's account pay from
+ * now on. <bytes>: of the first message, which has been counted already. */
+static inline void begin_work_for(struct shard *shard, const struct source *from, size_t bytes)
 {
-    if (account != &shard->broker->system)
-        flows_note(&shard->ready, FLOW_ACCOUNTS + account->index, shard->now_ns);
+    struct account *payer = from->left_accounts.len == 0
+                                ? from->account
+                                : service_import_first_account(shard, from->left_accounts);
+
+    if (from->account != &shard->broker->system)
+        flows_note(&shard->ready, FLOW_ACCOUNTS + from->account->index, shard->now_ns);
+    if (payer == shard->step.payer)
+        return;
+    delivery_flush(shard);
+    step_set_payer(shard, payer);
+    shard->step.ordinary_ns += step_ordinary_ns(1, bytes);
 }
 
 /* Delivers the current batch and starts one for <subject>. False when out of memory: the first message is lost.
@@ -434,7 +438,7 @@ __attribute__((noinline)) static bool publish_without_tail(struct client *c,
 __attribute__((noinline)) static bool flush_full_batch(struct delivery *d)
 {
     delivery_flush(d->shard);
-    return !delivery_is_over_budget(d);
+    return !d->shard->step.is_over;
 }
 
 bool delivery_publish(struct client *c, const struct event *event, struct block *holder)
@@ -471,24 +475,31 @@ static void ask_to_throttle(struct route *route, struct account *account, uint64
     }
 }
 
-/* Whether a message from another node has to be dropped: the account is still throttled, and the message would cause
- * more heavy work, or there have been too many of them in this input to find out. May deliver the current batch. */
-static bool is_too_much_work(struct route *route, struct account *account, struct bytes subject,
-                             struct bytes left_accounts)
+#define VAIN_SEARCHES_MAX 12 /* in one input */
+
+/* Whether a message from another node has to be dropped: its publisher's account is still throttled, and the message
+ * would cause more heavy work, or there have been too many of them in this input to find out. May deliver the current
+ * batch. */
+static bool is_too_much_work(const struct source *from, struct bytes subject)
 {
+    struct route *route = route_of(from->peer);
     struct shard *shard = route->peer.shard;
-    struct delivery *d = shard->delivery;
-    uint64_t throttled_ns = work_budget_throttled_ns(&account->work_budget, shard->now_ns);
+    struct account *payer = shard->step.payer;
+    uint64_t throttled_ns =
+        payer == NULL ? 0 : work_budget_throttled_ns(&payer->work_budget, step_now_ns(shard));
 
     if (throttled_ns == 0)
         return false;
-    if (d->work_ns < WORK_SEARCH_MAX_NS) {
+    if (throttled_ns >= WORK_FAR_BEHIND_NS)
+        ask_to_throttle(route, payer, throttled_ns);
+    if (shard->delivery->vain_searches < VAIN_SEARCHES_MAX) {
         delivery_flush(shard);
-        if (plan_find_cheap(shard, account, subject, left_accounts) != NULL)
+        if (plan_find_cheap(shard, from->account, subject, from->left_accounts) != NULL)
             return false;
+        shard->delivery->vain_searches++;
     }
-    ask_to_throttle(route, account, throttled_ns);
-    lost_count_one(&route->peer, LOSS_ACCOUNT_THROTTLED, account, subject);
+    ask_to_throttle(route, payer, throttled_ns);
+    lost_count_one(&route->peer, LOSS_ACCOUNT_THROTTLED, from->account, subject);
     return true;
 }
 
@@ -499,9 +510,7 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
 {
     struct shard *shard = from->peer->shard;
 
-    note_account(shard, from->account);
-    if ((from->peer->type == PEER_ROUTE &&
-         is_too_much_work(route_of(from->peer), from->account, m->subject, from->left_accounts)) ||
+    if ((from->peer->type == PEER_ROUTE && is_too_much_work(from, m->subject)) ||
         !begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : holder))
         return false;
     if (shard->delivery->current.plan->crosses_accounts && source_rule_of(from)->plain != 0) {
@@ -543,7 +552,6 @@ __attribute__((noinline)) static bool publish_mapped(const struct source *from,
     event.subject = mapped->subject;
     if (from->queues.len == 0)
         sender.kind = from->kind == SOURCE_HUB ? SOURCE_HUB_RENAMED : SOURCE_LEAF_RENAMED;
-    note_account(shard, from->account);
     delivery_publish_at_once(shard, &sender, &event, holder);
     return true;
 }
@@ -598,6 +606,7 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
                               .origin = origin,
                               .left_accounts = left_accounts};
 
+        begin_work_for(peer->shard, &from, m->payload.len);
         note_reroutes(&from);
         if (from.reroutes > 0)
             mappings = NULL; /* the first server has applied them */
@@ -624,6 +633,8 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
 {
     struct event event = *message;
 
+    if (message->kind == EVENT_TRACED)
+        begin_work_for(from->shard, &(struct source){.account = account}, message->payload.len);
     if (message->kind != EVENT_TRACED || tracing_begin(from, account, &event))
         lost_count_one(from, reason, account, message->subject);
     if (message->kind == EVENT_TRACED)
@@ -709,7 +720,8 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
 {
     bool is_behind = false;
 
-    note_account(shard, record->source.account);
+    begin_work_for(shard, &record->source, 0);
+    shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
     shard->delivery->current.number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {
         struct message m;
@@ -741,6 +753,8 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
 
     shard_messages_read(bytes, &record);
     p = shard_find(shard, record.source.client_ref.cid);
+    shard->step.blocks_others = true;
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
     switch (record.kind) {
     case SHARD_MESSAGES_MESSAGES:
         shard->is_bulk = record.is_bulk;
@@ -756,6 +770,8 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
             peer_note_behind(p, from);
         break;
     case SHARD_MESSAGES_NO_RESPONDERS:
+        if (p != NULL)
+            step_set_payer(shard, p->kind->account_of(p));
         no_responders_reported(shard, &record.source.client_ref, record.subject);
         break;
     case SHARD_MESSAGES_FENCE:

@@ -102,7 +102,7 @@ struct delivery {
     struct batch batch; /* the messages */
     struct delivery_results results;
     struct delivery_scratch scratch;
-    uint64_t work_ns; /* estimated work since the last turn_input() began: see work_budget.h */
+    uint32_t vain_searches; /* in this input: see is_too_much_work() */
 
     /* the state of other modules */
     struct plan_cache plans;
@@ -186,24 +186,6 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending)
  * about, or NULL. */
 void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const struct peer *p);
 
-/* Adds work to the budget of the current input, and charges it to the account if it is heavy. */
-void delivery_charge(struct shard *shard, struct account *account, uint64_t work_ns);
-
-/* The same for names that collide in the tables, so that searches take long: see table_collisions. */
-static inline void delivery_charge_collisions(struct shard *shard, struct account *account)
-{
-    if (table_collisions == 0)
-        return;
-    delivery_charge(shard, account, table_collisions * WORK_NS_A_COLLISION);
-    table_collisions = 0;
-}
-
-/* Whether the peer that sent the current input has used up its budget of work. */
-static inline bool delivery_is_over_budget(const struct delivery *d)
-{
-    return d->work_ns >= WORK_INPUT_MAX_NS;
-}
-
 /* Whether the last message had the same subject. If not, check whether the client may publish to <subject>, then call
  * delivery_begin(). */
 static inline bool delivery_has_batch_for(const struct delivery *d, struct bytes subject)
@@ -217,7 +199,7 @@ static inline bool delivery_has_batch_for(const struct delivery *d, struct bytes
 bool delivery_begin(struct client *from, const struct event *event, struct block *holder);
 
 /* Adds a client's message to the current batch. Views in <event> must stay valid until the batch is
- * delivered, at the latest when turn_input() returns. False if the client may have used up its budget of work, or
+ * delivered, at the latest when turn_input() returns. False if the step may be over (step.h), or
  * when out of memory. */
 bool delivery_publish(struct client *from, const struct event *event, struct block *holder);
 

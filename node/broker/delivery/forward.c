@@ -46,15 +46,12 @@ static size_t rendered_bytes(const struct batch *batch)
 static const struct account *waiting_account(const struct shard *shard, const struct route *route)
 {
     const struct delivery *d = shard->delivery;
-    struct bytes left_accounts = d->source.left_accounts;
     const struct account *first_account;
-    struct bytes first;
 
-    if (d->source.account != &shard->broker->system || !bytes_take_word(&left_accounts, &first) ||
+    if (d->source.account != &shard->broker->system || d->source.left_accounts.len == 0 ||
         route_queue_has_interest(&route->queue, d->source.account))
         return d->source.account;
-    first_account =
-        accounts_find(&shard->broker->accounts, bytes_after(first, sizeof LEFT_ACCOUNT_PREFIX - 1));
+    first_account = service_import_first_account(shard, d->source.left_accounts);
     return first_account == NULL ? d->source.account : first_account;
 }
 

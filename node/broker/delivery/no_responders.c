@@ -1,6 +1,7 @@
 #include "node/broker/delivery/no_responders.h"
 
 #include "lib/nats/headers.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -12,9 +13,14 @@
 
 static_assert(HEADERS_NO_RESPONDERS_LEN == 16, "the sizes below say so");
 
+/* After so many matches of other clients, and as many as the client has subscriptions, its own are searched instead. */
+#define OTHERS_MIN 16
+
 struct responder_search {
     const struct client *c;
     struct subscription *found;
+    uint32_t looked_at;
+    uint32_t looked_at_max;
 };
 
 static bool find_own_plain(struct interest_entry *entry, void *arg)
@@ -24,20 +30,27 @@ static bool find_own_plain(struct interest_entry *entry, void *arg)
 
     if (sub->peer == &search->c->peer && subscription_is_plain(sub) && subscription_has_sid(sub))
         search->found = sub;
-    return search->found == NULL;
+    return search->found == NULL && ++search->looked_at < search->looked_at_max;
 }
 
 struct subscription *no_responders_find_inbox(struct client *c, struct bytes reply)
 {
-    struct responder_search search = {.c = c};
+    struct responder_search search = {.c = c, .looked_at_max = OTHERS_MIN + table_count(&c->subs)};
     uint32_t visited = INTEREST_VISITS_MAX;
+    struct subscription *sub;
 
     if (reply.len == 0 || c->peer.is_closing)
         return NULL;
     account_read(c->account);
     interest_match(&c->account->interest, reply, find_own_plain, &search, &visited);
     account_read_end(c->account);
-    delivery_charge(c->peer.shard, c->account, visited * WORK_NS_A_NODE);
+    for (uint32_t at = 0; search.looked_at == search.looked_at_max && search.found == NULL &&
+                          (sub = table_next(&c->subs, &at)) != NULL;
+         visited++) {
+        if (subscription_is_plain(sub) && subject_matches(subscription_pattern(sub), reply))
+            search.found = sub;
+    }
+    step_count(c->peer.shard, visited + (uint64_t)search.looked_at);
     return search.found;
 }
 

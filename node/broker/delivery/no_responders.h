@@ -18,7 +18,8 @@
  * one, and all of them count for the client's request.
  *
  * Threads   the client's shard.
- * Limits    NO_RESPONDERS_EXPECTED requests that wait for reports; older ones are never answered. */
+ * Limits    NO_RESPONDERS_EXPECTED requests that wait for reports; older ones are never answered. If the
+ *           searches for the inboxes of one batch take NO_RESPONDERS_VISITS_MAX (step.h), the rest is not answered. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_NO_RESPONDERS_H
 #define NATTER_NODE_BROKER_DELIVERY_NO_RESPONDERS_H
 
@@ -27,6 +28,7 @@
 #include <stdint.h>
 
 #define NO_RESPONDERS_EXPECTED 1024 /* a power of two */
+#define NO_RESPONDERS_VISITS_MAX 50000
 
 struct client_ref;
 struct client;

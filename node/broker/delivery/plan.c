@@ -689,23 +689,17 @@ static void plan_clear(struct plan *p)
 }
 
 /* Finds the matches. A subject that takes too long has none. False when out of memory. */
-static bool collect_matches(struct builder *builder, struct shard *shard, struct account *account)
+static bool collect_matches(struct builder *builder, struct account *account)
 {
     struct plan_cache *cache = builder->cache;
     struct bytes subject = plan_subject(builder->plan);
     uint32_t visited_max = builder->is_cheap ? CHEAP_VISITS_MAX : INTEREST_VISITS_MAX;
     uint32_t visited = visited_max;
-    uint64_t work_ns;
     bool is_complete =
         interest_match(&account->interest, subject, collect_match, builder, &visited);
 
-    work_ns = visited * WORK_NS_A_NODE + cache->match_count * WORK_NS_A_MATCH +
-              builder->listed_bytes * WORK_NS_A_LISTED_BYTE;
-    if (builder->is_cheap)
-        shard->delivery->work_ns += work_ns; /* it was kept small */
-    else
-        delivery_charge(shard, account, work_ns);
-    delivery_charge_collisions(shard, account);
+    cache->visits =
+        1 + visited + cache->match_count + builder->listed_bytes / LEAF_RULES_BYTES_A_VISIT;
     if (is_complete || visited <= visited_max || builder->is_cheap)
         return is_complete;
     plan_clear(builder->plan);
@@ -746,7 +740,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     cache->serial++;
     cache->built++;
     p->stamp = interest_stamp(&account->interest, p->stamp_at);
-    if (!collect_matches(&builder, shard, account))
+    if (!collect_matches(&builder, account))
         return false;
     p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
     p->is_special = p->is_stored || p->may_wait;
@@ -816,8 +810,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
     account_read_end(account);
     /* Nodes with a pattern that fits are visited again and again, which takes little time. */
     if (!fits || visited > patterns.count)
-        shard->delivery->work_ns += (fits ? visited - patterns.count : visited) * WORK_NS_A_NODE;
-    delivery_charge_collisions(shard, account);
+        step_count(shard, fits ? visited - patterns.count : visited);
     return fits;
 }
 
@@ -881,6 +874,7 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
         account_read(account);
         is_built = plan_build(p, shard, account, is_cheap);
         account_read_end(account);
+        step_count(shard, cache->visits);
     }
     cache->bytes += plan_bytes(p) - bytes_before;
     if (cache->bytes > PLAN_CACHE_BYTES_MAX)

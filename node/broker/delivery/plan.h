@@ -13,7 +13,7 @@
  *
  * Owns      its arrays, which the next plan in the same slot reuses.
  * Threads   one shard's. Building a plan reads the account's interest under its lock (account_read()).
- * Cost      Building a plan with very many matches is charged to the account: see work_budget.h.
+ * Cost      Building a plan with very many matches is heavy work: see step.h.
  * Limits    A subject that matches wildcards in more than INTEREST_VISITS_MAX ways has no receivers.
  *           PLAN_CACHE_SLOTS plans in a shard; a new subject replaces an older one. PLAN_CACHE_BYTES_MAX for
  *           all plans of a shard; beyond that, all but the newest are freed. */
@@ -171,6 +171,7 @@ struct plan_cache {
     bool is_used[PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS];
     struct plan_match *matches; /* scratch for building */
     unsigned own_shard;
+    uint64_t visits; /* for the last plan that was built: see step.h */
     uint32_t match_count;
     uint32_t match_cap;
     uint32_t serial; /* of the last build: marks the clients that it has seen */
@@ -193,7 +194,7 @@ void plan_cache_clear(struct plan_cache *cache);
 struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
                        struct bytes left_accounts);
 
-/* The same, but NULL if the message would be heavy work (work_budget.h): to find its receivers, or to deliver it. */
+/* The same, but NULL if the message would be heavy work (step.h): to find its receivers, or to deliver it. */
 struct plan *plan_find_cheap(struct shard *shard, struct account *account, struct bytes subject,
                              struct bytes left_accounts);
 

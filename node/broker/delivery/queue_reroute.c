@@ -19,11 +19,9 @@
 /* Bytes at the end of the payload that determine the order of the nodes. */
 #define ORDER_BYTES 32
 
-/* Looking at a subscription, in estimated nanoseconds. */
-#define WORK_NS_A_LOOK UINT64_C(50)
-
-/* A message can name very many groups without a member here. After this much work, the other ones do not receive it. */
-#define WORK_FOR_ABSENT_MAX_NS (10 * CLOCK_NS_A_MS)
+/* A message can name very many groups without a member here. After so many visits (step.h), the other ones do not
+ * receive it. */
+#define VISITS_FOR_ABSENT_MAX 80000
 
 /* --- choosing the next node ------------------------------------------------------------------- */
 
@@ -125,8 +123,7 @@ static struct route *choose_next_node(struct shard *shard, struct bytes queue,
     interest_match(&account->interest, subject, find_member_here, &search, &visited);
     interest_match(&account->interest, subject, find_next_node, &search, NULL);
     account_read_end(account);
-    delivery_charge(shard, account,
-                    2 * visited * WORK_NS_A_NODE + search.looked_at * WORK_NS_A_LOOK);
+    step_count(shard, 2 * (uint64_t)visited + search.looked_at);
     return search.next;
 }
 
@@ -214,7 +211,7 @@ static struct leaf_search choose_leaf(struct shard *shard, struct bytes queue)
     account_read(account);
     interest_match(&account->interest, plan_subject(d->current.plan), find_leaf, &search, &visited);
     account_read_end(account);
-    delivery_charge(shard, account, visited * WORK_NS_A_NODE + search.looked_at * WORK_NS_A_LOOK);
+    step_count(shard, visited + search.looked_at);
     if (search.has_client)
         search.found = NULL;
     return search;
@@ -363,22 +360,20 @@ static uint16_t chain_all_messages(struct delivery *d)
 uint32_t queue_reroute_absent(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
-    uint64_t work_max_ns = d->work_ns + WORK_FOR_ABSENT_MAX_NS;
+    uint64_t visits_max = step_visits(&shard->step) + VISITS_FOR_ABSENT_MAX;
     struct bytes rest = d->source.queues;
     struct bytes name;
-    uint64_t named = 0;
     uint32_t reached = 0;
 
     skip_repeated_names(&rest);
-    while (d->work_ns < work_max_ns && bytes_take_word(&rest, &name)) {
-        named++;
+    while (step_visits(&shard->step) < visits_max && bytes_take_word(&rest, &name)) {
         if (d->current.rule.members != 0 && plan_find_queue(d->current.plan, name) != NULL)
             continue;
+        step_count(shard, 1);
         reached += queue_reroute(shard, name, chain_all_messages(d));
     }
     if (bytes_take_word(&rest, &name))
         delivery_lose(shard, LOSS_TOO_MANY_QUEUE_GROUPS, d->batch.count, NULL);
-    delivery_charge(shard, d->source.account, named * WORK_NS_A_LOOK);
     return reached;
 }
 

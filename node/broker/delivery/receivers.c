@@ -283,7 +283,9 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
         if (payloads[i] != NULL)
             block_unref(payloads[i]);
     }
-    d->work_ns += p->member_count * WORK_NS_A_DELIVERY;
+    /* However many they are, that is ordinary work. */
+    step_count(shard,
+               p->member_count < STEP_VISITS_A_READING ? p->member_count : STEP_VISITS_A_READING);
     return reached;
 }
 
@@ -504,17 +506,27 @@ static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t c
     }
 }
 
-/* Charges the work, counts a loss, and records the results. */
+/* The publisher pays in advance for copies on other shards. Otherwise it could fill the ring with seconds of work before
+ * they have measured any. */
+#define COPY_ELSEWHERE_NS UINT64_C(100)
+
+static void count_copies(struct shard *shard, struct tally tally)
+{
+    uint32_t copies = shard->delivery->current.plan->copies;
+
+    step_count(shard, tally.reached);
+    if (tally.asked > 0 && copies > tally.reached && shard->step.payer != NULL)
+        step_charge(shard, shard->step.payer, (copies - tally.reached) * COPY_ELSEWHERE_NS);
+}
+
+/* Counts the work and a loss, and records the results. */
 static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t copies_before)
 {
     struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
 
-    if (p->copies > 0) {
-        uint32_t copies = (d->current.rule.plain & TO_SHARDS) != 0 ? p->copies : tally.reached;
-
-        delivery_charge(shard, d->source.account, copies * WORK_NS_A_DELIVERY);
-    }
+    if (p->copies > 0)
+        count_copies(shard, tally);
     if (tally.reached == 0 && p->has_too_many_wildcards)
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
     if (tally.reached == 0 && tally.asked > 0)

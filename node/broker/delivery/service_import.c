@@ -116,6 +116,17 @@ static struct bytes add_left_account_and_mark(const struct source *from, struct 
     return bytes_of(out, mark.len + 1 + left.len);
 }
 
+struct account *service_import_first_account(const struct shard *shard, struct bytes left_accounts)
+{
+    struct account *account = NULL;
+    struct bytes word;
+
+    while (account == NULL && bytes_take_word(&left_accounts, &word))
+        account = accounts_find(&shard->broker->accounts,
+                                bytes_after(word, sizeof LEFT_ACCOUNT_PREFIX - 1));
+    return account;
+}
+
 bool service_import_has_left(struct bytes left_accounts, const struct account *account)
 {
     struct bytes word;
@@ -373,7 +384,7 @@ static uint32_t request_about_account(struct shard *shard, const struct source *
         .account = &shard->broker->system,
         .subject = system_service_account_subject(from->account, e->subject, text)};
 
-    delivery_charge(shard, from->account, CLOCK_NS_A_MS);
+    step_charge(shard, from->account, CLOCK_NS_A_MS);
     return request_service(shard, from, e, &import, &target);
 }
 

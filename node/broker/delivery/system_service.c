@@ -13,9 +13,6 @@
 
 #define USER_INFO "$SYS.REQ.USER.INFO"
 
-/* Estimated work for the description of a user, which its account pays for. */
-#define DESCRIPTION_NS WORK_HEAVY_NS
-
 static bool ends_with(struct bytes subject, const char *end)
 {
     size_t len = strlen(end);
@@ -91,7 +88,7 @@ uint32_t system_service_describe_user(struct shard *shard, const struct source *
     if (text != NULL) {
         answer.payload = bytes_of_str(text);
         delivery_publish_at_once(shard, &node, &answer, NULL);
-        delivery_charge(shard, client->account, DESCRIPTION_NS);
+        step_count_operation(shard);
     }
     free(text);
     return 1;
@@ -106,7 +103,7 @@ uint32_t system_service_send_values(struct shard *shard, const struct source *fr
     if (client == NULL || from->hops > 0)
         return 0;
     inbox = tracing_note_node(shard) ? no_responders_find_inbox(client, event->reply) : NULL;
-    shard->delivery->work_ns += WORK_NS_AN_OPERATION;
+    step_count_operation(shard);
     if (inbox != NULL && client_may_receive(inbox, event->reply))
         replay_request(client, inbox, event->reply, bytes_after(event->payload, event->header_len));
     return 1;

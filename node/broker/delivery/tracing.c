@@ -19,15 +19,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Estimated work, in nanoseconds: for an event, and for each of its entries and bytes. An event always counts as heavy:
- * a route has no other way to slow down the account. */
-#define WORK_NS_AN_EVENT WORK_HEAVY_NS
-#define WORK_NS_AN_ENTRY UINT64_C(1000)
-#define WORK_NS_AN_EVENT_BYTE UINT64_C(10)
-
-/* The most work for the copies of one message that have a hop. Untraced messages share their bytes among all
- * receivers. */
-#define COPIES_WORK_MAX_NS (5 * (uint64_t)CLOCK_NS_A_MS)
+/* The most bytes in the copies of one message that have a hop, and in their headers, which may consist of very short
+ * lines. Untraced messages share their bytes among all receivers. */
+#define COPIED_BYTES_MAX ((size_t)16 << 20)
+#define COPIED_HEADER_BYTES_MAX ((size_t)128 << 10)
 
 /* How long events of other servers can return from another account. */
 #define EVENTS_WAIT_NS (10 * (int64_t)CLOCK_NS_A_SECOND)
@@ -66,7 +61,7 @@ static void add_entry(struct shard *shard, struct trace_entry *entry)
 {
     entry->wall_ns = broker_wall_ns(shard);
     message_trace_add(shard->trace, entry);
-    shard->delivery->tracing.work_ns += WORK_NS_AN_ENTRY;
+    step_count(shard, 1);
 }
 
 static void set_error(struct trace_entry *entry, const char *error, const char *reason)
@@ -128,9 +123,10 @@ static bool is_tracing_server(struct peer *p)
 }
 
 /* Returns why the message is not traced, or NULL. */
-static const char *find_obstacle(struct peer *from, const struct account *account,
+static const char *find_obstacle(struct peer *from, const struct event *e,
                                  const struct trace_headers *headers)
 {
+    const struct account *payer = from->shard->step.payer;
     struct bytes dest = headers->dest;
     struct bytes word;
 
@@ -138,6 +134,8 @@ static const char *find_obstacle(struct peer *from, const struct account *accoun
         subject_check_publish(dest) != STATUS_OK || !bytes_take_word(&dest, &word) ||
         word.len != headers->dest.len || memchr(word.data, '\r', word.len) != NULL)
         return "its destination is not a valid subject";
+    if (e->header_len > TRACING_HEADER_BYTES_MAX)
+        return "its headers are too large";
     if (headers->is_ambiguous)
         return "its destination is ambiguous";
     /* It has not checked its client's permission, nor changed the destination if the message has entered another
@@ -147,8 +145,8 @@ static const char *find_obstacle(struct peer *from, const struct account *accoun
     if (from->type == PEER_LEAF &&
         leaf_rules_check(leaf_of(from), LEAF_INWARD, headers->dest) != LEAF_CROSSES)
         return "the leaf node may not publish to its destination";
-    if (from->type == PEER_ROUTE &&
-        work_budget_throttled_ns(&account->work_budget, from->shard->now_ns) > 0)
+    if (from->type == PEER_ROUTE && payer != NULL &&
+        work_budget_throttled_ns(&payer->work_budget, from->shard->now_ns) >= WORK_FAR_BEHIND_NS)
         return "the messages of its account take too much time";
     return NULL;
 }
@@ -166,10 +164,10 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e)
     const char *obstacle;
 
     delivery_flush(shard);
-    delivery_charge(shard, account, 2 * WORK_NS_A_HEADER_BYTE * e->header_len);
+    step_count(shard, STEP_VISITS_AN_OPERATION + e->header_len / 32);
     if (headers.dest.len == 0)
         return true;
-    obstacle = find_obstacle(from, account, &headers);
+    obstacle = find_obstacle(from, e, &headers);
     ingress.wall_ns = broker_wall_ns(shard);
     ingress.account = account_name(account);
     ingress.subject = e->subject;
@@ -198,7 +196,7 @@ static void publish_event(struct shard *shard, struct message_trace *trace)
     if (text == NULL)
         return;
     event.payload = bytes_of_str(text);
-    delivery_charge(shard, trace->account, event.payload.len * WORK_NS_AN_EVENT_BYTE);
+    step_count(shard, event.payload.len / 32);
     /* A larger one would close the connection to a leaf node. */
     if (event.payload.len <= account_payload_max(trace->account, shard->options->max_payload))
         delivery_publish_own(shard, trace->account, &event);
@@ -218,9 +216,7 @@ void tracing_end(struct shard *shard)
     if (shard->last_loss != LOSS_NONE)
         trace->loss = shard->last_loss;
     shard->trace = NULL;
-    delivery_charge(shard, trace->account,
-                    d->tracing.work_ns + d->tracing.copies_ns + WORK_NS_AN_EVENT);
-    d->tracing.work_ns = d->tracing.copies_ns = 0;
+    d->tracing.copied_bytes = d->tracing.copied_header_bytes = 0;
     if (!message_trace_unref(trace))
         return;
     publish_event(shard, trace);
@@ -437,9 +433,7 @@ void tracing_note_others(struct shard *shard, const struct source *from, struct 
     account_read(from->account);
     interest_match(&from->account->interest, subject, note_other, &others, &visited);
     account_read_end(from->account);
-    shard->delivery->tracing.work_ns += visited * WORK_NS_A_NODE +
-                                        others.looked_at * WORK_NS_A_MATCH +
-                                        others.listed_bytes * WORK_NS_A_LISTED_BYTE;
+    step_count(shard, visited + others.looked_at + others.listed_bytes / LEAF_RULES_BYTES_A_VISIT);
 }
 
 /* --- other servers ---------------------------------------------------------------------------- */
@@ -471,7 +465,8 @@ static char *rewrite_message(struct shard *shard, struct bytes dest, struct byte
     char *tail = NULL;
     char *copy;
 
-    d->tracing.copies_ns += work_ns_of_rewrite(m.header_len, m.size);
+    d->tracing.copied_bytes += m.size;
+    d->tracing.copied_header_bytes += m.header_len;
     copy = rewrite(&e, dest, hop);
     if (copy != NULL && e.payload.len <= size_max)
         tail = malloc(batch_tail_room(&e));
@@ -491,7 +486,8 @@ static char *add_hop(struct shard *shard, const struct peer *to, struct bytes ho
     struct delivery *d = shard->delivery;
     struct event e = event_of(&d->batch.messages[0]);
 
-    if (d->tracing.copies_ns >= COPIES_WORK_MAX_NS)
+    if (d->tracing.copied_bytes >= COPIED_BYTES_MAX ||
+        d->tracing.copied_header_bytes >= COPIED_HEADER_BYTES_MAX)
         return NULL;
     return rewrite_message(shard, trace_headers_read(headers_of(&e)).dest, hop,
                            to->type == PEER_LEAF

@@ -17,14 +17,17 @@
  * A trace shows nothing of another account, unless its export or import has allow_trace.
  *
  * Threads   the shard's.
- * Cost      Other messages pay one branch for each batch and receiver. A trace is charged to the account: see
- *           work_budget.h. While an account is throttled, its messages from other nodes are not traced. */
+ * Cost      Other messages pay one branch for each batch and receiver. The publisher's account pays for a trace:
+ *           see step.h. While it is throttled for long, its messages from other nodes are not traced. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_TRACING_H
 #define NATTER_NODE_BROKER_DELIVERY_TRACING_H
 
 #include "lib/nats/message_trace.h"
 #include "lib/nats/parser.h"
 #include "node/broker/shard/shard.h"
+
+/* A message with larger headers is not traced. Each server on its way would have to read them several times. */
+#define TRACING_HEADER_BYTES_MAX ((size_t)64 << 10)
 
 /* tracing_note_others() looks at this many subscriptions at most, and at this much of the permissions of leaf nodes. */
 #define TRACING_OTHERS_MAX 500
@@ -39,9 +42,9 @@ struct subscription;
 
 /* A shard's state while it traces a message. */
 struct tracing {
-    uint64_t work_ns;   /* not charged yet */
-    uint64_t copies_ns; /* the same, for copies to other servers */
-    char *copy;         /* the current message with other headers, or NULL */
+    size_t copied_bytes; /* for other servers */
+    size_t copied_header_bytes;
+    char *copy; /* the current message with other headers, or NULL */
 };
 
 /* Delivers the current batch, and begins to trace *<e>, which <from> has sent in <account>. If it cannot be traced, it

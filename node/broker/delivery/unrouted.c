@@ -9,10 +9,6 @@
 
 #define HEADER_PREFIX "Nats-Unrouted-"
 
-/* Estimated work: to compare a subject with one entry of the option, and for a copy. */
-#define WORK_NS_AN_ENTRY UINT64_C(20)
-#define WORK_NS_A_COPY UINT64_C(500)
-
 /* Writes the payload of the copy into the writer's block, without committing it. False when out of memory. */
 static bool write_payload(struct client *c, const struct event *e, bool is_whole,
                           struct event *copy)
@@ -53,8 +49,6 @@ static void publish_copy(struct client *c, const struct event *e, struct bytes s
     struct block *held;
 
     delivery_flush(shard);
-    delivery_charge(shard, c->account,
-                    WORK_NS_A_COPY + work_ns_of_rewrite(e->header_len, e->payload.len));
     if (!write_payload(c, e, true, &copy) ||
         (copy.payload.len > max && !write_payload(c, e, false, &copy)) || copy.payload.len > max)
         return;
@@ -78,11 +72,10 @@ bool unrouted_publish(struct client *c, const struct event *e)
     if ((tracing_is_only(shard) || !service_import_may_respond(c, e->reply)) &&
         service_import_matches(c->account, e->subject))
         return true;
-    shard->delivery->work_ns += mappings_count(unrouted) * WORK_NS_AN_ENTRY;
     mapped = subject_mapping_apply_once(shard, unrouted, e->subject, out);
     if (mapped.outcome == MAPPING_CHANGED && shard->trace != NULL)
         message_trace_note_unrouted(shard->trace, mapped.subject);
     if (mapped.outcome == MAPPING_CHANGED && !tracing_is_only(shard))
         publish_copy(c, e, mapped.subject);
-    return !delivery_is_over_budget(shard->delivery);
+    return !step_is_over(shard, STEP_VISITS_AN_OPERATION);
 }

@@ -23,11 +23,13 @@ struct subscription;
 enum leaf_direction { LEAF_INWARD, LEAF_OUTWARD };
 
 /* Zeroed: everything is allowed. */
+#define LEAF_RULES_BYTES_A_VISIT 50 /* of the lists, when a subject is checked: see step.h */
+
 struct leaf_rules {
     struct permissions permissions; /* only the four lists, without queue groups */
     struct permission_list
         denied_groups;      /* the entries of subscribe.deny that name a queue group */
-    size_t listed_bytes[2]; /* by direction; for work_budget.h. 0: there are no lists */
+    size_t listed_bytes[2]; /* by direction; 0: there are no lists */
 };
 
 /* Add the permissions of a user, which may be NULL, or lists for one direction. Only one call may bring allowed

@@ -228,8 +228,7 @@ static bool may_publish(struct client *c, struct bytes subject)
 }
 
 /* Handles PUB and HPUB. Most clients take the short way: no checks, and the message joins the current
- * batch. False if the message is lost because memory ran out, or if the client may have used up its budget of
- * work. */
+ * batch. False if the message is lost because memory ran out, or if the step may be over. */
 static inline __attribute__((always_inline)) bool
 on_publish(struct client *c, const struct delivery *d, struct event *e, struct block *holder)
 {
@@ -239,14 +238,14 @@ on_publish(struct client *c, const struct delivery *d, struct event *e, struct b
     c->peer.in_bytes += e->payload.len;
     if ((c->is_checked || may_be_reserved(e->subject) || may_be_reserved(e->reply)) &&
         !check_publish(c, e))
-        return !delivery_is_over_budget(d);
+        return !d->shard->step.is_over;
     is_new_subject = !delivery_has_batch_for(d, e->subject);
     if (is_new_subject && !may_publish(c, e->subject))
         return true;
     if (c->verbose)
         client_send_ok(c);
     return (!is_new_subject || delivery_begin(c, e, holder)) && delivery_publish(c, e, holder) &&
-           (!is_new_subject || !delivery_is_over_budget(d));
+           (!is_new_subject || !d->shard->step.is_over);
 }
 
 /* Counts a message that has just been delivered. Clear had_no_subscribers before that. */
@@ -465,11 +464,11 @@ static void throttle(struct client *c, uint64_t wait_ns)
     peer_suspend_until(&c->peer, shard->now_ns + wait_ns);
 }
 
-/* Lets the client wait if it has used up its budget of work: until its account is no longer throttled, at least until
+/* Lets the client wait if its step is over: until its account is no longer throttled, at least until
  * others have had their turn. */
-static void suspend_if_over_budget(struct client *c)
+static void suspend_if_step_is_over(struct client *c)
 {
-    if (delivery_is_over_budget(c->peer.shard->delivery))
+    if (c->peer.shard->step.is_over)
         throttle(c, account_wait_ns(c));
 }
 
@@ -501,14 +500,13 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
             continue;
         delivery_flush(p->shard);
         if (!publishes) {
-            d->work_ns += WORK_NS_AN_OPERATION;
             st = st == STATUS_OK ? handlers[event.kind](c, &event, holder) : st;
-            delivery_charge_collisions(p->shard, c->account);
+            step_count_operation(p->shard);
         }
         if (st != STATUS_OK)
             reject_operation(p, st);
         if (!p->is_closing && !p->is_suspended)
-            suspend_if_over_budget(c);
+            suspend_if_step_is_over(c);
         if (p->is_suspended || p->has_delaying_limit != has_delaying_limit || p->awaited_shards > 0)
             break;
     }
@@ -527,6 +525,7 @@ static struct bytes process_input(struct client *c, struct bytes in, struct bloc
         throttle(c, account_wait_ns(c));
     if (!c->login.is_admitted || p->is_suspended)
         return in;
+    step_set_payer(p->shard, c->account);
     do {
         had_delaying_limit = p->has_delaying_limit;
         in = had_delaying_limit || protocol_log_is_on()
@@ -541,7 +540,6 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     struct client *c = client_of(p);
     size_t taken_len = in.len - process_input(c, in, holder).len;
 
-    delivery_charge_collisions(p->shard, c->account);
     if (c->waiting != NULL && !p->is_closing) {
         delivery_flush(p->shard);
         client_refill(p, REFILL_SOME);

@@ -131,17 +131,6 @@ static enum status set_cluster(struct leaf *leaf, const char *name)
     return STATUS_OK;
 }
 
-/* Nobody else could use the account, or change any subscription, while its interest was copied. */
-static void charge_login(struct leaf *leaf)
-{
-    uint64_t count;
-
-    account_read(leaf->account);
-    count = leaf->account->interest.entry_count;
-    account_read_end(leaf->account);
-    delivery_charge(leaf->peer.shard, leaf->account, count * WORK_NS_A_MATCH);
-}
-
 /* Connects the leaf to its account. <cluster>: that of the other side. */
 static enum status enter_account(struct leaf *leaf, struct account *account, const char *cluster)
 {
@@ -156,7 +145,6 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
     if (account == NULL ||
         !leaf_register(leaf, account, bytes_of_str(leaf->is_hub ? hub : leaf->cluster)))
         return STATUS_OUT_OF_MEMORY;
-    charge_login(leaf);
     login_rate_limit_reset(p);
     link_set_limits(&leaf->link, payload_max_of(leaf));
     keepalive_expect(p, 0);
@@ -512,7 +500,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     const struct cluster *cluster = leaf->peer.shard->broker->cluster;
 
     if (cluster != NULL && interest_is_for_loops(e->message.subject))
-        leaf->peer.shard->delivery->work_ns += cluster->route_count * WORK_NS_A_NODE;
+        step_count(leaf->peer.shard, cluster->route_count);
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
         return refuse_loop(leaf);
     if (weight > 0 && is_needless(leaf, &change))

@@ -52,11 +52,12 @@ static enum status handle_control(struct link *link, const struct route_event *e
     struct peer *p = &link->peer;
 
     delivery_flush(p->shard);
+    step_set_payer(p->shard, NULL); /* only the link waits */
+    step_count_operation(p->shard);
     if (e->kind == ROUTE_INTEREST || e->kind == ROUTE_NO_INTEREST) {
         uint32_t weight = e->weight > 0 ? e->weight : 1;
 
         p->active_ns = p->shard->now_ns;
-        p->shard->delivery->work_ns += WORK_NS_AN_INTEREST_CHANGE;
         return kind->on_interest(link, e, e->kind == ROUTE_INTEREST ? weight : 0);
     }
     if (e->kind == ROUTE_PING && (kind->delay_pong == NULL || !kind->delay_pong(link)))
@@ -98,15 +99,15 @@ static enum status handle_error(struct link *link, enum status why, struct bytes
 
 /* --- input ------------------------------------------------------------------------------------ */
 
-/* Lets the rest of the input wait until others have had their turn: see work_budget.h. A link of one account also
+/* Lets the rest of the input wait until others have had their turn: see step.h. A link of one account also
  * waits while that is throttled. Returns whether the link is suspended. */
-static bool suspend_if_over_budget(struct link *link)
+static bool suspend_if_step_is_over(struct link *link)
 {
     struct shard *shard = link->peer.shard;
     uint64_t wait_ns =
         link->account == NULL ? 0 : work_budget_wait_ns(&link->account->work_budget, shard->now_ns);
 
-    if (!link->peer.is_suspended && (wait_ns > 0 || delivery_is_over_budget(shard->delivery)))
+    if (!link->peer.is_suspended && (wait_ns > 0 || shard->step.is_over))
         peer_suspend_until(&link->peer, shard->now_ns + wait_ns);
     return link->peer.is_suspended;
 }
@@ -116,10 +117,10 @@ static bool must_stop(struct link *link)
 {
     struct shard *shard = link->peer.shard;
 
-    if (!delivery_is_over_budget(shard->delivery))
+    if (!shard->step.is_over)
         return link->peer.is_suspended;
     delivery_flush(shard);
-    return suspend_if_over_budget(link);
+    return suspend_if_step_is_over(link);
 }
 
 /* False if the operation has to wait for a rate limit. It is then parsed again. */
@@ -143,7 +144,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
     struct route_event event = {.kind = ROUTE_IGNORED};
     enum status st;
 
-    if (suspend_if_over_budget(link))
+    if (suspend_if_step_is_over(link))
         return 0;
     if (link_is_skipping(link) && !link_skip(link, &in))
         peer_refuse(p, STATUS_BAD_ARGUMENTS);

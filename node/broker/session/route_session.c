@@ -139,7 +139,6 @@ static enum status on_route_interest(struct link *link, const struct route_event
     if (!route_set_interest(route, account, &interest_change))
         return STATUS_OUT_OF_MEMORY;
     leaf_handover_note_interest(link, account, &interest_change);
-    delivery_charge_collisions(route->peer.shard, account);
     if (account == &route->peer.shard->broker->system)
         route->peer.shard->has_system_changes = true;
     if (weight == 0 && route_has_room_again(route))
@@ -242,13 +241,8 @@ static enum status on_route_throttle(struct route *route, const struct route_eve
 
 static enum status on_route_values(struct route *route, const struct route_event *e)
 {
-    struct delivery *d = route->peer.shard->delivery;
-
-    if (e->kind == ROUTE_VALUE_SYNC) {
-        d->work_ns += WORK_NS_AN_OPERATION;
+    if (e->kind == ROUTE_VALUE_SYNC)
         return last_value_sync_line(route, e);
-    }
-    d->work_ns += WORK_NS_A_LAST_VALUE + e->message.payload.len / WORK_PAYLOAD_BYTES_A_NS;
     return last_value_sync_value(route, e);
 }
 

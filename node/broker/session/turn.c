@@ -22,7 +22,10 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
 
     shard->now_ns = now_ns;
     p->heard_ns = now_ns;
-    shard->delivery->work_ns = 0;
+    step_end(shard);
+    shard->step.sender = p;
+    shard->step.blocks_others = p->type == PEER_ROUTE;
+    shard->delivery->vain_searches = 0;
     shard->is_bulk = in.len >= TURN_BULK_BYTES;
     traffic_begin_input(p, now_ns);
     taken = p->kind->input(p, in, holder);

@@ -75,6 +75,10 @@ struct broker {
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */
 
+    /* Several accounts are active until this time, so heavy work delays others: see step.c. */
+    _Atomic uint64_t shared_until_ns;
+    _Atomic(const struct account *) last_payer;
+
     _Atomic uint64_t used_shards; /* one bit for each shard that has had peers since the start */
     _Atomic uint64_t last_cid;
     _Atomic uint32_t connections; /* connected clients */

@@ -124,7 +124,7 @@ static inline void step_count(struct shard *shard, uint64_t visits)
 /* Counts an operation of a peer that is no message, such as SUB or RS+. */
 static inline void step_count_operation(struct shard *shard)
 {
-    shard->step.operations++;
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
     step_count(shard, STEP_VISITS_AN_OPERATION);
 }
 
@@ -133,6 +133,23 @@ static inline bool step_is_over(struct shard *shard, uint64_t visits)
 {
     step_count(shard, visits);
     return shard->step.is_over;
+}
+
+/* Returns the time of the step's last reading, on the clock of shard->now_ns. */
+static inline uint64_t step_now_ns(const struct shard *shard)
+{
+    return shard->now_ns + (shard->step.is_timed ? shard->step.last.ns - shard->step.begun_ns : 0);
+}
+
+/* Lets <account> pay for the work from now on. NULL: nobody pays. The system account never does. Returns the previous
+ * payer. */
+static inline struct account *step_set_payer(struct shard *shard, struct account *account)
+{
+    struct account *before = shard->step.payer;
+
+    if (account != before)
+        step_change_payer(shard, account);
+    return before;
 }
 
 /* Charges the payer. The work that follows is a new step, without a payer. */

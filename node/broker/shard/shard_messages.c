@@ -293,6 +293,8 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         if (waits && batch->source.peer != NULL)
             peer_pause(batch->source.peer);
         shard->stats.forwarded += count;
+        shard->step.ordinary_ns +=
+            STEP_ORDINARY_NS_A_DELIVERY + step_ordinary_ns(0, len + block_bytes);
         left -= count;
     }
 }

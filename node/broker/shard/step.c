@@ -1,16 +1,10 @@
 #include "node/broker/shard/step.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/log.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
-
-/* Work is ordinary if it takes no longer than this. Both are many times the usual. */
-#define ORDINARY_NS_AN_OPERATION UINT64_C(20000)
-#define ORDINARY_NS_A_DELIVERY UINT64_C(2000)
-
-/* So many visits at once are never ordinary. Otherwise a client could hide them among many cheap messages. */
-#define ORDINARY_VISITS_MAX 1000
 
 #define SAMPLE_NS CLOCK_NS_A_MS
 
@@ -29,72 +23,77 @@ static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
 {
-    const struct shard_step *step = &shard->step;
-    uint64_t now_ns = shard->now_ns + (step->is_timed ? step->last.ns - step->begun_ns : 0);
+    uint64_t now_ns = step_now_ns(shard);
 
-    if (account == &shard->broker->system)
+    if (account == &shard->broker->system ||
+        !work_budget_charge(&account->work_budget, now_ns, work_ns))
         return;
-    work_budget_charge(&account->work_budget, now_ns, work_ns);
+    shard->step.is_over |= account == shard->step.payer;
+    log_ratelimited(LOG_INFO, "account.throttled", "account=\"%s\" work_us=%llu pause_us=%llu",
+                    account->name, (unsigned long long)(work_ns / CLOCK_NS_A_US),
+                    (unsigned long long)((atomic_load(&account->work_budget.throttled_until_ns) -
+                                          now_ns - work_ns) /
+                                         CLOCK_NS_A_US));
 }
 
-/* Charges the payer for the time since the last reading, if that was heavy work. An account that is alone delays
- * nobody. */
-static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t operations)
+/* Charges the payer for the time since the last reading, if that was more than <ordinary_ns>. */
+static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordinary_ns)
 {
     struct shard_step *step = &shard->step;
     uint64_t spent_ns = now_ns - step->last.ns;
-    uint64_t ordinary_ns = ORDINARY_NS_AN_OPERATION;
+    uint64_t absent_ns;
 
-    if (!step->blocks_others && shard->now_ns >= step->shared_until_ns)
+    if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX)
+        ordinary_ns = 0;
+    ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
+    if (spent_ns <= ordinary_ns ||
+        (!step->blocks_others && shard->now_ns >= atomic_load(&shard->broker->shared_until_ns)))
         return;
-    if (step_visits(step) - step->last.visits < ORDINARY_VISITS_MAX) {
-        ordinary_ns += (operations - step->last.operations) * ORDINARY_NS_AN_OPERATION +
-                       (shard->stats.out_msgs - step->last.deliveries) * ORDINARY_NS_A_DELIVERY;
-    }
-    if (spent_ns > ordinary_ns) {
-        uint64_t absent_ns = take_sample(shard, now_ns);
-
-        if (spent_ns > ordinary_ns + absent_ns)
-            step_charge(shard, step->payer, spent_ns - absent_ns);
-    }
+    absent_ns = take_sample(shard, now_ns);
+    if (spent_ns > ordinary_ns + absent_ns)
+        step_charge(shard, step->payer, spent_ns - absent_ns);
 }
 
 void step_read_clock(struct shard *shard)
 {
     struct shard_step *step = &shard->step;
     uint64_t now_ns = step->clock.now_ns(shard);
-    uint64_t operations = step->operations + (step->sender == NULL ? 0 : step->sender->in_msgs);
+    uint64_t ordinary_ns = step->ordinary_ns + shard->stats.out_msgs * STEP_ORDINARY_NS_A_DELIVERY +
+                           shard->stats.out_bytes * STEP_ORDINARY_NS_A_BYTE;
 
+    if (step->sender != NULL)
+        ordinary_ns += step_ordinary_ns(step->sender->in_msgs, step->sender->in_bytes);
     if (!step->is_timed)
         step->begun_ns = now_ns;
     else if (step->payer != NULL)
-        charge_if_heavy(shard, now_ns, operations);
+        charge_if_heavy(shard, now_ns, ordinary_ns - step->last.ordinary_ns);
     if (now_ns - step->sample.ns >= SAMPLE_NS)
         take_sample(shard, now_ns);
     step->is_timed = true;
-    step->is_over = now_ns - step->begun_ns >= STEP_NS;
+    step->is_over |= now_ns - step->begun_ns >= STEP_NS;
     step->last.ns = now_ns;
-    step->last.operations = operations;
-    step->last.deliveries = shard->stats.out_msgs;
+    step->last.ordinary_ns = ordinary_ns;
     step->last.visits = step_visits(step);
     step->visits_left = STEP_VISITS_A_READING;
 }
 
-struct account *step_set_payer(struct shard *shard, struct account *account)
+/* Notes whether several accounts are active. The shards share these fields, so they write them seldom. */
+static void note_active(struct broker *broker, const struct account *account, uint64_t now_ns)
 {
-    struct shard_step *step = &shard->step;
-    struct account *before = step->payer;
+    if (atomic_load(&broker->last_payer) != account &&
+        atomic_load(&broker->shared_until_ns) < now_ns + FLOWS_SHARED_NS / 10 * 9 &&
+        atomic_exchange(&broker->last_payer, account) != NULL)
+        atomic_store(&broker->shared_until_ns, now_ns + FLOWS_SHARED_NS);
+}
 
+void step_change_payer(struct shard *shard, struct account *account)
+{
     if (account == &shard->broker->system)
         account = NULL;
-    if (account == before)
-        return before;
+    if (account == shard->step.payer)
+        return;
     step_read_clock(shard);
-    step->payer = account;
-    if (account != NULL && account != step->last_payer) {
-        if (step->last_payer != NULL)
-            step->shared_until_ns = shard->now_ns + FLOWS_SHARED_NS;
-        step->last_payer = account;
-    }
-    return before;
+    shard->step.payer = account;
+    if (account != NULL)
+        note_active(shard->broker, account, shard->now_ns);
 }

@@ -15,8 +15,9 @@
  *
  * The *payer* is the account whose client has sent the input, or has published the message. The time between two
  * readings of the clock is *heavy* if it is much longer than its messages and operations ordinarily take. The payer is
- * charged for heavy time (account/work_budget.h), except for the part in which the thread did not run. Work without a
- * payer, such as the interest of a link, only has to wait for its next step.
+ * charged for heavy time (account/work_budget.h), except for the part in which the thread did not run. An account that
+ * is alone on the node is not charged for its own clients' input. Work without a payer, such as the interest of a link,
+ * only has to wait for its next step.
  *
  * Threads   The shard's.
  * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or
@@ -35,6 +36,14 @@ struct shard;
 #define STEP_VISITS_A_READING 256
 #define STEP_VISITS_AN_OPERATION 16
 
+/* Work is ordinary if it takes no longer than this. These are no prices, but many times the usual. */
+#define STEP_ORDINARY_NS_AN_OPERATION UINT64_C(20000) /* or a message */
+#define STEP_ORDINARY_NS_A_DELIVERY UINT64_C(2000)
+#define STEP_ORDINARY_NS_A_BYTE UINT64_C(2)
+
+/* So many visits at once are never ordinary. Otherwise a client could hide them among many cheap messages. */
+#define STEP_ORDINARY_VISITS_MAX 1000
+
 /* Provided by the runtime, or by tests. Only differences between readings matter. */
 struct step_clock {
     uint64_t (*now_ns)(const struct shard *shard); /* monotonic */
@@ -50,12 +59,11 @@ struct shard_step {
     struct account *payer;
     const struct peer *sender; /* of the input, or NULL */
     uint64_t begun_ns;
-    uint64_t operations; /* all so far; without the messages of <sender> */
+    uint64_t ordinary_ns; /* for all operations so far that no other counter shows */
 
     struct { /* at the last reading */
         uint64_t ns;
-        uint64_t operations; /* with the messages of <sender> */
-        uint64_t deliveries;
+        uint64_t ordinary_ns; /* with the messages of <sender>, and all deliveries */
         uint64_t visits;
     } last;
     struct { /* both clocks at the last reading of the thread's */
@@ -63,8 +71,6 @@ struct shard_step {
         uint64_t thread_ns;
     } sample;
 
-    const struct account *last_payer;
-    uint64_t shared_until_ns; /* several accounts are active until then */
     struct step_clock clock;
 };
 
@@ -74,16 +80,20 @@ static inline uint64_t step_visits(const struct shard_step *step)
     return step->last.visits + (uint64_t)(STEP_VISITS_A_READING - step->visits_left);
 }
 
+static inline uint64_t step_ordinary_ns(uint64_t operations, uint64_t bytes)
+{
+    return operations * STEP_ORDINARY_NS_AN_OPERATION + bytes * STEP_ORDINARY_NS_A_BYTE;
+}
+
 /* Reads the clock: charges the payer, and finds out whether the step is over. See also step_is_over() and the other
  * inline functions in shard.h. */
 void step_read_clock(struct shard *shard);
 
-/* Lets <account> pay for the work from now on. NULL: nobody pays. The system account never does. Returns the previous
- * payer. */
-struct account *step_set_payer(struct shard *shard, struct account *account);
+/* Use step_set_payer(). */
+void step_change_payer(struct shard *shard, struct account *account);
 
-/* Charges <account> for heavy work, and logs if that throttles it. Call it only for work that this node cannot measure,
- * because other nodes will do it. */
+/* Charges <account> for heavy work, and logs if that throttles it. Other modules call this only for work that they
+ * cannot measure, because other shards or nodes will do it. */
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns);
 
 #endif

@@ -117,7 +117,7 @@ static bool receive_from(struct shard_rings_end *end, unsigned from, uint64_t en
     while ((record = ring_peek(ring)).data != NULL) {
         delivery_receive(end->shard, from, record);
         ring_pop(ring);
-        if (++count % RECORDS_A_LOOK == 0 && clock_now_ns() >= end_ns)
+        if ((++count % RECORDS_A_LOOK == 0 || end->shard->step.is_over) && clock_now_ns() >= end_ns)
             break;
     }
     if (count > 0 && ring_release(ring))

@@ -230,6 +230,7 @@ static void reschedule_ticker(struct worker *worker)
 static void worker_receive(struct worker *worker)
 {
     shard_rings_receive(worker->shard_rings);
+    step_end(&worker->shard);
     if (worker->waits_for_room &&
         worker->accounts_done != worker->shard.shard_messages.accounts_done)
         worker_release_paused(worker);

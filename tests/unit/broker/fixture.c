@@ -149,7 +149,8 @@ static const struct options stock = {
 
 static uint64_t thread_clock(const struct shard *shard)
 {
-    return step_visits(&shard->step) * FIXTURE_NS_A_VISIT + fixture.worked_ns;
+    return step_visits(&shard->step) * FIXTURE_NS_A_VISIT +
+           table_collisions * FIXTURE_NS_A_COLLISION + fixture.worked_ns;
 }
 
 static uint64_t step_clock(const struct shard *shard)
@@ -157,6 +158,11 @@ static uint64_t step_clock(const struct shard *shard)
     fixture.worked_ns += fixture.work_ns_a_reading;
     fixture.absent_ns += fixture.absent_ns_a_reading;
     return thread_clock(shard) + fixture.absent_ns;
+}
+
+void fixture_share(void)
+{
+    fixture.broker.shared_until_ns = UINT64_MAX;
 }
 
 static bool open_shard(unsigned index)

@@ -41,8 +41,12 @@ struct fake_ring {
     bool is_full; /* set by tests: there is no room for records */
 };
 
-/* The clock of steps (step.h) advances by this for each visit. */
+/* The clock of steps (step.h) advances by this for each visit, and each collision in a table. */
 #define FIXTURE_NS_A_VISIT UINT64_C(200)
+#define FIXTURE_NS_A_COLLISION UINT64_C(100)
+
+/* From now on the node behaves as if another account were active, so heavy work is charged. */
+void fixture_share(void);
 
 struct fixture {
     struct options options; /* change them before the first client joins */

@@ -327,6 +327,7 @@ Test(tracing, disabled_trace_is_an_ordinary_message)
 
 Test(tracing, event_of_many_receivers_stays_below_max_payload_and_its_account_pays)
 {
+    uint64_t visits;
     struct client *ann;
     struct client *bob;
     const char *text;
@@ -339,6 +340,7 @@ Test(tracing, event_of_many_receivers_stays_below_max_payload_and_its_account_pa
     for (unsigned i = 0; i < 200; i++)
         sayf(bob, "SUB a %u\r\n", i);
     say(ann, "SUB trace 1\r\n");
+    visits = step_visits(&fixture.shards[0]->step);
     say(ann, with_headers("HPUB a", ONLY));
     text = heard(ann);
     event = event_in(text);
@@ -347,7 +349,8 @@ Test(tracing, event_of_many_receivers_stays_below_max_payload_and_its_account_pa
     cr_expect_eq(json_array_size(json_object_get(event, "events")) +
                      (size_t)json_integer_value(json_object_get(event, "omitted")),
                  1 + 200);
-    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 200 * 1000);
+    cr_expect_geq(step_visits(&fixture.shards[0]->step) - visits, 3 * 200,
+                  "found, noted, and looked at");
     json_decref(event);
 }
 
@@ -485,7 +488,7 @@ Test(tracing, throttled_account_gets_no_events_for_messages_from_other_nodes)
 
 Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pays)
 {
-    enum { LEAFS = 8, FILL = 100000 };
+    enum { LEAFS = 8, FILL = 50000 };
     struct leaf *leafs[LEAFS];
     size_t len = strlen("NATS/1.0\r\n" DEST "K: \r\n\r\n") + FILL;
     struct client *ann;
@@ -500,7 +503,7 @@ Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pay
     }
     ann = join(0);
     say(ann, "SUB trace 1\r\n");
-    fixture.broker.global.work_budget.heavy_ns = 0;
+    fixture_share();
     sayf(ann, "HPUB a %zu %zu\r\nNATS/1.0\r\n" DEST "K: %s\r\n\r\n\r\n", len, len,
          large('x', FILL));
     steps = steps_in(heard(ann));
@@ -508,7 +511,27 @@ Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pay
     cr_expect_eq(count_of(steps, "reason=not_traced"), LEAFS - 3, "%s", steps);
     for (size_t i = 0; i < LEAFS; i++)
         cr_expect_eq(leafs[i]->peer.out_msgs, 1);
-    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 3 * work_ns_of_rewrite(len, len));
+    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 100 * CLOCK_NS_A_US);
+}
+
+Test(tracing, message_with_very_large_headers_is_not_traced_here_or_elsewhere)
+{
+    size_t len = strlen("NATS/1.0\r\n" DEST "K: \r\n\r\n") + TRACING_HEADER_BYTES_MAX;
+    struct fake_route *b;
+    struct client *ann;
+    const char *sent;
+
+    cluster_open(1);
+    b = tracing_node("b");
+    fake_route_say(b, "RS+ $G a\r\n");
+    ann = join(0);
+    say(ann, "SUB trace 1\r\n");
+    sayf(ann, "HPUB a %zu %zu\r\nNATS/1.0\r\n" DEST "K: %s\r\n\r\n\r\n", len, len,
+         large('x', TRACING_HEADER_BYTES_MAX));
+    cr_expect_str_eq(heard(ann), "");
+    sent = fake_route_heard(b);
+    cr_expect_not_null(strstr(sent, "HMSG $G a "));
+    cr_expect_null(strstr(sent, "Nats-Trace-Dest"));
 }
 
 Test(tracing, flood_of_small_traces_from_another_node_throttles_their_account)
@@ -517,6 +540,7 @@ Test(tracing, flood_of_small_traces_from_another_node_throttles_their_account)
 
     cluster_open(1);
     b = tracing_node("b");
+    fixture.work_ns_a_reading = 100 * CLOCK_NS_A_US;
     for (unsigned i = 0; i < 200; i++)
         fake_route_say(b, with_headers("HMSG $G a", ONLY));
     cr_expect_gt(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns), 0);
@@ -530,8 +554,9 @@ Test(tracing, long_event_costs_its_account_more)
     bob = join(0);
     for (unsigned i = 0; i < 30; i++)
         sayf(bob, "SUB a %03000u 1%u\r\n", i, i);
+    fixture_share();
     say(join(0), with_headers("HPUB a", ONLY));
-    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 1000 * 1000);
+    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 500 * CLOCK_NS_A_US);
 }
 
 /* A leaf node chooses its own list of denied subjects. */

@@ -838,9 +838,10 @@ static void subscribe_often(const char *subject, int count)
 
 Test(leaf_session, message_that_names_very_many_queue_groups_takes_limited_time)
 {
-    const struct delivery *delivery = fixture.shards[0]->delivery;
+    const struct shard_step *step = &fixture.shards[0]->step;
     struct leaf *leaf = fake_leaf_joins("west");
     struct buffer line;
+    uint64_t visits;
 
     subscribe_often("news q", 500);
     buffer_init(&line, SIZE_MAX);
@@ -848,9 +849,10 @@ Test(leaf_session, message_that_names_very_many_queue_groups_takes_limited_time)
     for (int i = 0; i < 20000; i++)
         buffer_put_str(&line, " y x");
     buffer_put_str(&line, " 0\r\n\r\n");
+    visits = step_visits(step);
     cr_expect_eq(turn_input(&leaf->peer, buffer_bytes(&line), NULL, fixture.now_ns), line.len);
-    cr_expect_gt(delivery->work_ns, CLOCK_NS_A_MS);
-    cr_expect_lt(delivery->work_ns, 20 * CLOCK_NS_A_MS);
+    cr_expect_gt((step_visits(step) - visits) * FIXTURE_NS_A_VISIT, CLOCK_NS_A_MS);
+    cr_expect_lt((step_visits(step) - visits) * FIXTURE_NS_A_VISIT, 20 * CLOCK_NS_A_MS);
     buffer_fini(&line);
 }
 
@@ -868,7 +870,7 @@ Test(leaf_session, others_have_their_turn_between_messages_to_an_absent_group)
                  strlen(message));
 }
 
-/* Returns the work to find a leaf node with 100 queue groups for the subject. <denied>: members of its deny_pub */
+/* Returns the visits to find a leaf node with 100 queue groups for the subject. <denied>: members of its deny_pub */
 static uint64_t work_to_find_leaf(const char *subject, const char *denied)
 {
     struct leaf *leaf = fake_leaf_connects();
@@ -880,14 +882,15 @@ static uint64_t work_to_find_leaf(const char *subject, const char *denied)
     for (int i = 0; i < 100; i++)
         fake_leaf_say(leaf, text_of("LS+ %s q%d 1\r\n", subject, i));
     turn_input(&a->peer, bytes_of_str(publish), NULL, fixture.now_ns);
-    return fixture.shards[0]->delivery->work_ns;
+    return fixture.shards[0]->delivery->plans.visits;
 }
 
 Test(leaf_session, permissions_are_checked_once_for_all_interest_of_a_leaf_node)
 {
-    uint64_t work_ns = work_to_find_leaf("a", "");
+    uint64_t visits = work_to_find_leaf("a", "");
 
-    cr_expect_eq(work_to_find_leaf("b", "\"x\",\"y\",\"z\""), work_ns + strlen("x y z ") * 4);
+    cr_expect_eq(work_to_find_leaf("b", text_of("\"%0*d\"", 3 * LEAF_RULES_BYTES_A_VISIT, 0)),
+                 visits + 3);
 }
 
 #define LONG_NAME 3000
@@ -917,7 +920,7 @@ Test(leaf_session, changed_interest_does_not_raise_the_limits_of_a_slow_leaf_nod
     cr_expect_eq(leaf->peer.status, STATUS_SLOW_PENDING);
 }
 
-Test(leaf_session, login_is_charged_to_the_account_and_waits_while_it_is_throttled)
+Test(leaf_session, login_costs_the_account_nothing_and_waits_while_it_is_throttled)
 {
     struct work_budget *budget = &fixture.broker.global.work_budget;
     struct leaf *leaf = fake_leaf_connects();
@@ -926,8 +929,11 @@ Test(leaf_session, login_is_charged_to_the_account_and_waits_while_it_is_throttl
     subscribe_often("news", 1000);
     pass(1);
     heavy_ns = atomic_load(&budget->heavy_ns);
+    fixture_share();
+    fixture.work_ns_a_reading = CLOCK_NS_A_MS;
     fake_leaf_joins("north");
-    cr_expect_geq(atomic_load(&budget->heavy_ns), heavy_ns + 1000 * WORK_NS_A_MATCH);
+    fixture.work_ns_a_reading = 0;
+    cr_expect_eq(atomic_load(&budget->heavy_ns), heavy_ns);
     work_budget_charge(budget, fixture.now_ns, 10 * CLOCK_NS_A_MS);
     fake_leaf_say(leaf, "CONNECT {\"name\":\"w\"}\r\nLS+ orders\r\n");
     cr_expect(leaf->account == NULL && !leaf->peer.is_closing);

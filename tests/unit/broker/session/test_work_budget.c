@@ -17,6 +17,7 @@ static struct client *subscriber;
 static void begin(void)
 {
     fixture_open(1);
+    fixture_share();
     publisher = join(0);
     subscriber = join(0);
 }
@@ -175,8 +176,8 @@ Test(colliding_names, messages_to_them_are_charged_to_their_account)
     lines_len = 0;
     add_line("PUB %s 0\r\n\r\n", colliding_name(COLLIDING_NAMES));
     say(publisher, lines);
-    cr_expect_eq(atomic_load(&publisher->account->work_budget.heavy_ns) - before_ns,
-                 COLLIDING_NAMES * WORK_NS_A_COLLISION);
+    cr_expect_geq(atomic_load(&publisher->account->work_budget.heavy_ns) - before_ns,
+                  COLLIDING_NAMES * FIXTURE_NS_A_COLLISION);
 }
 
 /* --- messages from other nodes ---------------------------------------------------------------- */
@@ -268,8 +269,7 @@ Test(work_budget_of_routes, flood_of_interest_is_processed_in_several_turns)
     for (int i = 0; i < 5000; i++)
         add_line("RS+ $G flood.%d\r\n", i);
     taken = turn_input(&b->route->peer, bytes_of(lines, lines_len), NULL, fixture.now_ns);
-    cr_expect_leq(table_count(link_interest(&b->route->link, account)),
-                  WORK_INPUT_MAX_NS / WORK_NS_AN_INTEREST_CHANGE);
+    cr_expect_leq(table_count(link_interest(&b->route->link, account)), 250);
     cr_expect(b->route->peer.is_suspended);
     turn_tick(fixture.shards[0], fixture.now_ns);
     cr_expect_not(b->route->peer.is_suspended, "it goes on in the next turn");
@@ -283,8 +283,7 @@ Test(work_budget_of_routes, account_pays_for_the_work_of_other_nodes)
     for (int i = 0; i < 400; i++)
         add_line("SUB x.%d %d\r\n", i, i);
     say(subscriber, lines);
-    cr_expect_eq(atomic_load(&fixture.broker.global.work_budget.heavy_ns),
-                 400 * WORK_NS_AN_INTEREST_CHANGE);
+    cr_expect_eq(atomic_load(&fixture.broker.global.work_budget.heavy_ns), 400 * 2 * CLOCK_NS_A_US);
 }
 
 /* Otherwise they could not return soon. */
@@ -363,4 +362,158 @@ Test(work_budget_of_routes, other_node_is_asked_once_for_each_account)
     for (text = fake_route_heard(c); (text = strstr(text, "A- ")) != NULL; text++)
         count++;
     cr_expect_leq(count, 2, "%d lines", count);
+}
+
+/* --- measuring -------------------------------------------------------------------------------- */
+
+static struct account *account_named(const char *name)
+{
+    return broker_account(&fixture.broker, bytes_of_str(name));
+}
+
+static struct client *join_account(unsigned shard, const char *name)
+{
+    struct client *c = join(shard);
+
+    cr_assert_eq(client_join(c, account_named(name)), STATUS_OK);
+    return c;
+}
+
+static uint64_t heavy_ns_of(const char *name)
+{
+    return atomic_load(&account_named(name)->work_budget.heavy_ns);
+}
+
+TestSuite(measuring, .fini = fixture_close);
+
+Test(measuring, work_that_nobody_has_counted_is_charged)
+{
+    fixture_open(1);
+    fixture_share();
+    publisher = join(0);
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    say(publisher, "PUB a 0\r\n\r\n");
+    cr_expect_geq(heavy_ns_of("$G"), 10 * CLOCK_NS_A_MS);
+    say(publisher, "PING\r\n");
+    cr_expect_str_eq(heard(publisher), "");
+}
+
+Test(measuring, nobody_pays_for_being_preempted)
+{
+    fixture_open(1);
+    fixture_share();
+    publisher = join(0);
+    fixture.absent_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    say(publisher, "PUB a 0\r\n\r\n");
+    cr_expect_eq(heavy_ns_of("$G"), 0);
+}
+
+Test(measuring, many_ordinary_messages_are_not_heavy)
+{
+    fixture_open(1);
+    fixture_share();
+    publisher = join(0);
+    for (int i = 0; i < 1000; i++)
+        add_line("PUB a 0\r\n\r\n");
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    say(publisher, lines);
+    cr_expect_eq(heavy_ns_of("$G"), 0);
+}
+
+Test(measuring, account_is_throttled_only_while_another_one_is_active)
+{
+    fixture_open(2);
+    publisher = join(0);
+    subscriber = join(0);
+    add_members();
+    say(publisher, "PUB a 0\r\n\r\nPUB b 0\r\n\r\nPUB c 0\r\n\r\n");
+    cr_expect_eq(received(), 3);
+    say(join_account(1, "OTHER"), "PING\r\n");
+    say(publisher, "PUB d 0\r\n\r\nPUB e 0\r\n\r\n");
+    cr_expect_eq(received(), 1);
+}
+
+Test(measuring, no_pause_lasts_longer_than_a_second)
+{
+    struct work_budget budget = {0};
+    uint64_t work_ns = 3 * CLOCK_NS_A_SECOND;
+
+    cr_expect(work_budget_charge(&budget, 0, work_ns));
+    cr_expect_eq(work_budget_wait_ns(&budget, work_ns), CLOCK_NS_A_SECOND);
+    for (uint64_t i = 0; i < 9; i++)
+        cr_expect_not(work_budget_charge(&budget, work_ns + i * 100 * CLOCK_NS_A_MS, work_ns));
+    cr_expect_eq(work_budget_wait_ns(&budget, work_ns + CLOCK_NS_A_SECOND), 0);
+}
+
+Test(measuring, publisher_pays_for_its_request_in_another_account)
+{
+    cluster_open(1);
+    b = fake_route_dials_in("b");
+    subscriber = join_account(0, "SHOP");
+    add_members();
+    account_named("WEB");
+    fake_route_say(b, "RMSG SHOP a | _sys_.WEB workers 0\r\n\r\n");
+    cr_expect_eq(received(), 1);
+    cr_expect_geq(heavy_ns_of("WEB"), MEMBERS * FIXTURE_NS_A_VISIT);
+    fake_route_say(b, "RMSG SHOP b | _sys_.WEB workers 0\r\n\r\n");
+    cr_expect_eq(received(), 0, "the publisher is throttled");
+    fake_route_say(b, "RMSG SHOP c | workers 0\r\n\r\n");
+    cr_expect_eq(received(), 1, "the service is not");
+}
+
+Test(measuring, system_account_never_pays)
+{
+    cluster_open(1);
+    b = fake_route_dials_in("b");
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    fake_route_say(b, "RMSG $SYS a 0\r\n\r\n");
+    cr_expect_eq(atomic_load(&fixture.broker.system.work_budget.heavy_ns), 0);
+}
+
+Test(measuring, interest_of_a_route_costs_no_account_anything)
+{
+    cluster_open(1);
+    fixture_share();
+    b = fake_route_dials_in("b");
+    for (int i = 0; i < 100; i++)
+        add_line("RS+ $G a.%d\r\n", i);
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    fake_route_say_bytes(b, bytes_of(lines, lines_len));
+    cr_expect_eq(heavy_ns_of("$G"), 0);
+}
+
+/* --- requests to nobody ----------------------------------------------------------------------- */
+
+static void begin_requests(void)
+{
+    fixture_open(1);
+    publisher = join(0);
+    subscriber = join(0);
+    publisher->no_responders = true;
+    for (int i = 0; i < MEMBERS; i++)
+        add_line("SUB in workers %d\r\n", i);
+    say(subscriber, lines);
+}
+
+TestSuite(inbox_search, .init = begin_requests, .fini = fixture_close);
+
+Test(inbox_search, subscriptions_of_other_clients_are_not_all_looked_at)
+{
+    uint64_t visits;
+
+    say(publisher, "SUB other 1\r\nSUB * q 2\r\nSUB * 3\r\n");
+    visits = step_visits(&fixture.shards[0]->step);
+    say(publisher, "PUB no.body in 0\r\n\r\n");
+    cr_expect_str_eq(heard(publisher), "HMSG in 3 16 16\r\nNATS/1.0 503\r\n\r\n\r\n");
+    cr_expect_lt(step_visits(&fixture.shards[0]->step) - visits, 100);
+}
+
+Test(inbox_search, others_have_their_turn_after_a_long_search)
+{
+    static const char request[] = "PUB no.body in 0\r\n\r\n";
+
+    subscriber->no_responders = true;
+    cr_expect_eq(turn_input(&subscriber->peer, bytes_of_str(text_of("%s%s", request, request)),
+                            NULL, fixture.now_ns),
+                 strlen(request));
 }
