@@ -217,13 +217,23 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
     return true;
 }
 
+/* Returns the account that pays for a message that has left others: the publisher's, or for an answer that of the
+ * requester, which has chosen the receivers. */
+static struct account *payer_of_import(const struct shard *shard, const struct source *from,
+                                       struct bytes subject)
+{
+    if (storable_is_answer(from->left_accounts) || storable_mark_for(subject).len == 0)
+        return from->account;
+    return service_import_first_account(shard, from->left_accounts);
+}
+
 /* Notes that this shard is needed for an account whose client is elsewhere, and lets the publisher's account pay from
  * now on. <bytes>: of the first message, which has been counted already. */
-static inline void begin_work_for(struct shard *shard, const struct source *from, size_t bytes)
+static inline void begin_work_for(struct shard *shard, const struct source *from,
+                                  struct bytes subject, size_t bytes)
 {
-    struct account *payer = from->left_accounts.len == 0
-                                ? from->account
-                                : service_import_first_account(shard, from->left_accounts);
+    struct account *payer =
+        from->left_accounts.len == 0 ? from->account : payer_of_import(shard, from, subject);
 
     if (from->account != &shard->broker->system)
         flows_note(&shard->ready, FLOW_ACCOUNTS + from->account->index, shard->now_ns);
@@ -606,7 +616,7 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
                               .origin = origin,
                               .left_accounts = left_accounts};
 
-        begin_work_for(peer->shard, &from, m->payload.len);
+        begin_work_for(peer->shard, &from, m->subject, m->payload.len);
         note_reroutes(&from);
         if (from.reroutes > 0)
             mappings = NULL; /* the first server has applied them */
@@ -634,7 +644,8 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
     struct event event = *message;
 
     if (message->kind == EVENT_TRACED)
-        begin_work_for(from->shard, &(struct source){.account = account}, message->payload.len);
+        begin_work_for(from->shard, &(struct source){.account = account}, message->subject,
+                       message->payload.len);
     if (message->kind != EVENT_TRACED || tracing_begin(from, account, &event))
         lost_count_one(from, reason, account, message->subject);
     if (message->kind == EVENT_TRACED)
@@ -720,7 +731,7 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
 {
     bool is_behind = false;
 
-    begin_work_for(shard, &record->source, 0);
+    begin_work_for(shard, &record->source, record->subject, 0);
     shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
     shard->delivery->current.number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {

@@ -118,13 +118,12 @@ static struct bytes add_left_account_and_mark(const struct source *from, struct 
 
 struct account *service_import_first_account(const struct shard *shard, struct bytes left_accounts)
 {
-    struct account *account = NULL;
-    struct bytes word;
+    struct bytes first;
 
-    while (account == NULL && bytes_take_word(&left_accounts, &word))
-        account = accounts_find(&shard->broker->accounts,
-                                bytes_after(word, sizeof LEFT_ACCOUNT_PREFIX - 1));
-    return account;
+    if (!bytes_take_word(&left_accounts, &first))
+        return NULL;
+    return accounts_find(&shard->broker->accounts,
+                         bytes_after(first, sizeof LEFT_ACCOUNT_PREFIX - 1));
 }
 
 bool service_import_has_left(struct bytes left_accounts, const struct account *account)
@@ -477,6 +476,8 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
     char reply[SERVICE_REPLY_SUBJECT_LEN];
     struct trace_crossing crossing = {.from = from->account, .subject = e->subject};
     struct event response = *e;
+    struct account *payer;
+    uint32_t reached;
 
     response.subject = return_path->reply;
     if (e->reply.len > 0 && !jetstream_is_ack(e->reply) && !tracing_is_only(shard)) {
@@ -485,7 +486,11 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
         response.reply = bytes_of(reply, sizeof reply);
         response.tail = bytes_of("", 0);
     }
-    return tracing_publish_across(shard, &crossing, &there, &response, NULL);
+    payer = step_set_payer(shard, return_path->to); /* the requester has chosen the receivers */
+    shard->step.ordinary_ns += step_ordinary_ns(1, e->payload.len);
+    reached = tracing_publish_across(shard, &crossing, &there, &response, NULL);
+    step_set_payer(shard, payer);
+    return reached;
 }
 
 static uint32_t forward_response(struct shard *shard, const struct source *from,

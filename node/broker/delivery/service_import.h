@@ -49,7 +49,7 @@ bool service_import_may_respond(const struct client *c, struct bytes reply);
  * LEFT_ACCOUNTS_MAX bytes. */
 struct bytes service_import_take_left_accounts(struct bytes *queues);
 
-/* Returns the first of the left accounts, which is that of the publisher. NULL if this node knows none of them. */
+/* Returns the first of the left accounts, which is that of the publisher. NULL if this node does not know it. */
 struct account *service_import_first_account(const struct shard *shard, struct bytes left_accounts);
 
 /* Whether <account> is one of those that a message has left by service imports. */

@@ -461,6 +461,21 @@ Test(measuring, publisher_pays_for_its_request_in_another_account)
     cr_expect_eq(received(), 1, "the service is not");
 }
 
+Test(measuring, service_does_not_pay_for_the_subscriptions_of_a_requester)
+{
+    cluster_open(1);
+    b = fake_route_dials_in("b");
+    subscriber = join_account(0, "WEB");
+    add_members();
+    account_named("SHOP");
+    fake_route_say(b, "RMSG WEB _INBOX.1 | _sys_.SHOP workers 0\r\n\r\n");
+    pass(1);
+    fake_route_say(b, "RMSG WEB a | _sys_. _sys_.SHOP workers 0\r\n\r\n");
+    cr_expect_eq(received(), 2);
+    cr_expect_eq(heavy_ns_of("SHOP"), 0);
+    cr_expect_geq(heavy_ns_of("WEB"), 2 * FIXTURE_NS_A_VISIT * MEMBERS);
+}
+
 Test(measuring, system_account_never_pays)
 {
     cluster_open(1);
