@@ -77,7 +77,7 @@ static bool is_unsupported_algorithm(int failure)
     int above = -(-failure & 0xff80);
 
     return above == MBEDTLS_ERR_PK_UNKNOWN_PK_ALG || above == MBEDTLS_ERR_PK_UNKNOWN_NAMED_CURVE ||
-           above == MBEDTLS_ERR_PK_FEATURE_UNAVAILABLE;
+           above == MBEDTLS_ERR_PK_FEATURE_UNAVAILABLE || above == MBEDTLS_ERR_X509_UNKNOWN_SIG_ALG;
 }
 
 /* A certificate in place of a key, or a key in place of a certificate. */

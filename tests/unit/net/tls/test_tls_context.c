@@ -83,6 +83,7 @@ Test(tls_context, explains_what_is_wrong_with_a_file)
 Test(tls_context, explains_that_ed25519_is_not_supported)
 {
     expect_contains(server_error("ed25519.pem", "ed25519.key"), "certificate", "Ed25519");
+    expect_contains(server_error("ed25519-signed.pem", "ed25519.key"), "certificate", "Ed25519");
     expect_contains(server_error("server.pem", "ed25519.key"), "ed25519.key", "Ed25519");
 }
 
