@@ -41,8 +41,6 @@ struct tls_handshake {
     int error;                       /* errno of the socket, if that was the reason */
     unsigned char alert;             /* the peer's alert, if that was the reason */
     unsigned receives_left;          /* how often this step can still read from the socket */
-    unsigned records_sent;           /* since the last byte was received */
-    bool is_within_record;           /* the socket has accepted a part of a record */
     unsigned char last[ALERT_BYTES]; /* the last bytes that were received */
     bool wants_write;                /* there is output that the socket did not accept */
     unsigned char ip[IP_BYTES_MAX];  /* the server's certificate must contain this address */
@@ -147,6 +145,16 @@ static bool use_keys(const struct tls_handshake *tls, int suite, struct tls_reco
     return true;
 }
 
+/* mbedTLS keeps the number of the next record as 8 bytes, with the highest first. */
+static uint64_t record_number(const unsigned char *counter)
+{
+    uint64_t number = 0;
+
+    for (size_t i = 0; i < sizeof number; i++)
+        number = number << 8 | counter[i];
+    return number;
+}
+
 bool tls_handshake_finish(struct tls_handshake *tls, struct tls_records *records)
 {
     int suite = mbedtls_ssl_get_ciphersuite_id(mbedtls_ssl_get_ciphersuite(&tls->ssl));
@@ -157,9 +165,9 @@ bool tls_handshake_finish(struct tls_handshake *tls, struct tls_records *records
                                              MBEDTLS_SSL_ALERT_MSG_UNEXPECTED_MESSAGE);
         return false;
     }
-    if (records->is_1_3 && records->is_server)
-        records->out.count =
-            tls->records_sent; /* session tickets, after the client's last message */
+    /* mbedTLS has used these keys already: for Finished in TLS 1.2, and for session tickets in 1.3. */
+    records->in.count = record_number(tls->ssl.in_ctr);
+    records->out.count = record_number(tls->ssl.cur_out_ctr);
     records->text_max = (uint32_t)mbedtls_ssl_get_max_out_record_payload(&tls->ssl);
     return true;
 }
@@ -197,7 +205,6 @@ static int on_receive(void *arg, unsigned char *out, size_t len)
     n = tls_flight_receive(&tls->flight, out, len);
     if (n > 0) {
         remember(tls, out, (size_t)n);
-        tls->records_sent = 0;
         tls->has_answer = tls->has_secrets;
     }
     return n >= 0 ? (int)n
@@ -278,11 +285,8 @@ static int on_send(void *arg, const unsigned char *data, size_t len)
     if (is_unreadable_alert(tls))
         return (int)len;
     n = tls_flight_send(&tls->flight, data, len);
-    if (n < 0)
-        return code_for_errno(tls, MBEDTLS_ERR_SSL_WANT_WRITE, MBEDTLS_ERR_NET_SEND_FAILED);
-    tls->records_sent += !tls->is_within_record;
-    tls->is_within_record = (size_t)n < len;
-    return (int)n;
+    return n >= 0 ? (int)n
+                  : code_for_errno(tls, MBEDTLS_ERR_SSL_WANT_WRITE, MBEDTLS_ERR_NET_SEND_FAILED);
 }
 
 /* --- errors ---------------------------------------------------------------------------------- */

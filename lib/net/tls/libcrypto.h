@@ -30,9 +30,10 @@
     X(EC_POINT_oct2point)                                                                          \
     X(EC_POINT_point2oct)                                                                          \
     X(ERR_clear_error)                                                                             \
-    X(EVP_CIPHER_CTX_ctrl)                                                                         \
     X(EVP_CIPHER_CTX_free)                                                                         \
+    X(EVP_CIPHER_CTX_get_params)                                                                   \
     X(EVP_CIPHER_CTX_new)                                                                          \
+    X(EVP_CIPHER_CTX_set_params)                                                                   \
     X(EVP_CIPHER_fetch)                                                                            \
     X(EVP_CipherFinal_ex)                                                                          \
     X(EVP_CipherInit_ex2)                                                                          \

@@ -15,6 +15,11 @@
 #endif
 #include <stdbool.h>
 
+/* Without it, mbedTLS has no locks for what all shards share: keys, session tickets, and the key store of TLS 1.3. */
+#ifndef MBEDTLS_THREADING_C
+#error "natter needs an mbedTLS that is built with MBEDTLS_THREADING_C"
+#endif
+
 /* Secure random bytes, as mbedTLS asks for them. */
 static inline int library_random(void *arg, unsigned char *out, size_t len)
 {

@@ -114,12 +114,12 @@ void tls_records_use_block(struct tls_records *records, const unsigned char *blo
     memcpy(of_server->key, block + key_len, key_len);
     memcpy(of_client->iv, block + 2 * key_len, iv_len);
     memcpy(of_server->iv, block + 2 * key_len + iv_len, iv_len);
-    of_client->count = of_server->count = 1;
 }
 
 void tls_records_fini(struct tls_records *records)
 {
     sodium_memzero(records, sizeof *records);
+    tls_seal_forget_keys();
 }
 
 /* The nonce of a record, and the bytes that are authenticated in addition to its text. */

@@ -59,19 +59,19 @@ struct tls_records {
 };
 
 /* Each of these prepares <records> with the keys of a handshake. The caller sets <is_server>, <cipher> and <is_1_3>
- * before.
+ * before, and both counters afterwards, if the handshake has already used these keys.
  *
- * TLS 1.3: the traffic secrets of both directions (RFC 8446, 7.1), as long as the suite's hash. Both counters are 0.
- * False if out of memory. */
+ * TLS 1.3: the traffic secrets of both directions (RFC 8446, 7.1), as long as the suite's hash. False if
+ * out of memory. */
 bool tls_records_use_secrets(struct tls_records *records, const unsigned char *in,
                              const unsigned char *out);
 
-/* TLS 1.2: the key block (RFC 5246, 6.3). Both counters are 1, because the handshake's last record was encrypted. */
+/* TLS 1.2: the key block (RFC 5246, 6.3). */
 #define TLS_BLOCK_BYTES_MAX (2 * (TLS_KEY_BYTES_MAX + TLS_NONCE_BYTES))
 void tls_records_use_block(struct tls_records *records, const unsigned char *block);
 size_t tls_records_block_bytes(enum tls_cipher cipher);
 
-/* Overwrites the keys. */
+/* Overwrites the keys, and this thread's copies of them. */
 void tls_records_fini(struct tls_records *records);
 
 /* --- sending --- */

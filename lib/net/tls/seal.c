@@ -3,12 +3,13 @@
 #include "lib/net/tls/libcrypto.h"
 
 #include <assert.h>
+#include <openssl/core_names.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* Up to this length, libsodium is faster than libcrypto. */
+/* Up to this length, it is faster to copy the pieces of a record together than to encrypt each. */
 #define SHORT_BYTES 1024
 
 enum direction { SEAL, UNSEAL, DIRECTIONS };
@@ -17,20 +18,38 @@ static EVP_CIPHER *ciphers[TLS_CIPHER_COUNT];
 static pthread_key_t contexts_key; /* frees a thread's contexts */
 static bool is_ready;
 
+/* A context of libcrypto, and the key that it was last given. */
+struct slot {
+    EVP_CIPHER_CTX *context; /* NULL: none yet */
+    unsigned char key[TLS_KEY_BYTES_MAX];
+};
+
 struct contexts {
-    EVP_CIPHER_CTX *of[DIRECTIONS][TLS_CIPHER_COUNT];
+    struct slot of[DIRECTIONS][TLS_CIPHER_COUNT];
     unsigned char buffer[TLS_SEAL_BUFFER_BYTES];
 };
 
 static _Thread_local struct contexts *contexts;
 
-static void free_contexts(void *arg)
+/* libcrypto overwrites a context when it frees it. */
+static void clear_slot(struct slot *slot)
 {
-    struct contexts *mine = arg;
+    libcrypto.EVP_CIPHER_CTX_free(slot->context);
+    slot->context = NULL;
+    sodium_memzero(slot->key, sizeof slot->key);
+}
 
-    for (int i = 0; i < DIRECTIONS * TLS_CIPHER_COUNT; i++)
-        libcrypto.EVP_CIPHER_CTX_free(mine->of[i / TLS_CIPHER_COUNT][i % TLS_CIPHER_COUNT]);
+void tls_seal_forget_keys(void)
+{
+    for (int i = 0; contexts != NULL && i < DIRECTIONS * TLS_CIPHER_COUNT; i++)
+        clear_slot(&contexts->of[i / TLS_CIPHER_COUNT][i % TLS_CIPHER_COUNT]);
+}
+
+static void free_contexts(void *mine)
+{
+    tls_seal_forget_keys();
     free(mine);
+    contexts = NULL;
 }
 
 /* libcrypto's configuration file could name other implementations: natter does not read it. */
@@ -67,11 +86,6 @@ size_t tls_seal_key_bytes(enum tls_cipher cipher)
     return cipher == TLS_CIPHER_AES_128 ? 16 : 32;
 }
 
-static bool suits_sodium(const struct tls_sealing *how, size_t len)
-{
-    return how->cipher == TLS_CIPHER_AES_256 && len <= SHORT_BYTES && tls_seal_has_fast_aes();
-}
-
 static bool has_contexts(void)
 {
     if (contexts == NULL) {
@@ -89,25 +103,34 @@ unsigned char *tls_seal_buffer(void)
     return has_contexts() ? contexts->buffer : NULL;
 }
 
+/* Takes the same time for any key: the one in the slot may belong to another connection. */
+static bool has_key(const struct slot *slot, const struct tls_sealing *how)
+{
+    return (tls_seal_key_bytes(how->cipher) == 16 ? crypto_verify_16(slot->key, how->key)
+                                                  : crypto_verify_32(slot->key, how->key)) == 0;
+}
+
 /* Returns this thread's context, with the key and nonce of <how>. NULL if out of memory. */
 static EVP_CIPHER_CTX *prepare(const struct tls_sealing *how, enum direction direction)
 {
-    const EVP_CIPHER *cipher = NULL; /* a context that has its cipher keeps it */
-    EVP_CIPHER_CTX **slot;
+    const EVP_CIPHER *cipher = NULL; /* a context keeps its cipher and key if it is given NULL */
+    const unsigned char *key = NULL;
+    struct slot *slot;
 
     if (!has_contexts())
         return NULL;
     slot = &contexts->of[direction][how->cipher];
-    if (*slot == NULL) {
-        *slot = libcrypto.EVP_CIPHER_CTX_new();
+    if (slot->context == NULL) {
+        slot->context = libcrypto.EVP_CIPHER_CTX_new();
         cipher = ciphers[how->cipher];
     }
-    if (*slot != NULL && libcrypto.EVP_CipherInit_ex2(*slot, cipher, how->key, how->nonce,
-                                                      direction == SEAL, NULL) == 1)
-        return *slot;
-    libcrypto.EVP_CIPHER_CTX_free(*slot);
-    *slot = NULL;
-    return NULL;
+    if (cipher != NULL || !has_key(slot, how))
+        key = memcpy(slot->key, how->key, tls_seal_key_bytes(how->cipher));
+    if (slot->context == NULL ||
+        libcrypto.EVP_CipherInit_ex2(slot->context, cipher, key, how->nonce, direction == SEAL,
+                                     NULL) != 1)
+        clear_slot(slot);
+    return slot->context;
 }
 
 static bool update(EVP_CIPHER_CTX *context, unsigned char *out, const unsigned char *in, size_t len)
@@ -126,21 +149,27 @@ static void gather(const struct iovec *pieces, size_t count, unsigned char *out)
     }
 }
 
+/* Names the tag for libcrypto. EVP_CIPHER_CTX_ctrl() would do the same, but more slowly. */
+#define TAG_AT(tag)                                                                                \
+    (OSSL_PARAM[])                                                                                 \
+    {                                                                                              \
+        OSSL_PARAM_octet_string(OSSL_CIPHER_PARAM_AEAD_TAG, tag, TLS_TAG_BYTES), OSSL_PARAM_END    \
+    }
+
 bool tls_seal_encrypt(const struct tls_sealing *how, const struct iovec *pieces, size_t count,
                       unsigned char *out)
 {
+    struct iovec whole = {.iov_base = out};
     EVP_CIPHER_CTX *context;
-    size_t len = 0;
     int n;
 
     assert(is_ready);
     for (size_t i = 0; i < count; i++)
-        len += pieces[i].iov_len;
-    if (suits_sodium(how, len)) {
+        whole.iov_len += pieces[i].iov_len;
+    if (count > 1 && whole.iov_len <= SHORT_BYTES) {
         gather(pieces, count, out);
-        return crypto_aead_aes256gcm_encrypt_detached(out, out + len, NULL, out, len, how->more,
-                                                      how->more_len, NULL, how->nonce,
-                                                      how->key) == 0;
+        pieces = &whole;
+        count = 1;
     }
     context = prepare(how, SEAL);
     if (context == NULL || !update(context, NULL, how->more, how->more_len))
@@ -151,7 +180,7 @@ bool tls_seal_encrypt(const struct tls_sealing *how, const struct iovec *pieces,
         out += pieces[i].iov_len;
     }
     return libcrypto.EVP_CipherFinal_ex(context, out, &n) == 1 &&
-           libcrypto.EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, TLS_TAG_BYTES, out) == 1;
+           libcrypto.EVP_CIPHER_CTX_get_params(context, TAG_AT(out)) == 1;
 }
 
 bool tls_seal_decrypt(const struct tls_sealing *how, const unsigned char *in, size_t len,
@@ -162,12 +191,9 @@ bool tls_seal_decrypt(const struct tls_sealing *how, const unsigned char *in, si
     int n;
 
     assert(is_ready);
-    if (suits_sodium(how, len))
-        return crypto_aead_aes256gcm_decrypt_detached(out, NULL, in, len, tag, how->more,
-                                                      how->more_len, how->nonce, how->key) == 0;
     context = prepare(how, UNSEAL);
     return context != NULL && update(context, NULL, how->more, how->more_len) &&
            update(context, out, in, len) &&
-           libcrypto.EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, TLS_TAG_BYTES, tag) == 1 &&
+           libcrypto.EVP_CIPHER_CTX_set_params(context, TAG_AT(tag)) == 1 &&
            libcrypto.EVP_CipherFinal_ex(context, out + len, &n) == 1;
 }

@@ -1,7 +1,8 @@
 /* tls_seal: encrypts and decrypts the records of TLS.
  *
- * Uses libsodium for short records and OpenSSL's libcrypto for long ones: each is two to four times as fast there as
- * the other, and both are far ahead of mbedTLS. Keys need no preparation, so an idle connection keeps only their bytes.
+ * Uses OpenSSL's libcrypto, which is ten times as fast as mbedTLS. An idle connection keeps only the bytes of its keys.
+ * Each thread keeps the keys that it used last in their prepared form. So a key is prepared at most once for all
+ * records of one read or write.
  *
  * Threads  Any.
  * Memory   Each thread allocates a buffer and contexts for libcrypto at their first use, and frees them when it
@@ -32,6 +33,9 @@ size_t tls_seal_key_bytes(enum tls_cipher cipher);
 /* This thread's buffer for encrypted records. NULL if out of memory. */
 #define TLS_SEAL_BUFFER_BYTES ((size_t)160 << 10)
 unsigned char *tls_seal_buffer(void);
+
+/* Overwrites the keys that this thread keeps. Call it when a connection ends, or moves to another thread. */
+void tls_seal_forget_keys(void);
 
 struct tls_sealing {
     enum tls_cipher cipher;

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <mbedtls/ssl.h>
 #include <sodium.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +46,9 @@ struct tls_stream {
 };
 
 static_assert(WIRE_BYTES + TLS_RECORD_BYTES_MAX <= TLS_SEAL_BUFFER_BYTES, "for <wire>");
+
+/* The memory of <unsent> of all streams. It changes only when a socket is full, or was. */
+static atomic_size_t all_unsent_bytes;
 
 static struct tls_stream *tls_of(const struct stream *stream)
 {
@@ -126,6 +130,21 @@ void tls_stream_explain(const struct stream *stream, char *out, size_t size)
 
 /* --- sending --------------------------------------------------------------------------------- */
 
+static bool keep_unsent(struct tls_stream *tls, const unsigned char *data, size_t len)
+{
+    size_t before = tls->unsent.size;
+    bool is_kept = kept_add(&tls->unsent, data, len);
+
+    atomic_fetch_add_explicit(&all_unsent_bytes, tls->unsent.size - before, memory_order_relaxed);
+    return is_kept;
+}
+
+static void free_unsent(struct tls_stream *tls)
+{
+    atomic_fetch_sub_explicit(&all_unsent_bytes, tls->unsent.size, memory_order_relaxed);
+    kept_free(&tls->unsent);
+}
+
 /* Sends <len> encrypted bytes, and keeps what the socket does not accept. Returns 0 if nothing is left. */
 static ssize_t send_or_keep(struct stream *stream, const unsigned char *data, size_t len)
 {
@@ -138,9 +157,8 @@ static ssize_t send_or_keep(struct stream *stream, const unsigned char *data, si
     if (n == STREAM_CLOSED || n == STREAM_FAILED)
         return end_stream(stream, n, stream->error);
     n = n > 0 ? n : 0;
-    return kept_add(&tls->unsent, data + n, len - (size_t)n)
-               ? STREAM_AGAIN
-               : end_stream(stream, STREAM_FAILED, ENOMEM);
+    return keep_unsent(tls, data + n, len - (size_t)n) ? STREAM_AGAIN
+                                                       : end_stream(stream, STREAM_FAILED, ENOMEM);
 }
 
 /* Sends what was kept. Returns 0 if nothing is left. */
@@ -159,7 +177,7 @@ static ssize_t send_kept(struct stream *stream)
     unsent->at += n > 0 ? (uint32_t)n : 0;
     if (kept_bytes(unsent) > 0)
         return STREAM_AGAIN;
-    kept_free(unsent);
+    free_unsent(tls_of(stream));
     return 0;
 }
 
@@ -199,16 +217,17 @@ static bool starts_with_record(const struct tls_stream *tls, struct bytes in)
     return next > 0 && next <= in.len;
 }
 
-/* Keeps the rest of the encrypted input for the next call. Its buffer stays while the socket has more. */
+/* Keeps the rest of the encrypted input for the next call. A buffer for one record stays while the socket has more. */
 static void keep_unread(struct stream *stream, struct bytes rest, bool is_drained)
 {
     struct tls_stream *tls = tls_of(stream);
 
     tls->has_record = starts_with_record(tls, rest);
     tls->unread.at = tls->unread.end = 0;
-    if (rest.len == 0 && is_drained)
+    if ((rest.len == 0 && is_drained) ||
+        (!tls->has_record && tls->unread.size > TLS_RECORD_BYTES_MAX))
         kept_free(&tls->unread);
-    else if (!kept_add(&tls->unread, (const unsigned char *)rest.data, rest.len))
+    if (rest.len > 0 && !kept_add(&tls->unread, (const unsigned char *)rest.data, rest.len))
         (void)end_stream(stream, STREAM_FAILED, ENOMEM);
 }
 
@@ -337,13 +356,14 @@ static bool is_over(const struct tls_records *records)
     return records->has_ended || records->peer_alert != 0 || records->refusal != 0;
 }
 
-/* Reads the records in <in> as long as there is room. Returns what is left of it. */
+/* Reads the records in <in> as long as there is room, up to the limit for one call. Returns what is left of it. */
 static struct bytes read_records(struct stream *stream, struct bytes in, struct room *room)
 {
     struct tls_stream *tls = tls_of(stream);
+    unsigned records_left = TLS_READ_RECORDS_MAX;
     size_t size;
 
-    while (room->count > 0 && !is_over(&tls->records) &&
+    while (room->count > 0 && records_left-- > 0 && !is_over(&tls->records) &&
            (size = tls_records_next(&tls->records, in)) > 0 && size <= in.len) {
         if (!read_record(tls, bytes_of(in.data, size), room)) {
             (void)end_stream(stream, STREAM_FAILED, ENOMEM);
@@ -426,7 +446,7 @@ static ssize_t tls_read(struct stream *stream, const struct iovec *pieces, size_
     struct room room = {.pieces = pieces, .count = count};
     unsigned char *wire = tls_seal_buffer();
     size_t len = kept_bytes(&tls->unread);
-    bool is_drained = false;
+    bool is_drained = true; /* unless the socket is read, and has more */
 
     if (kept_bytes(&tls->text) > 0)
         return read_kept_text(tls, &room);
@@ -485,13 +505,19 @@ static size_t take_pieces(struct room *from, size_t text_max,
     return count;
 }
 
-/* Encrypts as much of <from> as fits into <wire>. Returns the length; 0 if out of memory. */
+/* Encrypts the part of <from> for one system call into <wire>. Returns the length; 0 if out of memory.
+ *
+ * Many records in one call are faster. But the stream must keep those that the socket does not accept, and thousands of
+ * subscribers can stop reading at once. So it encrypts only one record while all streams together keep too much. */
 static size_t seal_records(struct tls_stream *tls, struct room *from, unsigned char *wire)
 {
+    bool has_memory =
+        atomic_load_explicit(&all_unsent_bytes, memory_order_relaxed) < TLS_UNSENT_BYTES_SHARED;
+    size_t enough = has_memory ? WIRE_BYTES : TLS_TEXT_BYTES_MAX;
     struct iovec pieces[TLS_RECORD_PIECES_MAX];
     size_t len = 0;
 
-    while (wire != NULL && from->count > 0 && len < WIRE_BYTES) {
+    while (wire != NULL && from->count > 0 && len < enough) {
         size_t count = take_pieces(from, tls->records.text_max, pieces);
         size_t n = tls_records_seal(&tls->records, TLS_DATA, pieces, count, wire + len);
 
@@ -573,7 +599,7 @@ static void tls_release(struct stream *stream)
     tls_handshake_free(tls->handshake);
     kept_free(&tls->text);
     kept_free(&tls->unread);
-    kept_free(&tls->unsent);
+    free_unsent(tls);
     tls_records_fini(&tls->records);
     free(tls);
 }
@@ -595,6 +621,11 @@ static const struct stream_transport transport = {
     .memory_bytes = tls_memory_bytes,
     .release = tls_release,
 };
+
+void tls_stream_leave_thread(void)
+{
+    tls_seal_forget_keys();
+}
 
 /* --- beginning ------------------------------------------------------------------------------- */
 

@@ -13,9 +13,10 @@
  * tell a complete stream from one that was cut off.
  *
  * Ownership  The stream owns the TLS state, which holds a reference to its context, until stream_close().
- * Threads    One at a time, as for the stream.
- * Memory     400 bytes for an idle connection, and 40 KiB during the handshake. A busy one keeps the parts of records
- *            that have not arrived, or that the socket has not accepted: up to 17 and 145 KiB. */
+ * Threads    One at a time, as for the stream. See tls_stream_leave_thread().
+ * Memory     400 bytes for an idle connection, and 40 KiB during the handshake. A busy one keeps the part of a record
+ *            that has arrived, and the part of one that the socket has not accepted: up to 17 KiB each. It keeps up to
+ *            145 KiB of either, within the two limits below. */
 #ifndef NATTER_LIB_NET_TLS_STREAM_H
 #define NATTER_LIB_NET_TLS_STREAM_H
 
@@ -29,6 +30,14 @@
 /* The time between the last message to a client and close_notify. Go clients lose a message that they read together
  * with close_notify, and that message is the reason for closing. */
 #define TLS_END_DELAY_MS 100
+
+/* One read decrypts at most this many records, because even the shortest takes a third of a microsecond. The stream
+ * keeps the others: see stream_has_buffered(). */
+#define TLS_READ_RECORDS_MAX 256
+
+/* Once all streams of the process keep this much that their sockets have not accepted, each encrypts only one record
+ * ahead. */
+#define TLS_UNSENT_BYTES_SHARED ((size_t)4 << 20)
 
 /* Switches <stream> from plain TCP to TLS. A client passes the server's host name or IP address, which the server's
  * certificate must contain; NULL accepts any name. Returns false if out of memory; then the stream is unchanged. */
@@ -53,6 +62,10 @@ ssize_t tls_stream_handshake(struct stream *stream);
 #define TLS_REASON_SIZE 256
 ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context,
                           char reason[TLS_REASON_SIZE]);
+
+/* Call this on the thread that a stream moves away from. It overwrites the copies of keys that the thread keeps, which
+ * stream_close() on another thread cannot reach. */
+void tls_stream_leave_thread(void);
 
 /* Writes why the stream ended, without a full stop. Call it after STREAM_CLOSED or STREAM_FAILED. */
 void tls_stream_explain(const struct stream *stream, char *out, size_t size);

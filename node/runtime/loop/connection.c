@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
+#include "lib/net/tls/stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/leafnode/leaf.h"
@@ -149,6 +150,7 @@ struct stream connection_take_stream(struct connection *conn)
 
     ev_io_stop(conn->worker->loop, &conn->watcher);
     conn->stream = (struct stream){.fd = -1};
+    tls_stream_leave_thread();
     return stream;
 }
 
@@ -206,6 +208,7 @@ bool connection_move(struct connection *conn, struct worker *to)
     leave_paused_list(conn);
     ev_io_stop(conn->worker->loop, &conn->watcher);
     remove_from_worker(conn);
+    tls_stream_leave_thread();
     conn->worker = to;
     add_to_worker(conn);
     conn->moved_at_ns = clock_now_ns();
@@ -282,8 +285,8 @@ static bool pause_without_room(struct connection *conn)
  * does. */
 #define READS_ALONE 4
 
-/* Reads until nothing is buffered in TLS or WebSocket. A publisher whose messages cause many deliveries gets one read a
- * turn. */
+/* A publisher whose messages cause many deliveries gets one read a turn. Input that TLS or WebSocket still holds after
+ * the last read waits for the next turn: see update_watch(). */
 static void on_readable(struct connection *conn)
 {
     struct worker *worker = conn->worker;
@@ -293,13 +296,14 @@ static void on_readable(struct connection *conn)
     bool reads_on;
 
     do {
-        reads_on = input_read(conn) && reads_left > 1 && !connection_must_wait_for_room(conn);
+        reads_on = (input_read(conn) || stream_has_buffered(&conn->stream)) && reads_left > 1 &&
+                   !connection_must_wait_for_room(conn);
         if (reads_on) {
             reads_left--;
             shard_rings_publish(worker->shard_rings); /* other shards need not wait */
         }
-    } while ((reads_on || stream_has_buffered(&conn->stream)) && conn->handshake == NULL &&
-             (wanted_events(conn) & EV_READ) && conn->read_bytes_max == 0);
+    } while (reads_on && conn->handshake == NULL && (wanted_events(conn) & EV_READ) &&
+             conn->read_bytes_max == 0);
     if (conn->read_bytes_max != 0 || conn->was_suspended)
         update_watch(conn);
 }

@@ -1,5 +1,7 @@
 #include "lib/net/tls/seal.h"
 
+#include "lib/net/tls/libcrypto.h"
+
 #include <criterion/criterion.h>
 #include <string.h>
 
@@ -76,8 +78,7 @@ Test(tls_seal, aes_gcm_matches_the_specification)
     expect_sealed(&how, aes_text, sizeof aes_text, aes_128_tag);
 }
 
-/* One library encrypts short records, and another one long ones. A record in pieces of any length has the same result
- * as in one piece; and what follows from one more byte shows that both libraries compute the same. */
+/* The pieces of short records are copied together, and those of long ones are encrypted one by one. */
 Test(tls_seal, short_and_long_records_are_encrypted_alike)
 {
     static unsigned char text[3000];
@@ -101,4 +102,39 @@ Test(tls_seal, short_and_long_records_are_encrypted_alike)
     cr_assert(tls_seal_encrypt(&how, &(struct iovec){text, 1024}, 1, sealed[0]));
     cr_assert(tls_seal_encrypt(&how, &(struct iovec){text, 1025}, 1, sealed[1]));
     cr_expect_arr_eq(sealed[0], sealed[1], 1024);
+}
+
+static __typeof__(EVP_CipherInit_ex2) *real_init;
+static int keys_set;
+
+static int count_keys(EVP_CIPHER_CTX *context, const EVP_CIPHER *cipher, const unsigned char *key,
+                      const unsigned char *nonce, int encrypts, const OSSL_PARAM *more)
+{
+    keys_set += key != NULL;
+    return real_init(context, cipher, key, nonce, encrypts, more);
+}
+
+/* The keys differ only in their last byte. */
+Test(tls_seal, key_is_set_only_when_it_changes)
+{
+    struct iovec text = {(void *)aes_text, sizeof aes_text};
+    unsigned char sealed[3][sizeof aes_text + TLS_TAG_BYTES];
+
+    cr_assert(tls_seal_init());
+    real_init = libcrypto.EVP_CipherInit_ex2;
+    libcrypto.EVP_CipherInit_ex2 = count_keys;
+    for (enum tls_cipher cipher = 0; cipher < TLS_CIPHER_COUNT; cipher++) {
+        unsigned char key[TLS_KEY_BYTES_MAX] = {0};
+        struct tls_sealing how = {.cipher = cipher, .key = key, .nonce = aes_nonce};
+
+        keys_set = 0;
+        for (int turn = 0; turn < 3; turn++) {
+            key[tls_seal_key_bytes(cipher) - 1] = turn == 1;
+            for (int i = 0; i < 10; i++)
+                cr_assert(tls_seal_encrypt(&how, &text, 1, sealed[turn]));
+        }
+        cr_expect_eq(keys_set, 3);
+        cr_expect_arr_neq(sealed[0], sealed[1], sizeof sealed[0]);
+        cr_expect_arr_eq(sealed[0], sealed[2], sizeof sealed[0]);
+    }
 }

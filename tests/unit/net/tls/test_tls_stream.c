@@ -3,6 +3,8 @@
 #include "tests/unit/net/tls/tls_pair.h"
 #include "tests/unit/support/out_of_memory.h"
 
+#include <pthread.h>
+
 #define BIG_BYTES ((size_t)3 << 20)
 
 TestSuite(tls_stream, .fini = close_both, .timeout = 300);
@@ -83,6 +85,30 @@ Test(tls_stream, keeps_bytes_that_do_not_fit)
     cr_expect(stream_has_buffered(&server), "bytes are left in the buffer");
     cr_expect_eq(read_into(&server, room, sizeof room), 2);
     cr_expect_not(stream_has_buffered(&server));
+}
+
+Test(tls_stream, one_read_decrypts_a_limited_number_of_records)
+{
+    enum { READS = 8 };
+    static unsigned char wire[READS * TLS_READ_RECORDS_MAX * (1 + TLS_RECORD_EXTRA_BYTES)];
+    static unsigned char room[128 << 10];
+    size_t idle_bytes;
+    size_t len = 0;
+
+    open_both();
+    idle_bytes = stream_memory_bytes(&server);
+    for (int i = 0; i < READS * TLS_READ_RECORDS_MAX; i++) {
+        unsigned char byte = (unsigned char)(i / TLS_READ_RECORDS_MAX);
+
+        len += tls_records_seal(client.state, TLS_DATA, &(struct iovec){&byte, 1}, 1, wire + len);
+    }
+    cr_assert_eq(write(server_wire, wire, len), (ssize_t)len);
+    for (int i = 0; i < READS; i++) {
+        cr_assert_eq(read_into(&server, room, sizeof room), TLS_READ_RECORDS_MAX);
+        cr_expect(room[0] == i && room[TLS_READ_RECORDS_MAX - 1] == i);
+        cr_expect_eq(stream_has_buffered(&server), i < READS - 1);
+    }
+    cr_expect_eq(stream_memory_bytes(&server), idle_bytes);
 }
 
 Test(tls_stream, continues_after_the_socket_was_full)
@@ -234,7 +260,146 @@ Test(tls_stream, unread_new_keys_do_not_pile_up)
     }
 }
 
+/* --- old keys --- */
+
+/* The test must not leave copies itself. So it keeps the first bytes of a key with each bit inverted. */
+#define SAMPLE_BYTES 16
+
+static void take_sample(unsigned char *sample, const volatile unsigned char *key)
+{
+    for (size_t i = 0; i < SAMPLE_BYTES; i++)
+        sample[i] = (unsigned char)~key[i];
+}
+
+static bool range_has_key(int memory, unsigned long at, unsigned long end,
+                          const unsigned char *sample)
+{
+    static unsigned char part[(64 << 10) + SAMPLE_BYTES];
+    bool is_found = false;
+
+    for (; at < end && !is_found; at += sizeof part - SAMPLE_BYTES) {
+        ssize_t len =
+            pread(memory, part, end - at < sizeof part ? end - at : sizeof part, (off_t)at);
+
+        for (ssize_t i = 0; i + SAMPLE_BYTES <= len && !is_found; i++) {
+            ssize_t same = 0;
+
+            while (same < SAMPLE_BYTES && (part[i + same] ^ sample[same]) == 0xff)
+                same++;
+            is_found = same == SAMPLE_BYTES;
+        }
+    }
+    memset(part, 0, sizeof part);
+    return is_found;
+}
+
+/* Searches the heap, also its free parts. It leaves out stacks, where the system saves registers at any time, and the
+ * large tables of sanitizers. */
+static bool memory_has_key(const unsigned char *sample)
+{
+    FILE *maps = fopen("/proc/self/maps", "r");
+    int memory = open("/proc/self/mem", O_RDONLY);
+    bool is_found = false;
+    char line[512];
+
+    cr_assert(maps != NULL && memory >= 0);
+    while (!is_found && fgets(line, sizeof line, maps) != NULL) {
+        char *rest;
+        unsigned long at = strtoul(line, &rest, 16);
+        unsigned long end = strtoul(rest + 1, &rest, 16);
+
+        if (strncmp(rest, " rw", 3) == 0 && end - at < (4 << 20) && strstr(rest, "[stack") == NULL)
+            is_found = range_has_key(memory, at, end, sample);
+    }
+    fclose(maps);
+    close(memory);
+    return is_found;
+}
+
+static void *close_on_this_thread(void *unused)
+{
+    close_both();
+    return unused;
+}
+
+static void expect_keys_overwritten(bool does_move)
+{
+    unsigned char samples[2][SAMPLE_BYTES];
+    const struct tls_records *records;
+    pthread_t other;
+
+    open_both();
+    records = server.state;
+    take_sample(samples[0], records->in.key);
+    take_sample(samples[1], records->out.key);
+    expect_carried(&client, &server, 5000, 8192);
+    expect_carried(&server, &client, 5000, 8192);
+    cr_assert(memory_has_key(samples[0]), "the search works");
+    if (does_move) {
+        tls_stream_leave_thread();
+        cr_assert_eq(pthread_create(&other, NULL, close_on_this_thread, NULL), 0);
+        cr_assert_eq(pthread_join(other, NULL), 0);
+    } else {
+        close_both();
+    }
+    cr_expect_not(memory_has_key(samples[0]));
+    cr_expect_not(memory_has_key(samples[1]));
+}
+
+Test(tls_stream, keys_are_overwritten_when_the_connection_ends)
+{
+    expect_keys_overwritten(false);
+    has_only_1_2 = true;
+    server_rules.cipher_suites = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
+    expect_keys_overwritten(false);
+}
+
+Test(tls_stream, keys_do_not_stay_on_a_thread_that_the_connection_has_left)
+{
+    expect_keys_overwritten(true);
+}
+
 /* --- memory --- */
+
+/* Writes a large message to a client that does not read. Returns how much the server's memory grows. */
+static size_t stall(void)
+{
+    static char message[300000];
+    size_t before;
+    int small = 1;
+
+    open_both();
+    before = stream_memory_bytes(&server);
+    cr_assert_eq(setsockopt(server.fd, SOL_SOCKET, SO_SNDBUF, &small, sizeof small), 0);
+    cr_assert_eq(stream_write(&server, &(struct iovec){message, sizeof message}, 1), STREAM_AGAIN);
+    return stream_memory_bytes(&server) - before;
+}
+
+Test(tls_stream, streams_keep_only_one_record_each_if_many_sockets_are_full)
+{
+    enum { COUNT = 50 };
+    struct stream stalled[COUNT];
+    size_t all_bytes = 0;
+
+    for (int i = 0; i < COUNT; i++) {
+        size_t bytes = stall();
+
+        if (all_bytes >= TLS_UNSENT_BYTES_SHARED)
+            cr_expect_leq(bytes, TLS_TEXT_BYTES_MAX + TLS_RECORD_EXTRA_BYTES);
+        all_bytes += bytes;
+        stalled[i] = server;
+        server.fd = -1;
+        close_both();
+    }
+    cr_expect_geq(all_bytes, TLS_UNSENT_BYTES_SHARED);
+
+    open_both();
+    expect_carried(&server, &client, BIG_BYTES, 65536);
+    close_both();
+    for (int i = 0; i < COUNT; i++)
+        stream_close(&stalled[i]);
+    cr_expect_gt(stall(), 4 * TLS_TEXT_BYTES_MAX, "large writes are fast again");
+}
 
 Test(tls_stream, failed_allocation_leaves_the_stream_plain)
 {
