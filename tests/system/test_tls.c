@@ -314,6 +314,24 @@ Test(tls, broken_handshake_closes_only_its_connection)
     secure_close(&secure);
 }
 
+/* The records arrive while the node is stopped. It takes them from the socket at once, and needs many turns to decrypt
+ * them. */
+Test(tls, records_of_one_byte_are_all_read)
+{
+    struct secure secure;
+
+    tls_node_start("", "");
+    tls_client_join(&secure);
+    cr_assert_eq(kill(node_pid(node), SIGSTOP), 0);
+    cr_expect(secure_send(&secure, "PING"));
+    for (int i = 0; i < 6 * TLS_READ_RECORDS_MAX; i++)
+        cr_expect(secure_send(&secure, " "));
+    cr_expect(secure_send(&secure, "\r\n"));
+    cr_assert_eq(kill(node_pid(node), SIGCONT), 0);
+    cr_expect(secure_expect(&secure, "PONG\r\n"));
+    secure_close(&secure);
+}
+
 Test(tls, errors_are_sent_encrypted)
 {
     struct secure secure;

@@ -334,6 +334,88 @@ Test(tls_cost, both_libraries_accept_each_others_signatures)
     }
 }
 
+/* --- mbedTLS itself reaches each function that the linker replaces --- */
+
+static int read_certificate(const char *name)
+{
+    mbedtls_x509_crt certificate;
+    int result;
+
+    mbedtls_x509_crt_init(&certificate);
+    result = mbedtls_x509_crt_parse_file(&certificate, key_file(name));
+    mbedtls_x509_crt_free(&certificate);
+    return result;
+}
+
+Test(tls_cost, ecp_group_load_is_reached)
+{
+    cr_expect_eq(read_certificate("server.pem"), 0);
+    cr_expect_eq(read_certificate("brainpool.pem"), MBEDTLS_ERR_ECP_FEATURE_UNAVAILABLE);
+}
+
+Test(tls_cost, pk_parse_subpubkey_is_reached)
+{
+    cr_expect_eq(read_certificate("rsa.pem"), 0);
+    cr_expect_eq(read_certificate("exponent.pem"), MBEDTLS_ERR_PK_INVALID_PUBKEY);
+}
+
+/* Counts the calls of one handshake, in which the server has this certificate. */
+static void count_handshake(const char *certificate, bool is_1_2)
+{
+    ssize_t server_result, client_result;
+
+    has_only_1_2 = is_1_2;
+    connect_with(server_context(certificate, false), client_context("ca.pem", NULL), "localhost");
+    signed_by_libcrypto = verified_by_libcrypto = multiplied_by_libcrypto = multiplied_by_sodium =
+        0;
+    do_handshake(SIZE_MAX, &server_result, &client_result);
+    cr_assert(server_result == 0 && client_result == 0);
+    close_both();
+}
+
+/* mbedTLS 2.28 calls it only to compute the public part of a key. Version 3.6 also does so for TLS 1.3. */
+Test(tls_cost, ecp_mul_is_reached)
+{
+    mbedtls_pk_context key;
+
+    mbedtls_pk_init(&key);
+    cr_expect_eq(library_read_key(&key, key_file("private.key")), 0);
+    cr_expect_eq(multiplied_by_libcrypto, 1);
+    mbedtls_pk_free(&key);
+}
+
+/* Each side computes a key and the shared secret. */
+Test(tls_cost, ecp_mul_restartable_is_reached)
+{
+    count_handshake("rsa", true);
+    cr_expect_eq(multiplied_by_sodium, 4);
+    server_rules.curve_preferences = "CurveP256";
+    count_handshake("rsa", true);
+    cr_expect_eq(multiplied_by_libcrypto, 4);
+}
+
+Test(tls_cost, ecdsa_read_signature_is_reached)
+{
+    count_handshake("server", true);
+    cr_expect_geq(verified_by_libcrypto, 1);
+}
+
+Test(tls_cost, pk_sign_is_reached)
+{
+    count_handshake("server", true);
+    cr_expect_eq(signed_by_libcrypto, 1);
+    count_handshake("rsa", true);
+    cr_expect_eq(signed_by_libcrypto, 1);
+}
+
+#if MBEDTLS_VERSION_MAJOR >= 3
+Test(tls_cost, pk_sign_ext_is_reached)
+{
+    count_handshake("rsa", false);
+    cr_expect_eq(signed_by_libcrypto, 1);
+}
+#endif
+
 /* An update of mbedTLS could call other functions than those that the linker replaces. */
 static void expect_fast_handshake(int verified_count)
 {
