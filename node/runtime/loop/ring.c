@@ -3,10 +3,16 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
-/* An index counts all bytes since the ring was opened; 64 bits never wrap in practice. The index modulo the capacity
- * is the position in memory. A record is a header with its length, then its bytes, rounded up to RING_ALIGN. If a
- * record does not fit before the end of the memory, a SKIP header marks the gap and the record starts at position 0.
+/* An index counts all bytes since the ring was opened; 64 bits never wrap in practice. Its distance from the origin,
+ * modulo the capacity, is the position in memory. A record is a header with its length, then its bytes, rounded up to
+ * RING_ALIGN. If a record does not fit before the end of the memory, a SKIP header marks the gap and the record starts
+ * at position 0.
+ *
+ * When the ring is empty, the writer may begin again at position 0, so that light traffic always uses the same pages.
+ * It does so by moving the origin, from which positions count. The origin needs no atomic access: the reader loads it
+ * only while it has records to release, and the writer stores it only while there are none.
  *
  * Sleeping and waking use Dekker's algorithm: each side stores its own flag, then loads the other's. All four accesses
  * are sequentially consistent, so at least one side sees the other's store. Fences would also work, but
@@ -15,6 +21,9 @@ typedef uint64_t ring_header;
 
 #define SKIP UINT64_MAX
 #define NOT_WAITING UINT64_C(0)
+
+/* After so many bytes, the writer looks at the start of each batch whether the ring is empty. */
+#define RESTART_BYTES 8192
 
 static_assert(sizeof(ring_header) == RING_ALIGN, "the bytes after a header must stay aligned");
 
@@ -33,14 +42,19 @@ struct ring {
     uint64_t released_seen; /* <released> when it was last read */
     uint32_t committed_records;
     uint32_t released_records_seen;
+    uint64_t origin_copy;
+    uint64_t used_bytes;     /* from position 0, since the last ring_trim(); see note_use() */
+    uint64_t resident_bytes; /* at most so many had pages after the last ring_trim() */
 
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t published; /* stored by the writer */
+    uint64_t origin;                                      /* stored before it */
 
     /* only used by the reader */
     _Alignas(RING_CACHE_LINE) uint64_t read;
     uint64_t peeked_end; /* end of the peeked record; 0: none was peeked */
     uint64_t published_seen;
     uint64_t released_copy;
+    uint64_t origin_seen;
     uint32_t read_records;
 
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t released; /* stored by the reader */
@@ -90,6 +104,7 @@ struct ring *ring_open(size_t capacity, uint32_t records_max, struct ring_bell *
         free(ring);
         return NULL;
     }
+    madvise(ring->memory, capacity, MADV_NOHUGEPAGE); /* one would cover neighbouring rings, too */
     return ring;
 }
 
@@ -107,9 +122,15 @@ size_t ring_record_max(const struct ring *ring)
     return (size_t)ring->capacity / 2 - sizeof(ring_header);
 }
 
-static ring_header *header_at(const struct ring *ring, uint64_t index)
+/* <distance> is that of an index from the origin. */
+static ring_header *header_at(const struct ring *ring, uint64_t distance)
 {
-    return (ring_header *)(void *)(ring->memory + (index & (ring->capacity - 1)));
+    return (ring_header *)(void *)(ring->memory + (distance & (ring->capacity - 1)));
+}
+
+static uint64_t bytes_to_end(const struct ring *ring, uint64_t distance)
+{
+    return ring->capacity - (distance & (ring->capacity - 1));
 }
 
 /* The bytes that a record of <len> bytes occupies. */
@@ -121,9 +142,9 @@ static uint64_t record_size(size_t len)
 /* The index at which the next record begins if it occupies <size> bytes. */
 static uint64_t next_record_at(const struct ring *ring, uint64_t size)
 {
-    uint64_t bytes_to_end = ring->capacity - (ring->committed & (ring->capacity - 1));
+    uint64_t rest = bytes_to_end(ring, ring->committed - ring->origin_copy);
 
-    return ring->committed + (size > bytes_to_end ? bytes_to_end : 0);
+    return ring->committed + (size > rest ? rest : 0);
 }
 
 /* Whether the next record, which ends at <end>, has to wait. */
@@ -131,6 +152,31 @@ static bool is_full(const struct ring *ring, uint64_t end)
 {
     return end - ring->released_seen > ring->capacity ||
            ring->committed_records - ring->released_records_seen >= ring->records_max;
+}
+
+static void load_released(struct ring *ring)
+{
+    ring->released_seen = atomic_load_explicit(&ring->released, memory_order_acquire);
+    ring->released_records_seen =
+        atomic_load_explicit(&ring->released_records, memory_order_relaxed);
+}
+
+/* Adds the bytes from the origin on to <used_bytes>. All records that the reader has not released are among them. */
+static void note_use(struct ring *ring)
+{
+    uint64_t bytes = ring->committed - ring->origin_copy;
+
+    if (bytes > ring->used_bytes)
+        ring->used_bytes = bytes < ring->capacity ? bytes : ring->capacity;
+}
+
+static void restart_if_empty(struct ring *ring)
+{
+    load_released(ring);
+    if (ring->released_seen != ring->committed)
+        return;
+    note_use(ring);
+    ring->origin = ring->origin_copy = ring->committed;
 }
 
 char *ring_reserve(struct ring *ring, size_t len)
@@ -142,19 +188,20 @@ char *ring_reserve(struct ring *ring, size_t len)
     if (len > ring_record_max(ring))
         return NULL;
     size = record_size(len);
+    if (ring->committed == ring->published_copy &&
+        ring->committed - ring->origin_copy >= RESTART_BYTES)
+        restart_if_empty(ring);
     at = next_record_at(ring, size);
     if (is_full(ring, at + size)) {
-        ring->released_seen = atomic_load_explicit(&ring->released, memory_order_acquire);
-        ring->released_records_seen =
-            atomic_load_explicit(&ring->released_records, memory_order_relaxed);
+        load_released(ring);
         if (is_full(ring, at + size))
             return NULL;
     }
     if (at != ring->committed)
-        *header_at(ring, ring->committed) = SKIP;
+        *header_at(ring, ring->committed - ring->origin_copy) = SKIP;
     ring->reserved_at = at;
     ring->reserved_size = size;
-    return (char *)(header_at(ring, at) + 1);
+    return (char *)(header_at(ring, at - ring->origin_copy) + 1);
 }
 
 void ring_commit(struct ring *ring, size_t len)
@@ -163,7 +210,7 @@ void ring_commit(struct ring *ring, size_t len)
 
     assert(ring->reserved_size > 0);
     assert(size <= ring->reserved_size);
-    *header_at(ring, ring->reserved_at) = (ring_header)len;
+    *header_at(ring, ring->reserved_at - ring->origin_copy) = (ring_header)len;
     ring->committed = ring->reserved_at + size;
     ring->committed_records++;
     ring->reserved_size = 0;
@@ -210,6 +257,25 @@ bool ring_wait_for_room(struct ring *ring, size_t len)
     return false;
 }
 
+bool ring_trim(struct ring *ring)
+{
+    uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE);
+    uint64_t kept;
+
+    ring->reserved_size = 0;
+    restart_if_empty(ring);
+    note_use(ring);
+    kept = (ring->used_bytes + page - 1) / page * page;
+    ring->used_bytes = 0;
+    if (kept < ring->resident_bytes / 2) {
+        madvise(ring->memory + kept, ring->capacity - kept, MADV_DONTNEED);
+        ring->resident_bytes = kept;
+    } else if (kept > ring->resident_bytes) {
+        ring->resident_bytes = kept;
+    }
+    return ring->resident_bytes > 0;
+}
+
 struct bytes ring_peek(struct ring *ring)
 {
     ring_header *header;
@@ -218,11 +284,12 @@ struct bytes ring_peek(struct ring *ring)
         ring->published_seen = atomic_load_explicit(&ring->published, memory_order_acquire);
         if (ring->read == ring->published_seen)
             return (struct bytes){0};
+        ring->origin_seen = ring->origin;
     }
-    header = header_at(ring, ring->read);
+    header = header_at(ring, ring->read - ring->origin_seen);
     if (*header == SKIP) {
-        ring->read += ring->capacity - (ring->read & (ring->capacity - 1));
-        header = header_at(ring, ring->read);
+        ring->read += bytes_to_end(ring, ring->read - ring->origin_seen);
+        header = header_at(ring, 0);
     }
     ring->peeked_end = ring->read + record_size((size_t)*header);
     assert(ring->peeked_end <= ring->published_seen);
@@ -267,14 +334,15 @@ void ring_check(const struct ring *ring)
     assert(published <= ring->committed && ring->committed - released <= ring->capacity);
     assert(ring->released_copy == released && ring->published_copy == published);
     assert(ring->released_seen <= released && ring->published_seen <= published);
+    assert(ring->origin == ring->origin_copy && ring->origin <= released);
     assert(ring->committed % RING_ALIGN == 0 && ring->read % RING_ALIGN == 0);
     while (at < ring->committed) {
         bool is_visible = at < published;
-        ring_header header = *header_at(ring, at);
+        ring_header header = *header_at(ring, at - ring->origin);
 
         if (header == SKIP) {
-            at += ring->capacity - (at & (ring->capacity - 1));
-            header = *header_at(ring, at);
+            at += bytes_to_end(ring, at - ring->origin);
+            header = *header_at(ring, 0);
         }
         assert(header <= ring_record_max(ring));
         at += record_size((size_t)header);

@@ -16,7 +16,8 @@
  * running reader is never woken. A writer that waits for room works the same way.
  *
  * Limits     A record has at most ring_record_max() bytes, a little under half of the ring.
- * Ownership  The ring owns its memory. The system provides pages only when they are first written.
+ * Ownership  The ring owns its memory. The system provides pages only when they are first written. A ring that
+ *            the reader empties often uses only its first pages, and ring_trim() returns the others.
  * Threads    Functions are grouped by thread below. Call ring_open(), ring_close() and ring_check() only while no
  *            other function runs.
  * Cost       Some nanoseconds a record and no system call; one contended cache line a batch. */
@@ -75,6 +76,10 @@ bool ring_publish(struct ring *ring);
  *   true   the writer must wait; a later ring_release() makes the reader wake it
  *   false  there is room now: try again */
 bool ring_wait_for_room(struct ring *ring, size_t len);
+
+/* Returns to the system the pages that no record has used since the last call, if they are more than half of those that
+ * the ring has. Otherwise it makes no system call. Drops an uncommitted reservation. False if the ring has no pages. */
+bool ring_trim(struct ring *ring);
 
 /* --- reader --- */
 

@@ -10,6 +10,7 @@
 
 #define RING_BYTES ((size_t)1 << 20)
 #define RING_RECORDS 1024
+#define TRIM_SECONDS 1.0
 
 /* Receiving takes about this long at most, then other connections have their turn. */
 #define RECEIVE_NS CLOCK_NS_A_MS
@@ -90,6 +91,21 @@ static void ignore_wake_up(struct ev_loop *loop, ev_async *watcher, int events)
     (void)events;
 }
 
+static void trim_rings(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    struct shard_rings_end *end = timer->data;
+
+    (void)events;
+    for (uint64_t left = end->has_pages; left != 0; left &= left - 1) {
+        unsigned to = (unsigned)__builtin_ctzll(left);
+
+        if (!ring_trim(ring_between(end->shard_rings, end->shard->index, to)))
+            end->has_pages &= ~(UINT64_C(1) << to);
+    }
+    if (end->has_pages == 0)
+        ev_timer_stop(loop, timer);
+}
+
 struct shard_rings_end *shard_rings_attach(struct shard_rings *shard_rings, struct shard *shard,
                                            struct ev_loop *loop)
 {
@@ -104,6 +120,8 @@ struct shard_rings_end *shard_rings_attach(struct shard_rings *shard_rings, stru
         (struct shard_callbacks){.arg = end, .reserve = reserve_record, .commit = commit_record};
     ev_async_init(&end->rung, ignore_wake_up);
     ev_async_start(loop, &end->rung);
+    ev_timer_init(&end->trimmer, trim_rings, 0, TRIM_SECONDS);
+    end->trimmer.data = end;
     return end;
 }
 
@@ -145,6 +163,11 @@ bool shard_rings_publish(struct shard_rings_end *end)
 {
     uint64_t sent = end->has_sent;
 
+    if (sent == 0)
+        return false;
+    if (end->has_pages == 0)
+        ev_timer_again(end->loop, &end->trimmer);
+    end->has_pages |= sent;
     end->has_sent = 0;
     for (uint64_t left = sent; left != 0; left &= left - 1) {
         unsigned to = (unsigned)__builtin_ctzll(left);
@@ -152,7 +175,7 @@ bool shard_rings_publish(struct shard_rings_end *end)
         if (ring_publish(ring_between(end->shard_rings, end->shard->index, to)))
             wake_worker(end->shard_rings, to);
     }
-    return sent != 0;
+    return true;
 }
 
 static bool has_records(const struct shard_rings_end *end)

@@ -6,6 +6,9 @@
  * A worker reads its rings once a turn, and checks them once more before it sleeps. If it has something to send and a
  * ring is full, the reader of that ring wakes it when there is room.
  *
+ * A ring takes up to 1 MiB while its reader is behind. Once a second, the writer returns the memory that its rings have
+ * not needed since the last time. So idle rings have none.
+ *
  * Ownership  The rings and bells belong to struct shard_rings.
  * Threads    Each worker uses only its own end. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_SHARD_RINGS_H
@@ -24,8 +27,10 @@ struct shard_rings_end {
     struct shard *shard;
     struct ev_loop *loop;
     struct ring_bell bell;
-    ev_async rung;     /* signalled when another worker has sent something or made room */
-    uint64_t has_sent; /* one bit for each worker that this one sent to since the last publish */
+    ev_async rung;      /* signalled when another worker has sent something or made room */
+    uint64_t has_sent;  /* one bit for each worker that this one sent to since the last publish */
+    ev_timer trimmer;   /* runs while a ring that this worker writes has pages */
+    uint64_t has_pages; /* one bit for each such ring */
 };
 
 struct shard_rings {

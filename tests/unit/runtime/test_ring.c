@@ -198,23 +198,87 @@ Test(ring, largest_record_always_fits_an_empty_ring)
     }
 }
 
-Test(ring, unused_ring_has_no_resident_memory)
-{
-    enum { LARGE = 1 << 20, PAGES = LARGE / 4096 };
-    struct ring *large = ring_open(LARGE, UINT32_MAX, &bell);
-    static unsigned char is_resident[PAGES];
-    size_t resident = 0;
-    char *room;
+enum { LARGE = 1 << 20 };
 
-    cr_assert_not_null(large);
+/* Replaces the ring by a large one. Returns its memory. */
+static void *open_large_ring(void)
+{
+    ring_close(ring);
+    ring = ring_open(LARGE, UINT32_MAX, &bell);
+    cr_assert_not_null(ring);
     if (sysconf(_SC_PAGESIZE) != 4096)
         cr_skip_test("made for pages of 4096 bytes");
-    room = ring_reserve(large, 1); /* returns an address in the ring without writing to it */
-    cr_assert_eq(mincore((void *)((uintptr_t)room & ~(uintptr_t)4095), LARGE, is_resident), 0);
-    for (size_t i = 0; i < PAGES; i++)
-        resident += is_resident[i] & 1;
-    cr_expect_eq(resident, 0);
-    ring_close(large);
+    return ring_reserve(ring, 1) - RING_ALIGN; /* does not write to the ring */
+}
+
+static size_t resident_pages(void *memory)
+{
+    unsigned char is_resident[LARGE / 4096];
+    size_t count = 0;
+
+    cr_assert_eq(mincore(memory, LARGE, is_resident), 0);
+    for (size_t i = 0; i < sizeof is_resident; i++)
+        count += is_resident[i] & 1;
+    return count;
+}
+
+/* Writes a batch of records with 1000 bytes, and reads them. */
+static void pass_records(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        cr_assert(put_zeros(1000));
+    ring_publish(ring);
+    for (unsigned i = 0; i < count; i++) {
+        cr_assert_eq(ring_peek(ring).len, 1000);
+        ring_pop(ring);
+    }
+    ring_release(ring);
+}
+
+Test(ring, unused_ring_has_no_resident_memory)
+{
+    cr_expect_eq(resident_pages(open_large_ring()), 0);
+}
+
+Test(ring, light_traffic_uses_few_pages_and_leaves_room_for_a_burst)
+{
+    void *memory = open_large_ring();
+
+    for (unsigned i = 0; i < 2000; i++)
+        pass_records(1);
+    cr_expect_leq(resident_pages(memory), 3);
+    pass_records(1000);
+}
+
+Test(ring, trim_returns_only_the_pages_that_were_not_needed_since_the_last_one)
+{
+    void *memory = open_large_ring();
+
+    for (unsigned i = 0; i < 3; i++) {
+        pass_records(1000);
+        cr_expect(ring_trim(ring));
+        cr_expect_geq(resident_pages(memory), 240);
+    }
+    pass_records(1);
+    cr_expect(ring_trim(ring));
+    cr_expect_eq(resident_pages(memory), 1);
+    cr_expect_not(ring_trim(ring));
+    cr_expect_eq(resident_pages(memory), 0);
+}
+
+Test(ring, trim_keeps_records_that_are_not_released)
+{
+    struct bytes record;
+
+    open_large_ring();
+    pass_records(1000);
+    put_record("kept");
+    ring_publish(ring);
+    record = ring_peek(ring);
+    ring_pop(ring);
+    for (unsigned i = 0; i < 3; i++)
+        cr_expect(ring_trim(ring));
+    cr_expect(bytes_equal_str(record, "kept"));
 }
 
 Test(ring, wakes_only_a_sleeping_reader_and_only_once)
@@ -382,12 +446,14 @@ static void *write_many(void *arg)
         ring_commit(ring, len);
         if (number % 16 == 0)
             ring_publish(ring);
+        if (number % 256 == 0)
+            ring_trim(ring);
     }
     ring_publish(ring);
     return NULL;
 }
 
-Test(ring, two_threads_exchange_a_million_records)
+static void exchange_records(void)
 {
     struct random random;
     pthread_t writer;
@@ -410,6 +476,17 @@ Test(ring, two_threads_exchange_a_million_records)
     }
     pthread_join(writer, NULL);
     cr_expect_not(ring_has_more(ring));
+}
+
+Test(ring, two_threads_exchange_a_million_records)
+{
+    exchange_records();
+}
+
+Test(ring, two_threads_exchange_records_while_a_large_ring_restarts_and_is_trimmed)
+{
+    open_large_ring();
+    exchange_records();
 }
 
 /* --- sleeping ----------------------------------------------------------------------------------

@@ -96,3 +96,19 @@ Test(shard_rings, sender_does_not_sleep_while_there_is_room)
     receive_all(READER);
     cr_expect_not(shard_rings_may_sleep(ends[WRITER]));
 }
+
+Test(shard_rings, idle_sender_returns_the_pages_of_its_rings_and_then_sleeps)
+{
+    ev_timer *trimmer = &ends[WRITER]->trimmer;
+
+    cr_expect_not(ev_is_active(trimmer));
+    send_one();
+    shard_rings_publish(ends[WRITER]);
+    receive_all(READER);
+    for (int second = 0; second < 2; second++) {
+        cr_assert(ev_is_active(trimmer));
+        ev_invoke(loops[WRITER], trimmer, EV_TIMER);
+    }
+    cr_expect_eq(ends[WRITER]->has_pages, 0);
+    cr_expect_not(ev_is_active(trimmer));
+}
