@@ -4,42 +4,64 @@
  *      "endpoints":[{"name":"sum","subject":"sum","num_requests":7,"num_errors":1,
  *                    "last_error":"400:not a number","processing_time":1200000}]} */
 #include "lib/json/put.h"
-#include "lib/json/read.h"
+#include "lib/json/scan.h"
 #include "lookupd/registry/members/instances.h"
 
 #define DETAILS_MAX ((size_t)16 << 10)
 #define TEXT_MAX 256 /* bytes of each text that is kept */
 
+/* <value> is JSON. */
+static void put_text(struct buffer *out, const char *name, struct bytes value)
+{
+    char text[TEXT_MAX];
+
+    json_put_text(out, name, json_scan_text(value, text, sizeof text));
+}
+
+static bool has_text(struct bytes value)
+{
+    char first;
+
+    return json_scan_text(value, &first, 1).len > 0;
+}
+
 /* Some libraries send an object. */
-static const char *read_error(const json_t *endpoint)
+static struct bytes find_description(struct bytes error)
 {
-    const json_t *error = json_object_get(endpoint, "last_error");
+    struct bytes description;
 
-    return json_is_object(error) ? json_read_text(error, "description")
-                                 : json_read_text(endpoint, "last_error");
+    json_scan_members(error, (const char *const[]){"description", NULL}, &description);
+    return description.len > 0 ? description : error;
 }
 
-static void put_text(struct buffer *out, const char *name, const char *text)
+/* Sets *last_error if the endpoint has one. */
+static void put_endpoint(struct buffer *out, struct bytes endpoint, struct instance_stats *sums,
+                         struct bytes *last_error)
 {
-    struct bytes shown = bytes_of_str(text);
+    enum { NAME, SUBJECT, REQUESTS, ERRORS, TIME, LAST_ERROR, MEMBERS };
+    static const char *const names[] = {
+        "name", "subject", "num_requests", "num_errors", "processing_time", "last_error", NULL};
+    struct bytes members[MEMBERS];
+    uint64_t requests;
+    uint64_t errors;
+    uint64_t processing_ns;
+    struct bytes error;
 
-    if (shown.len > TEXT_MAX)
-        shown.len = TEXT_MAX;
-    json_put_text(out, name, shown);
-}
-
-static void put_endpoint(struct buffer *out, const json_t *endpoint, struct instance_stats *sums)
-{
-    uint64_t requests = json_read_number(endpoint, "num_requests");
-    uint64_t errors = json_read_number(endpoint, "num_errors");
-    uint64_t processing_ns = json_read_number(endpoint, "processing_time");
-
+    json_scan_members(endpoint, names, members);
+    requests = json_scan_number(members[REQUESTS]);
+    errors = json_scan_number(members[ERRORS]);
+    processing_ns = json_scan_number(members[TIME]);
     sums->requests += requests;
     sums->errors += errors;
     sums->processing_ns += processing_ns;
+    error = find_description(members[LAST_ERROR]);
+    if (has_text(error))
+        *last_error = error;
+    if (members[NAME].len + members[SUBJECT].len == 0)
+        return; /* its row would say nothing, and be far longer than "{}" */
     json_put_open(out, NULL, '{');
-    put_text(out, "name", json_read_text(endpoint, "name"));
-    put_text(out, "subject", json_read_text(endpoint, "subject"));
+    put_text(out, "name", members[NAME]);
+    put_text(out, "subject", members[SUBJECT]);
     json_put_number(out, "requests", requests);
     json_put_number(out, "errors", errors);
     json_put_fixed(out, "average_ms",
@@ -47,22 +69,18 @@ static void put_endpoint(struct buffer *out, const json_t *endpoint, struct inst
     json_put_close(out, '}');
 }
 
-static void read_stats(const json_t *answer, struct instance_stats *out)
+static void read_stats(struct bytes version, struct bytes endpoints, struct instance_stats *out)
 {
-    const json_t *endpoints = json_object_get(answer, "endpoints");
-    const char *last_error = "";
+    struct bytes rest = json_scan_inside(endpoints, '[');
+    struct bytes last_error = bytes_of("", 0);
+    struct bytes endpoint;
     struct buffer details;
 
     buffer_init(&details, DETAILS_MAX);
-    put_text(&details, "version", json_read_text(answer, "version"));
+    put_text(&details, "version", version);
     json_put_open(&details, "endpoints", '[');
-    for (size_t i = 0; i < json_array_size(endpoints) && i < INSTANCES_ENDPOINTS_MAX; i++) {
-        const json_t *endpoint = json_array_get(endpoints, i);
-
-        if (read_error(endpoint)[0] != '\0')
-            last_error = read_error(endpoint);
-        put_endpoint(&details, endpoint, out);
-    }
+    for (size_t i = 0; i < INSTANCES_ENDPOINTS_MAX && json_scan_next(&rest, &endpoint); i++)
+        put_endpoint(&details, endpoint, out, &last_error);
     json_put_close(&details, ']');
     put_text(&details, "last_error", last_error);
     if (!details.has_failed)
@@ -74,13 +92,16 @@ static void read_stats(const json_t *answer, struct instance_stats *out)
 
 bool instance_stats_read(struct bytes json, struct instance_stats *out)
 {
-    json_t *answer = json_read(json);
-    bool is_good;
+    enum { NAME, VERSION, ENDPOINTS, MEMBERS };
+    static const char *const names[] = {"name", "version", "endpoints", NULL};
+    struct bytes members[MEMBERS];
 
     *out = (struct instance_stats){.requests = 0};
-    is_good = json_read_text(answer, "name")[0] != '\0';
-    if (is_good)
-        read_stats(answer, out);
-    json_decref(answer);
-    return is_good;
+    if (json.len > INSTANCES_ANSWER_MAX)
+        return false;
+    json_scan_members(json, names, members);
+    if (!has_text(members[NAME]))
+        return false;
+    read_stats(members[VERSION], members[ENDPOINTS], out);
+    return true;
 }

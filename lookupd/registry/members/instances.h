@@ -6,9 +6,9 @@
  *
  * Ownership  Owns the instances, which live as long as somebody subscribes to their subject.
  * Threads    The registry's thread.
- * Limits     INSTANCES_MAX instances, and INSTANCES_DETAILS_MAX bytes for the details of all. Further ones are listed
- *            without statistics. At most INSTANCES_ASKED_MAX of those that have just appeared are asked at the same
- *            time. */
+ * Limits     INSTANCES_BYTES_MAX for all instances. At that limit, the account that has most loses its newest
+ *            instances, which are then listed without statistics. At most INSTANCES_ASKED_MAX of those that have just
+ *            appeared are asked at the same time, and their accounts take turns. */
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_INSTANCES_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_INSTANCES_H
 
@@ -21,8 +21,9 @@
 
 struct registry;
 
-#define INSTANCES_MAX 20000
-#define INSTANCES_DETAILS_MAX ((size_t)32 << 20)
+#define INSTANCES_BYTES_MAX ((size_t)32 << 20)
+#define INSTANCE_BYTES 512                     /* counted for each, besides its names and details */
+#define INSTANCES_ANSWER_MAX ((size_t)1 << 20) /* bytes; a longer answer counts as none */
 #define INSTANCES_ASKED_MAX 100
 #define INSTANCES_ENDPOINTS_MAX 64 /* kept for each instance */
 /* A client library subscribes to several subjects for a service. All of them exist after this time. */
@@ -44,10 +45,18 @@ struct instance_stats {
     struct bytes details;
 };
 
+struct instance_queue {
+    struct instance *oldest;
+    struct instance *newest;
+};
+
 struct instance {
+    struct instance *next;  /* of the same account, the newest first */
+    struct instance **back; /* see list.h */
+    struct instance_account *account;
     struct instance *older; /* in the queue of those that will be asked for the first time */
     struct instance *newer;
-    bool is_queued;
+    struct instance_queue *queue; /* NULL: it is in none */
     uint64_t due_ns;
     struct registry *registry;
     uint32_t asked; /* requests without an answer */
@@ -57,12 +66,26 @@ struct instance {
     char text[];
 };
 
+/* The instances of one account, in all clusters. It is freed with its last one. */
+struct instance_account {
+    struct instance_account *older; /* in the turns of struct instances, unless <due> is empty */
+    struct instance_account *newer;
+    struct instance_queue due; /* their delay is over */
+    struct instance *first;
+    size_t bytes;
+};
+
 struct instances {
     struct table by_name;
-    struct instance *oldest;
-    struct instance *newest;
+    struct table accounts; /* struct instance_account by the name that its instances have */
+    struct instance_account *largest; /* NULL: not known */
+    struct instance_queue delayed;
+    struct {
+        struct instance_account *oldest;
+        struct instance_account *newest;
+    } turns;
     uint32_t asked; /* requests without an answer, to all instances */
-    size_t details_bytes;
+    size_t bytes;
 };
 
 /* NULL if there is none. */
@@ -79,7 +102,7 @@ static inline const char *instance_status_name(enum instance_status status)
 }
 
 /* Reads the answer of an instance. The details are on the heap; the caller frees them. False if it is no such
- * answer. */
+ * answer. Takes a few passes over the text, and no memory in proportion to it. */
 bool instance_stats_read(struct bytes json, struct instance_stats *out);
 
 /* --- for the registry's other modules --------------------------------------------------------- */

@@ -3,7 +3,9 @@
 #include "tests/unit/lookupd/fixture.h"
 
 #include <criterion/criterion.h>
+#include <jansson.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 static void close_fixture(void)
 {
@@ -299,6 +301,73 @@ Test(api_services, many_new_instances_are_asked_in_portions)
     cr_expect_eq(fixture.registry.instances.asked, 150 - INSTANCES_ASKED_MAX);
     pass(2);
     cr_expect_eq(fixture.registry.instances.asked, 0);
+}
+
+/* Announces instances with long ids in the account GREEDY. */
+static void runs_greedy_services(struct server *server, unsigned count, int id_len)
+{
+    for (unsigned i = 0; i < count; i++) {
+        char line[SUBJECTS_WORD_MAX];
+        int len = snprintf(line, sizeof line, "RS+ GREEDY $SRV.PING.x.%0*u\r\n", id_len, i);
+
+        cr_assert_eq(server_session_input(server->session, bytes_of(line, (size_t)len)), len);
+    }
+}
+
+Test(api_services, greedy_account_displaces_only_its_own_instances)
+{
+    struct server *a = server_registers("a");
+
+    runs_service(a, "old", "1");
+    runs_greedy_services(a, 9000, 3500);
+    runs_service(a, "adder", "1");
+    cr_expect_lt(table_count(&fixture.registry.instances.by_name), 9000);
+    ask("/services/adder?refresh=1");
+    answers_request(a, STATS);
+    expect_part("/services/adder", "instances.0.endpoints.0.name", "\"sum\"");
+    expect_part("/services/old", "instances.0.requests", "0");
+}
+
+Test(api_services, silent_instances_of_one_account_delay_others_only_until_their_turn)
+{
+    struct server *a = server_registers("a");
+
+    runs_greedy_services(a, 5 * INSTANCES_ASKED_MAX, 1);
+    runs_service(a, "adder", "1");
+    pass(1);
+    answers_request(a, STATS);
+    expect_part("/services/adder", "instances.0.status", "\"ok\"");
+}
+
+static char *put_part(char *at, const char *text)
+{
+    return mempcpy(at, text, strlen(text));
+}
+
+static size_t json_bytes;
+
+static void *counting_malloc(size_t size)
+{
+    json_bytes += size;
+    return malloc(size);
+}
+
+Test(api_services, long_answer_is_read_without_memory_in_proportion)
+{
+    static char json[INSTANCES_ANSWER_MAX + 1];
+    char *at = put_part(json, "{\"name\":\"adder\",\"endpoints\":[{\"data\":[");
+    struct instance_stats stats;
+
+    for (unsigned i = 0; i < 300000; i++)
+        at = put_part(at, "{},");
+    at = put_part(at, "{}],\"num_requests\":7}]}");
+    json_set_alloc_funcs(counting_malloc, free);
+    cr_assert(instance_stats_read(bytes_of_str(json), &stats));
+    cr_expect_eq(stats.requests, 7);
+    cr_expect_lt(json_bytes, 10000);
+    free((char *)(uintptr_t)stats.details.data);
+    memset(at, ' ', (size_t)(json + sizeof json - at));
+    cr_expect_not(instance_stats_read(bytes_of(json, sizeof json), &stats));
 }
 
 Test(api_services, too_many_waiting_requests_are_refused)
