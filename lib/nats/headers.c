@@ -127,8 +127,11 @@ static const struct headers_field no_fields[] = {{0}};
 size_t headers_clean(struct bytes block, const char *const *dropped, char *out)
 {
     struct headers_change change = {no_fields, dropped};
-    size_t len = (size_t)(headers_rewrite(block, &change, out) - out);
+    size_t len;
 
+    while (*change.dropped != NULL && !headers_mention(block, *change.dropped))
+        change.dropped++; /* saves comparing each line with that name */
+    len = (size_t)(headers_rewrite(block, &change, out) - out);
     if (len > block.len)
         len = (size_t)(headers_rewrite(bytes_of("", 0), &change, out) - out);
     return len > block.len ? 0 : len;

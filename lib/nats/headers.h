@@ -49,9 +49,9 @@ struct headers_change {
 char *headers_rewrite(struct bytes block, const struct headers_change *change, char *out);
 size_t headers_rewrite_room(struct bytes block, const struct headers_change *change);
 
-/* Copies <block> to <out> as headers_rewrite() does, without adding anything, and returns the length. The result is
- * never longer than <block>: if a malformed block would grow, none of its headers stays, or nothing at all. <out> needs
- * headers_clean_room() bytes. */
+/* Copies <block> to <out> as headers_rewrite() does, without adding anything, and returns the length. Each of the
+ * <dropped> names must have a '-'. The result is never longer than <block>: if a malformed block would grow, none of
+ * its headers stays, or nothing at all. <out> needs headers_clean_room() bytes. */
 size_t headers_clean(struct bytes block, const char *const *dropped, char *out);
 size_t headers_clean_room(struct bytes block);
 

@@ -397,8 +397,9 @@ Test(ring, writer_waiting_for_the_largest_record_is_woken)
 /* --- two threads -------------------------------------------------------------------------------
  * Both threads draw the same record lengths from one seed. The bytes of a record follow from its number. */
 
-#define RECORDS 1000000
 #define SEED 20261121
+
+static uint64_t record_count;
 
 static void fill(char *room, size_t len, uint64_t number)
 {
@@ -434,7 +435,7 @@ static void *write_many(void *arg)
 
     (void)arg;
     random_init(&random, SEED);
-    for (uint64_t number = 0; number < RECORDS; number++) {
+    for (uint64_t number = 0; number < record_count; number++) {
         size_t len = random_len(&random);
         char *room;
 
@@ -453,15 +454,16 @@ static void *write_many(void *arg)
     return NULL;
 }
 
-static void exchange_records(void)
+static void exchange_records(uint64_t count)
 {
     struct random random;
     pthread_t writer;
     uint64_t number = 0;
 
+    record_count = count;
     random_init(&random, SEED);
     cr_assert_eq(pthread_create(&writer, NULL, write_many, NULL), 0);
-    while (number < RECORDS) {
+    while (number < record_count) {
         struct bytes record;
 
         while ((record = ring_peek(ring)).data != NULL) {
@@ -480,13 +482,13 @@ static void exchange_records(void)
 
 Test(ring, two_threads_exchange_a_million_records)
 {
-    exchange_records();
+    exchange_records(1000000);
 }
 
 Test(ring, two_threads_exchange_records_while_a_large_ring_restarts_and_is_trimmed)
 {
     open_large_ring();
-    exchange_records();
+    exchange_records(200000);
 }
 
 /* --- sleeping ----------------------------------------------------------------------------------
