@@ -1,5 +1,6 @@
 #include "lib/net/tcp_socket.h"
 
+#include <linux/sock_diag.h>
 #include <linux/sockios.h>
 #include <linux/tcp.h> /* netinet/tcp.h has an older struct tcp_info */
 #include <netinet/in.h>
@@ -40,6 +41,26 @@ uint32_t tcp_socket_unsent_bytes(int fd)
     int bytes = 0;
 
     return ioctl(fd, SIOCOUTQ, &bytes) == 0 && bytes > 0 ? (uint32_t)bytes : 0;
+}
+
+uint32_t tcp_socket_room_bytes(int fd)
+{
+    uint32_t memory[SK_MEMINFO_VARS] = {0};
+    uint32_t room, limit = 0, waiting = 0;
+    socklen_t len = sizeof memory;
+
+    if (getsockopt(fd, SOL_SOCKET, SO_MEMINFO, memory, &len) != 0)
+        return UINT32_MAX;
+    if (memory[SK_MEMINFO_SNDBUF] <= memory[SK_MEMINFO_WMEM_QUEUED])
+        return 0;
+    room = memory[SK_MEMINFO_SNDBUF] - memory[SK_MEMINFO_WMEM_QUEUED];
+    room -= room / 8; /* the kernel's own structs count, too */
+    len = sizeof limit;
+    if (getsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &limit, &len) != 0 || limit == 0)
+        return room;
+    if (ioctl(fd, SIOCOUTQNSD, &waiting) != 0 || waiting >= limit)
+        return 0;
+    return room < limit - waiting ? room : limit - waiting;
 }
 
 void tcp_socket_discard_on_close(int fd)

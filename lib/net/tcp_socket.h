@@ -25,6 +25,10 @@ void tcp_socket_limit_unsent(int fd, uint32_t bytes);
 /* Bytes that the peer has not acknowledged, and that the kernel still holds. 0 if the system does not say. */
 uint32_t tcp_socket_unsent_bytes(int fd);
 
+/* Estimates how many bytes a write would accept now, with up to three system calls. UINT32_MAX if the system does not
+ * say. The estimate is too high if the kernel lacks memory, or has a limit for all sockets (tcp_notsent_lowat). */
+uint32_t tcp_socket_room_bytes(int fd);
+
 /* Makes close() discard what was not delivered, and send a reset. Otherwise the kernel keeps the data of a peer that
  * does not read for some minutes. */
 void tcp_socket_discard_on_close(int fd);

@@ -1,5 +1,6 @@
 #include "lib/net/tls/stream.h"
 
+#include "lib/net/tcp_socket.h"
 #include "lib/net/tls/choice.h"
 #include "lib/net/tls/handshake.h"
 #include "lib/net/tls/hello.h"
@@ -47,8 +48,8 @@ struct tls_stream {
 
 static_assert(WIRE_BYTES + TLS_RECORD_BYTES_MAX <= TLS_SEAL_BUFFER_BYTES, "for <wire>");
 
-/* The memory of <unsent> of all streams. It changes only when a socket is full, or was. */
-static atomic_size_t all_unsent_bytes;
+/* The sum of surplus_bytes() of all streams. It changes only when a socket is full, or was. */
+static atomic_size_t all_surplus_bytes;
 
 static struct tls_stream *tls_of(const struct stream *stream)
 {
@@ -130,18 +131,27 @@ void tls_stream_explain(const struct stream *stream, char *out, size_t size)
 
 /* --- sending --------------------------------------------------------------------------------- */
 
+/* The memory of <unsent> beyond what any stream may keep. */
+static size_t surplus_bytes(const struct tls_stream *tls)
+{
+    size_t allowed = TLS_WRITE_BYTES_MIN + TLS_RECORD_EXTRA_BYTES;
+
+    return tls->unsent.size > allowed ? tls->unsent.size - allowed : 0;
+}
+
 static bool keep_unsent(struct tls_stream *tls, const unsigned char *data, size_t len)
 {
-    size_t before = tls->unsent.size;
+    size_t before = surplus_bytes(tls);
     bool is_kept = kept_add(&tls->unsent, data, len);
 
-    atomic_fetch_add_explicit(&all_unsent_bytes, tls->unsent.size - before, memory_order_relaxed);
+    atomic_fetch_add_explicit(&all_surplus_bytes, surplus_bytes(tls) - before,
+                              memory_order_relaxed);
     return is_kept;
 }
 
 static void free_unsent(struct tls_stream *tls)
 {
-    atomic_fetch_sub_explicit(&all_unsent_bytes, tls->unsent.size, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&all_surplus_bytes, surplus_bytes(tls), memory_order_relaxed);
     kept_free(&tls->unsent);
 }
 
@@ -505,21 +515,34 @@ static size_t take_pieces(struct room *from, size_t text_max,
     return count;
 }
 
-/* Encrypts the part of <from> for one system call into <wire>. Returns the length; 0 if out of memory.
- *
- * Many records in one call are faster. But the stream must keep those that the socket does not accept, and thousands of
- * subscribers can stop reading at once. So it encrypts only one record while all streams together keep too much. */
-static size_t seal_records(struct tls_stream *tls, struct room *from, unsigned char *wire)
+/* How much of <from> to encrypt for one system call. More is faster. But the stream must keep what the socket does not
+ * accept, and thousands of subscribers can stop reading at once. */
+static size_t batch_bytes(const struct stream *stream, const struct room *from)
 {
-    bool has_memory =
-        atomic_load_explicit(&all_unsent_bytes, memory_order_relaxed) < TLS_UNSENT_BYTES_SHARED;
-    size_t enough = has_memory ? WIRE_BYTES : TLS_TEXT_BYTES_MAX;
+    size_t surplus = atomic_load_explicit(&all_surplus_bytes, memory_order_relaxed);
+    size_t most = surplus < TLS_SURPLUS_BYTES_MAX ? WIRE_BYTES : TLS_TEXT_BYTES_MAX;
+    size_t room;
+
+    if (surplus < TLS_SURPLUS_BYTES_MAX / 2 ||
+        total_bytes(from->pieces, from->count) - from->at <= TLS_WRITE_BYTES_MIN)
+        return most;
+    room = tcp_socket_room_bytes(stream->fd);
+    return room < TLS_WRITE_BYTES_MIN ? TLS_WRITE_BYTES_MIN : room < most ? room : most;
+}
+
+/* Encrypts the next batch of <from> into <wire>. Returns the length; 0 if out of memory. */
+static size_t seal_records(struct stream *stream, struct room *from, unsigned char *wire)
+{
+    struct tls_records *records = &tls_of(stream)->records;
+    size_t end = from->filled + batch_bytes(stream, from);
     struct iovec pieces[TLS_RECORD_PIECES_MAX];
     size_t len = 0;
 
-    while (wire != NULL && from->count > 0 && len < enough) {
-        size_t count = take_pieces(from, tls->records.text_max, pieces);
-        size_t n = tls_records_seal(&tls->records, TLS_DATA, pieces, count, wire + len);
+    while (wire != NULL && from->count > 0 && from->filled < end && len < WIRE_BYTES) {
+        size_t left = end - from->filled;
+        size_t count =
+            take_pieces(from, left < records->text_max ? left : records->text_max, pieces);
+        size_t n = tls_records_seal(records, TLS_DATA, pieces, count, wire + len);
 
         if (n == 0)
             return 0;
@@ -548,7 +571,7 @@ static ssize_t tls_write(struct stream *stream, const struct iovec *pieces, size
     done = from.filled;
     tls->unsent_text = 0;
     while (result == 0 && from.count > 0) {
-        size_t len = seal_records(tls, &from, wire);
+        size_t len = seal_records(stream, &from, wire);
 
         result =
             len == 0 ? end_stream(stream, STREAM_FAILED, ENOMEM) : send_or_keep(stream, wire, len);

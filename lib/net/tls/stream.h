@@ -15,8 +15,8 @@
  * Ownership  The stream owns the TLS state, which holds a reference to its context, until stream_close().
  * Threads    One at a time, as for the stream. See tls_stream_leave_thread().
  * Memory     400 bytes for an idle connection, and 40 KiB during the handshake. A busy one keeps the part of a record
- *            that has arrived, and the part of one that the socket has not accepted: up to 17 KiB each. It keeps up to
- *            145 KiB of either, within the two limits below. */
+ *            that has arrived: up to 17 KiB. It also keeps records that it has not decrypted yet, and those that the
+ *            socket has not accepted: up to 145 KiB each. See the limits below. */
 #ifndef NATTER_LIB_NET_TLS_STREAM_H
 #define NATTER_LIB_NET_TLS_STREAM_H
 
@@ -35,9 +35,11 @@
  * keeps the others: see stream_has_buffered(). */
 #define TLS_READ_RECORDS_MAX 256
 
-/* Once all streams of the process keep this much that their sockets have not accepted, each encrypts only one record
- * ahead. */
-#define TLS_UNSENT_BYTES_SHARED ((size_t)4 << 20)
+/* A stream must keep the records that its socket does not accept. Any stream may keep TLS_WRITE_BYTES_MIN; more is its
+ * surplus. If the surplus of all streams of the process reaches half of the limit, each asks its socket for room before
+ * it encrypts. At the limit, each also encrypts only one record at a time, in case that answer is too high. */
+#define TLS_WRITE_BYTES_MIN ((size_t)4 << 10)
+#define TLS_SURPLUS_BYTES_MAX ((size_t)4 << 20)
 
 /* Switches <stream> from plain TCP to TLS. A client passes the server's host name or IP address, which the server's
  * certificate must contain; NULL accepts any name. Returns false if out of memory; then the stream is unchanged. */

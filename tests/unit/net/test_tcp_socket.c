@@ -129,6 +129,18 @@ Test(tcp_socket, limits_what_the_kernel_keeps_for_a_slow_receiver, .init = conne
     cr_expect_gt(tcp_socket_unsent_bytes(sender), 2 * limited);
 }
 
+Test(tcp_socket, reports_room_until_it_is_full, .init = connect_pair, .timeout = 45)
+{
+    static char block[64 << 10];
+
+    cr_expect_gt(tcp_socket_room_bytes(sender), 1000);
+    tcp_socket_limit_unsent(sender, 1000);
+    cr_expect_eq(tcp_socket_room_bytes(sender), 1000);
+    while (send(sender, block, sizeof block, MSG_DONTWAIT) > 0 || tcp_socket_room_bytes(sender) > 0)
+        continue; /* the receiver's kernel takes data for a while */
+    cr_expect_eq(tcp_socket_room_bytes(-1), UINT32_MAX);
+}
+
 Test(tcp_socket, discards_unsent_data_on_close, .init = connect_pair)
 {
     static char piece[PIECE_BYTES];

@@ -361,44 +361,56 @@ Test(tls_stream, keys_do_not_stay_on_a_thread_that_the_connection_has_left)
 
 /* --- memory --- */
 
-/* Writes a large message to a client that does not read. Returns how much the server's memory grows. */
-static size_t stall(void)
+/* Writes a large message to a socket that is full. Returns the server's surplus. A Unix socket always reports its whole
+ * buffer as room, which is about right only if that buffer is small. */
+static size_t stall(int buffer_bytes)
 {
     static char message[300000];
-    size_t before;
-    int small = 1;
+    size_t allowed;
 
     open_both();
-    before = stream_memory_bytes(&server);
-    cr_assert_eq(setsockopt(server.fd, SOL_SOCKET, SO_SNDBUF, &small, sizeof small), 0);
+    allowed = stream_memory_bytes(&server) + TLS_WRITE_BYTES_MIN + TLS_RECORD_EXTRA_BYTES;
+    cr_assert_eq(setsockopt(server.fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes),
+                 0);
+    while (send(server.fd, message, sizeof message, 0) > 0)
+        continue;
     cr_assert_eq(stream_write(&server, &(struct iovec){message, sizeof message}, 1), STREAM_AGAIN);
-    return stream_memory_bytes(&server) - before;
+    return stream_memory_bytes(&server) > allowed ? stream_memory_bytes(&server) - allowed : 0;
 }
 
-Test(tls_stream, streams_keep_only_one_record_each_if_many_sockets_are_full)
+/* Once the surplus of all streams has reached <all_max>, that of each further one is below <each_max>. */
+static void expect_surplus(int buffer_bytes, size_t all_max, size_t each_max)
 {
-    enum { COUNT = 50 };
+    enum { COUNT = 40 };
     struct stream stalled[COUNT];
-    size_t all_bytes = 0;
+    size_t all = 0;
 
     for (int i = 0; i < COUNT; i++) {
-        size_t bytes = stall();
+        size_t bytes = stall(buffer_bytes);
 
-        if (all_bytes >= TLS_UNSENT_BYTES_SHARED)
-            cr_expect_leq(bytes, TLS_TEXT_BYTES_MAX + TLS_RECORD_EXTRA_BYTES);
-        all_bytes += bytes;
+        if (all >= all_max || i == COUNT - 1)
+            cr_expect_lt(bytes, each_max, "stream %d keeps %zu bytes", i, bytes);
+        all += bytes;
         stalled[i] = server;
         server.fd = -1;
         close_both();
     }
-    cr_expect_geq(all_bytes, TLS_UNSENT_BYTES_SHARED);
-
     open_both();
     expect_carried(&server, &client, BIG_BYTES, 65536);
     close_both();
     for (int i = 0; i < COUNT; i++)
         stream_close(&stalled[i]);
-    cr_expect_gt(stall(), 4 * TLS_TEXT_BYTES_MAX, "large writes are fast again");
+    cr_expect_gt(stall(buffer_bytes), 4 * TLS_TEXT_BYTES_MAX, "writes are large again");
+}
+
+Test(tls_stream, streams_ask_for_room_if_many_sockets_are_full)
+{
+    expect_surplus(1, TLS_SURPLUS_BYTES_MAX / 2, 1000);
+}
+
+Test(tls_stream, streams_keep_one_record_at_most_if_sockets_report_too_much_room)
+{
+    expect_surplus(100000, TLS_SURPLUS_BYTES_MAX, TLS_TEXT_BYTES_MAX);
 }
 
 Test(tls_stream, failed_allocation_leaves_the_stream_plain)
