@@ -29,6 +29,7 @@ bool account_init(struct account *account, struct bytes name, struct account_loc
 
 void account_fini(struct account *account)
 {
+    leaf_interest_fini(&account->leaf_interest);
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
     free(account->name);
@@ -163,56 +164,61 @@ bool leaf_view_learns(const struct leaf_view *view, const struct interest_source
     return source->is_configured || !leaf_view_holds_back(view, pattern);
 }
 
-void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, bool is_added)
+static void count_configured(struct leaf_interest *in, struct bytes pattern, bool is_from_system,
+                             bool is_added)
 {
-    if (view->has_failed)
+    /* The other side has a system account of its own, but a leaf node may want this cluster's streams. Hubs learn
+     * nothing that comes from a node. */
+    struct interest_source source = {
+        .is_configured = true, .is_node = is_from_system, .members = 1};
+
+    if (is_from_system && !bytes_equal_str(pattern, JETSTREAM_API))
         return;
     if (!is_added) {
-        local_interest_remove(&view->interest, what);
-    } else if (!local_interest_add(&view->interest, what)) {
-        view->has_failed = true;
-        atomic_store(&view->interest.has_changed, true);
+        leaf_interest_remove(in, pattern, bytes_of("", 0), &source);
+    } else if (!leaf_interest_add(in, pattern, bytes_of("", 0), &source)) {
+        in->is_incomplete = true;
+        for (struct leaf_view *view = in->views; view != NULL; view = view->next)
+            leaf_interest_rewind(in, view);
     }
-    atomic_store_explicit(view->has_changes, true, memory_order_release);
 }
 
-static void tell_configured(struct leaf_view *view, struct bytes pattern, bool is_added)
-{
-    if (leaf_view_learns(view, &(struct interest_source){.is_configured = true}, pattern))
-        leaf_view_tell(view, &(struct interest_change){.pattern = pattern, .weight = 1}, is_added);
-}
-
-void leaf_view_tell_configured(struct leaf_view *view, const struct account *account, bool is_added)
+void account_count_configured(struct account *account, bool is_added)
 {
     const struct mappings *mappings = atomic_load(&account->mappings);
     const struct imports *imports = atomic_load(&account->imports);
+    struct leaf_interest *in = &account->leaf_interest;
     struct bytes pattern;
 
+    if (in->views == NULL)
+        return;
+    in->is_incomplete = false;
     for (size_t i = 0; account->node_services != NULL && account->node_services[i] != NULL; i++)
-        tell_configured(view, bytes_of_str(account->node_services[i]), is_added);
+        count_configured(in, bytes_of_str(account->node_services[i]), false, is_added);
     for (uint32_t at = 0; mappings != NULL && mappings_next_source(mappings, &at, &pattern);)
-        tell_configured(view, pattern, is_added);
+        count_configured(in, pattern, false, is_added);
     for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_SERVICE].count; i++) {
         const struct import *import = &imports->of[IMPORT_SERVICE].items[i];
 
-        /* The other side has a system account of its own, but a leaf node may want this cluster's streams. */
-        pattern = subject_transform_source(import->outward);
-        if (!import->is_from_system || (!view->is_hub && bytes_equal_str(pattern, JETSTREAM_API)))
-            tell_configured(view, pattern, is_added);
+        count_configured(in, subject_transform_source(import->outward), import->is_from_system,
+                         is_added);
     }
 }
 
-static void tell_leafs(struct account *account, const struct subscription *sub,
-                       const struct interest_source *source, bool is_added)
+static bool add_for_leafs(struct account *account, const struct subscription *sub,
+                          const struct interest_source *source)
 {
-    struct interest_change what = {.pattern = subscription_pattern(sub),
-                                   .queue = subscription_queue(sub),
-                                   .weight = source->members};
+    return !account->leaf_interest.is_kept ||
+           leaf_interest_add(&account->leaf_interest, subscription_pattern(sub),
+                             subscription_queue(sub), source);
+}
 
-    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next) {
-        if (leaf_view_learns(view, source, what.pattern))
-            leaf_view_tell(view, &what, is_added);
-    }
+static void remove_for_leafs(struct account *account, const struct subscription *sub,
+                             const struct interest_source *source)
+{
+    if (account->leaf_interest.is_kept)
+        leaf_interest_remove(&account->leaf_interest, subscription_pattern(sub),
+                             subscription_queue(sub), source);
 }
 
 /* Whether other nodes of the cluster learn of it. Each of them has its own connection to the hub. */
@@ -239,7 +245,7 @@ static void remove_interest(struct account *account, struct subscription *sub,
     struct interest_change what = announcement_of(sub, source);
 
     interest_remove(&account->interest, &sub->entry);
-    tell_leafs(account, sub, source, false);
+    remove_for_leafs(account, sub, source);
     if (is_for_nodes(account, sub, source))
         local_interest_remove(&account->local_interest, &what);
 }
@@ -252,12 +258,16 @@ enum status account_add_from(struct account *account, struct subscription *sub,
 
     if (st != STATUS_OK)
         return st;
-    if (is_for_nodes(account, sub, source) &&
-        !local_interest_add(&account->local_interest, &what)) {
+    if (!add_for_leafs(account, sub, source)) {
         interest_remove(&account->interest, &sub->entry);
         return STATUS_OUT_OF_MEMORY;
     }
-    tell_leafs(account, sub, source, true);
+    if (is_for_nodes(account, sub, source) &&
+        !local_interest_add(&account->local_interest, &what)) {
+        remove_for_leafs(account, sub, source);
+        interest_remove(&account->interest, &sub->entry);
+        return STATUS_OUT_OF_MEMORY;
+    }
     list_if_changed(account);
     return STATUS_OK;
 }
@@ -280,8 +290,8 @@ void account_change_weight(struct account *account, struct subscription *sub,
     after.weight = changed.members = subscription_members(sub);
     interest_touch(&account->interest, &sub->entry);
     /* Adding comes first. So the entries stay, and no memory is needed. */
-    tell_leafs(account, sub, &changed, true);
-    tell_leafs(account, sub, source, false);
+    if (add_for_leafs(account, sub, &changed))
+        remove_for_leafs(account, sub, source);
     if (is_for_nodes(account, sub, source) && local_interest_add(&account->local_interest, &after))
         local_interest_remove(&account->local_interest, &before);
     list_if_changed(account);

@@ -12,6 +12,7 @@
 
 #include "lib/nats/interest.h"
 #include "lib/nats/jetstream.h"
+#include "node/broker/account/leaf_interest.h"
 #include "node/broker/account/local_interest.h"
 #include "node/broker/account/usage.h"
 #include "node/broker/account/work_budget.h"
@@ -97,7 +98,7 @@ static inline uint64_t interest_origin(struct bytes cluster)
 }
 
 /* A connection to a leaf node or to a hub, as its account sees it: leafnode/leaf.h. It learns of the account's
- * interest: see leaf_view_learns(). Only the last three members change while it is connected. */
+ * interest: see leaf_view_learns() and leaf_interest.h. */
 struct leaf_view {
     struct leaf_view *next;
     uint64_t origin; /* identifies the other side's cluster */
@@ -110,11 +111,16 @@ struct leaf_view {
     bool
         may_answer_others; /* its permissions allow answers to the service imports of other leaf nodes */
     bool is_in_system_account;
-    bool shares_jetstream;          /* default_js_domain is "" for the account */
-    uint64_t domain;                /* interest_origin() of the other side's JetStream domain */
-    bool has_failed;                /* memory ran out: it must be closed */
-    struct local_interest interest; /* what it learns */
-    _Atomic bool *has_changes;      /* set when <interest> has changed */
+    bool shares_jetstream; /* default_js_domain is "" for the account */
+    uint64_t domain;       /* interest_origin() of the other side's JetStream domain */
+    bool has_failed;       /* memory ran out: it must be closed */
+    bool is_withdrawn;     /* it learns of no interest any more */
+    /* for leaf_interest.c */
+    uint32_t slot;                        /* no other view of the account has the same */
+    uint32_t told_count;                  /* entries that the other side knows of */
+    struct leaf_interest_entry *position; /* the next entry to look at; NULL: none */
+    _Atomic bool is_behind;               /* it has entries to look at; needs no lock */
+    _Atomic bool *has_changes;            /* set together with <is_behind> */
 };
 
 struct account {
@@ -123,9 +129,9 @@ struct account {
     uint32_t index;           /* accounts are numbered in the order of creation */
     struct interest interest; /* subscriptions of this node's clients and of other nodes */
     struct local_interest local_interest; /* what other nodes are told */
-    bool has_cluster;             /* the node may have routes, so maintain <local_interest> */
-    struct leaf_view *leaf_views; /* changed by the home shard, with the lock for writing */
-    struct account_lock *lock;    /* shared by all accounts; NULL with one shard */
+    bool has_cluster;                   /* the node may have routes, so maintain <local_interest> */
+    struct leaf_interest leaf_interest; /* what leaf nodes and hubs are told */
+    struct account_lock *lock;          /* shared by all accounts; NULL with one shard */
 
     struct work_budget work_budget;
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
@@ -214,6 +220,7 @@ void account_fini(struct account *account); /* call it after all clients have le
 static inline uint64_t account_memory_bytes(const struct account *account)
 {
     return atomic_load_explicit(&account->subscription_bytes, memory_order_relaxed) +
+           atomic_load_explicit(&account->leaf_interest.bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->last_value_bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->client_bytes, memory_order_relaxed);
 }
@@ -270,13 +277,10 @@ static inline bool leaf_view_holds_back(const struct leaf_view *view, struct byt
            jetstream_stays_in_domain(subject, view->is_in_system_account);
 }
 
-/* Counts interest for one leaf connection. If memory runs out, sets <has_failed>. */
-void leaf_view_tell(struct leaf_view *view, const struct interest_change *what, bool is_added);
-
-/* Tells a leaf connection which subjects the configuration gives a meaning: requests to the node, sources of mappings,
- * and services of other accounts. The caller holds the lock for writing. */
-void leaf_view_tell_configured(struct leaf_view *view, const struct account *account,
-                               bool is_added);
+/* Adds or removes the subjects that the configuration gives a meaning, in <leaf_interest>: requests to the node,
+ * sources of mappings, and services of other accounts. Does nothing while the account has no leaf connection. The
+ * caller holds the lock for writing. */
+void account_count_configured(struct account *account, bool is_added);
 
 /* Tells other nodes that this node itself receives messages to <pattern>, or no longer does. False when out of memory,
  * or without a cluster. Only withdraw what was announced. */

@@ -71,6 +71,7 @@ static void add_account(struct accounts *accounts, struct account *account)
 
     account->index = atomic_load(&accounts->count);
     account->has_cluster = accounts->has_cluster;
+    account->leaf_interest.is_kept = accounts->has_leafnodes;
     account->changes = &accounts->changes;
     account->all_last_values = &accounts->last_values;
     account->next_in_bucket = atomic_load_explicit(bucket, memory_order_relaxed);
@@ -142,12 +143,10 @@ bool account_configure(struct account *account, const struct auth_account *confi
                                                 .max_payload = configured->max_payload,
                                                 .max_leafnodes = configured->max_leafnodes});
     account_write(account);
-    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next)
-        leaf_view_tell_configured(view, account, false);
+    account_count_configured(account, false);
     atomic_store(&account->mappings, configured->mappings);
     atomic_store(&account->imports, configured->imports);
-    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next)
-        leaf_view_tell_configured(view, account, true);
+    account_count_configured(account, true);
     account_write_end(account);
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
@@ -214,6 +213,7 @@ void accounts_check(const struct accounts *accounts)
         assert(a->is_listed || !a->has_cluster || !local_interest_has_changed(&a->local_interest));
         interest_check(&a->interest);
         local_interest_check(&a->local_interest);
+        leaf_interest_check(&a->leaf_interest);
         last_values_check(a);
         listed += a->is_listed;
     }

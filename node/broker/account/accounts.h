@@ -37,6 +37,7 @@ struct auth_account;
 struct accounts {
     struct account_lock *lock; /* NULL with one shard */
     bool has_cluster;
+    bool has_leafnodes; /* accounts that are added keep their leaf_interest from the start */
     _Atomic uint32_t count;
     _Atomic uint64_t ignored; /* names from other nodes, because there are too many accounts */
     struct account *first;    /* linked by <next>, in order of creation */

@@ -250,17 +250,6 @@ void local_interest_remove(struct local_interest *interest, const struct interes
                    what->weight);
 }
 
-void local_interest_remove_all(struct local_interest *interest)
-{
-    struct local_interest_entry *e;
-
-    /* Each entry was announced, or is listed as changed. So local_interest_take_change() frees it. */
-    for (uint32_t at = 0; (e = table_next(&interest->entries, &at)) != NULL;) {
-        e->count = e->total = 0;
-        note_change(interest, e);
-    }
-}
-
 static struct local_interest_entry *take_first_changed(struct local_interest *interest)
 {
     struct local_interest_entry *last = interest->changed;

@@ -73,9 +73,6 @@ void local_interest_fini(struct local_interest *interest); /* frees remaining en
 bool local_interest_add(struct local_interest *interest, const struct interest_change *what);
 void local_interest_remove(struct local_interest *interest, const struct interest_change *what);
 
-/* Removes everything that was added. */
-void local_interest_remove_all(struct local_interest *interest);
-
 static inline bool local_interest_has_changed(const struct local_interest *interest)
 {
     return atomic_load_explicit(&interest->has_changed, memory_order_acquire);

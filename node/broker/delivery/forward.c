@@ -229,6 +229,25 @@ static void append_to_nodes(struct shard *shard, const struct route_targets *tar
         append_with_origin(shard, targets, chain, &form);
 }
 
+/* Sends pending LS+ lines before the messages: replies to them may come back immediately. */
+static void send_interest_to_leafs(struct shard *shard, const struct route_targets *targets,
+                                   const struct selection *chain)
+{
+    for (uint32_t i = 0; i < targets->count; i++) {
+        struct peer *to = shard_find(shard, targets->cids[i]);
+
+        if (to == NULL || leaf_of(to) == NULL || leaf_send_changes(leaf_of(to)))
+            continue;
+        for (uint32_t n = 0, at = chain->at; n < chain->count; n++) {
+            const struct message *m = &shard->delivery->batch.messages[at];
+
+            if (m->reply_len > 0)
+                leaf_send_reply_interest(leaf_of(to), bytes_of(m->tail, m->reply_len));
+            at = chain->next == NULL ? at + 1 : chain->next[at];
+        }
+    }
+}
+
 /* Sends to the leaf nodes and hubs among the targets: "LMSG subject ". */
 static void append_to_leafs(struct shard *shard, const struct route_targets *targets,
                             const struct selection *chain)
@@ -238,7 +257,8 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct bytes no_sid = bytes_of("", 0);
     struct form form = {.queues = targets->queues, .server_letter = 'L'};
 
-    leafnodes_sync(shard->broker->leafnodes);
+    if (leafnodes_have_changes(shard->broker->leafnodes))
+        send_interest_to_leafs(shard, targets, chain);
     if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, no_sid),
                     1)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain->count, NULL);

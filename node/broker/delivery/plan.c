@@ -289,6 +289,8 @@ static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
     struct plan_name name = {0};
     struct plan_match *match;
 
+    if (leaf->link.is_gone)
+        return true;
     if (imported != NULL && !find_imported_name(builder, imported, leaf->link.account, &name))
         return false;
     if ((imported != NULL && name.len == 0) ||
@@ -322,7 +324,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     builder->depends_on_subject = builder->depends_on_subject || route != NULL ||
                                   is_for_one_subject(sub, plan_subject(builder->plan));
     if (route == NULL ? !client_may_receive(sub, plan_subject(builder->plan))
-                      : !builder->goes_to_routes ||
+                      : !builder->goes_to_routes || route->link.is_gone ||
                             !route_permissions_other_imports(route, builder->plan->account,
                                                              plan_subject(builder->plan)))
         return true;

@@ -69,7 +69,7 @@ static bool find_member_here(struct interest_entry *entry, void *arg)
     const struct peer *p = sub->peer;
 
     search->looked_at++;
-    search->has_member_here = route_of(sub->peer) == NULL &&
+    search->has_member_here = route_of(sub->peer) == NULL && !link_is_gone(sub->peer) &&
                               (p->shard != search->shard || !p->is_closing) &&
                               bytes_equal(subscription_queue(sub), search->queue);
     return !search->has_member_here;
@@ -90,7 +90,8 @@ static bool find_next_node(struct interest_entry *entry, void *arg)
     struct place place;
 
     search->looked_at++;
-    if (route == NULL || !bytes_equal(subscription_queue(sub), search->queue) ||
+    if (route == NULL || route->link.is_gone ||
+        !bytes_equal(subscription_queue(sub), search->queue) ||
         (sub->origin != 0 && sub->origin == search->shard->delivery->current.origin_id &&
          !(route_is_natter(route) && may_return(search->shard->delivery))) ||
         (search->has_member_here && !route_is_natter(route)) ||
@@ -162,7 +163,7 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
     bool returns =
         delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->origin, imported != NULL);
 
-    if (leaf->peer.is_closing || subject.len == 0 ||
+    if (leaf->peer.is_closing || leaf->link.is_gone || subject.len == 0 ||
         !leaf_rules_reach(sub, subject, leaf_rules_check(leaf, LEAF_OUTWARD, subject)) ||
         (imported != NULL && service_import_has_left(d->source.left_accounts, leaf->link.account)))
         return 0;

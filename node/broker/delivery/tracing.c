@@ -390,7 +390,8 @@ static void note_other_server(struct others *others, const struct subscription *
 
     if (sub->peer->type == PEER_LEAF && sub->stream_import != NULL)
         return; /* it belongs to another account */
-    if (sub->peer == others->from->peer || (is_checked && others->denial != NULL) ||
+    if (sub->peer == others->from->peer || link_is_gone(sub->peer) ||
+        (is_checked && others->denial != NULL) ||
         (sub->peer->type == PEER_ROUTE && (source_rule_of(others->from)->members & TO_NODES) == 0))
         return;
     if (!is_checked)

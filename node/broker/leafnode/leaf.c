@@ -18,6 +18,12 @@
 #include <stdlib.h>
 
 #define SENT_TOGETHER_BYTES ((size_t)32 << 10)
+#define TAKEN_TOGETHER 64 /* entries of the account's interest, while others wait for the lock */
+#define BYTES_A_VISIT 256 /* of lines: see step.h */
+
+/* A turn, or a message, is worth so many entries: for all connections of an account together, and at least for each. */
+#define ENTRIES_A_ROUND 32768
+#define ENTRIES_A_TURN_MIN 256
 
 /* --- the other side's interest ---------------------------------------------------------------- */
 
@@ -25,7 +31,7 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
 {
     struct shard *shard = leaf->peer.shard;
 
-    if (leaf->is_withdrawn)
+    if (leaf->told.is_withdrawn)
         return STATUS_OK;
     shard->has_new_interest = true;
     shard->has_system_changes |= leaf->account == &shard->broker->system;
@@ -63,28 +69,38 @@ static uint64_t ring_number(const char *server_id, const struct account *account
     return bytes_digest(bytes_of_str(server_id), bytes_digest(account_name(account), 0));
 }
 
-static void tell_ring_number(struct leaf *leaf, const char *prefix)
-{
-    char text[sizeof INTEREST_RING_PREFIX + RING_DIGITS];
+#define OWN_SUBJECTS_MAX 3
 
-    snprintf(text, sizeof text, "%s%016llx", prefix,
-             (unsigned long long)ring_number(leaf->peer.shard->broker->server_id, leaf->account));
-    leaf_view_tell(&leaf->told,
-                   &(struct interest_change){.pattern = bytes_of_str(text), .weight = 1}, true);
+/* The loop subjects of this node that one connection announces. */
+struct own_subjects {
+    unsigned count;
+    char text[OWN_SUBJECTS_MAX][sizeof INTEREST_RING_PREFIX + RING_DIGITS];
+};
+
+static struct own_subjects own_subjects_of(const struct leaf *leaf)
+{
+    const struct broker *broker = leaf->peer.shard->broker;
+    unsigned long long number = ring_number(broker->server_id, leaf->link.account);
+    struct own_subjects own = {.count = 1};
+
+    write_loop_subject(broker, leaf->link.account, own.text[0]);
+    if (leaf->has_ring_subject)
+        snprintf(own.text[own.count++], sizeof own.text[0], INTEREST_RING_PREFIX "%016llx", number);
+    if (leaf->has_hub_subject)
+        snprintf(own.text[own.count++], sizeof own.text[0], INTEREST_HUB_PREFIX "%016llx", number);
+    return own;
 }
 
-static void tell_ring_subjects(struct leaf *leaf)
+static bool is_own_subject(const struct leaf *leaf, struct bytes subject)
 {
-    const struct shard *shard = leaf->peer.shard;
-    char loop[LEAF_LOOP_SUBJECT_LEN] = "";
-    struct interest_change what = {.pattern = bytes_of(loop, sizeof loop), .weight = 1};
+    struct own_subjects own;
 
-    write_loop_subject(shard->broker, leaf->account, loop);
-    leaf_view_tell(&leaf->told, &what, true);
-    if (leaf->is_natter && (leaf->account->has_cluster || shard->options->leaf_remote_count > 1))
-        tell_ring_number(leaf, INTEREST_RING_PREFIX);
-    if (leaf_view_is_guarded(&leaf->told))
-        tell_ring_number(leaf, INTEREST_HUB_PREFIX);
+    if (!interest_is_for_loops(subject))
+        return false;
+    own = own_subjects_of(leaf);
+    while (own.count > 0 && !bytes_equal_str(subject, own.text[own.count - 1]))
+        own.count--;
+    return own.count > 0;
 }
 
 static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
@@ -117,9 +133,11 @@ static bool has_come_from_another_leaf(const struct leaf *leaf, struct bytes sub
     first = interest_find_literal(&leaf->account->interest, subject);
     for (struct interest_entry *e = first; e != NULL && !has_come;
          e = e->next == first ? NULL : e->next) {
-        struct interest_source source = source_of_subscription(subscription_of(e));
+        const struct subscription *sub = subscription_of(e);
+        struct interest_source source = source_of_subscription(sub);
 
-        has_come = source.origin != 0 && source.origin != leaf->told.origin && !source.is_hub;
+        has_come = !link_is_gone(sub->peer) && source.origin != 0 &&
+                   source.origin != leaf->told.origin && !source.is_hub;
     }
     account_read_end(leaf->account);
     return has_come;
@@ -149,18 +167,201 @@ struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster)
 
 /* --- what the other side learns --------------------------------------------------------------- */
 
-static bool tell_existing(struct interest_entry *entry, void *arg)
+static void write_change(struct buffer *text, const struct interest_change *change)
 {
-    struct leaf_view *view = arg;
+    if (!link_interest_fits(change, 0))
+        return;
+    buffer_put_str(text, change->weight > 0 ? "LS+ " : "LS- ");
+    interest_change_write(text, change);
+}
+
+static void write_own_subjects(const struct leaf *leaf, struct buffer *text, uint32_t weight)
+{
+    struct own_subjects own = own_subjects_of(leaf);
+
+    for (unsigned i = 0; i < own.count; i++)
+        write_change(text, &(struct interest_change){.pattern = bytes_of_str(own.text[i]),
+                                                     .weight = weight});
+}
+
+/* Sends and frees the lines. Call it without the lock: it may close the leaf. */
+static void send_text(struct leaf *leaf, struct buffer *text)
+{
+    struct bytes rest = buffer_bytes(text);
+
+    if (text->has_failed || leaf->told.has_failed)
+        peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
+    while (rest.len > 0 && !leaf->peer.is_closing) {
+        size_t len = rest.len < SENT_TOGETHER_BYTES ? rest.len : SENT_TOGETHER_BYTES;
+
+        peer_send(&leaf->peer, bytes_of(rest.data, len));
+        rest = bytes_after(rest, len);
+    }
+    buffer_fini(text);
+}
+
+static bool concerns_other_side(const struct leaf *leaf, struct bytes pattern)
+{
+    return !is_own_subject(leaf, pattern) && (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
+                                              leaf_rules_concern(&leaf->rules, pattern));
+}
+
+/* Sends those of the changes that are news to the other side, and releases all. Permissions may take long, so this does
+ * not hold the lock meanwhile. */
+static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t count)
+{
+    struct account *account = leaf->link.account;
+    struct buffer text;
+
+    buffer_init(&text, SIZE_MAX);
+    if (!leaf->has_learned)
+        write_own_subjects(leaf, &text, 1);
+    leaf->has_learned = true;
+    for (uint32_t i = 0; i < count; i++) {
+        struct interest_change *what = &changes[i].what;
+
+        if (what->weight > 0 && !concerns_other_side(leaf, what->pattern))
+            what->weight = 0;
+        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->told, &changes[i]))
+            leaf->told.has_failed = true;
+        else if (what->weight != what->told && !leaf->peer.is_closing)
+            write_change(&text, what);
+    }
+    account_write(account);
+    leaf_interest_release(&account->leaf_interest, changes, count);
+    account_write_end(account);
+    step_count(leaf->peer.shard,
+               text.len / BYTES_A_VISIT +
+                   count * (1 + leaf->rules.listed_bytes[LEAF_INWARD] / LEAF_RULES_BYTES_A_VISIT));
+    if (leaf->first_count > 0)
+        leaf->link.interest_bytes += text.len;
+    send_text(leaf, &text);
+}
+
+static bool has_changes(const struct leaf *leaf)
+{
+    return atomic_load_explicit(&leaf->told.is_behind, memory_order_relaxed);
+}
+
+static void send_next_changes(struct leaf *leaf)
+{
+    struct account *account = leaf->link.account;
+    struct leaf_change changes[TAKEN_TOGETHER];
+    uint32_t count;
+
+    account_write(account);
+    count = leaf_interest_take(&account->leaf_interest, &leaf->told, changes, TAKEN_TOGETHER);
+    leaf->backlog_count = has_changes(leaf) ? leaf->backlog_count + count : 0;
+    account_write_end(account);
+    send_taken(leaf, changes, count);
+    leaf->first_count -= count < leaf->first_count ? count : leaf->first_count;
+}
+
+/* The clients of an account take turns with all its leaf connections. So the more there are, the less each may do. */
+static uint32_t entries_a_turn(const struct leaf *leaf)
+{
+    uint32_t share = ENTRIES_A_ROUND / atomic_load(&leaf->account->leafnodes);
+
+    return share > ENTRIES_A_TURN_MIN ? share : ENTRIES_A_TURN_MIN;
+}
+
+void leaf_catch_up(struct leaf *leaf)
+{
+    struct shard *shard = leaf->peer.shard;
+    uint64_t end = leaf->backlog_count + entries_a_turn(leaf);
+
+    do {
+        if (has_changes(leaf))
+            send_next_changes(leaf);
+        else
+            link_shed(&leaf->peer);
+    } while (leaf_is_behind(leaf) && leaf->backlog_count < end && !step_is_over(shard, 1));
+    if (leaf_is_behind(leaf))
+        peer_mark_ready(&leaf->peer);
+}
+
+void leafnodes_sync(struct leafnodes *leafnodes)
+{
+    bool is_any_behind = false;
+
+    if (!leafnodes_have_changes(leafnodes) || !atomic_exchange(&leafnodes->has_changes, false))
+        return;
+    for (struct leaf *leaf = leafnodes->first; leaf != NULL; leaf = leaf->next) {
+        if (!leaf_is_behind(leaf))
+            continue;
+        /* One that has begun already takes turns with the other peers of its account. */
+        if (leaf->backlog_count > 0 || step_is_over(leafnodes->home, 1))
+            peer_mark_ready(&leaf->peer);
+        else
+            leaf_catch_up(leaf);
+        is_any_behind |= leaf_is_behind(leaf);
+    }
+    if (is_any_behind)
+        atomic_store(&leafnodes->has_changes, true);
+}
+
+bool leaf_send_changes(struct leaf *leaf)
+{
+    while (has_changes(leaf) && !leaf->peer.is_closing) {
+        if (leaf->backlog_count >= entries_a_turn(leaf))
+            return false;
+        send_next_changes(leaf);
+    }
+    return true;
+}
+
+void leaf_send_reply_interest(struct leaf *leaf, struct bytes reply)
+{
+    struct account *account = leaf->link.account;
+    struct leaf_change changes[INTEREST_PATTERNS_MAX];
+    struct interest_patterns patterns = {0};
+    uint32_t visited = INTEREST_VISITS_MAX;
+    uint32_t count = 0;
+
+    account_write(account);
+    (void)interest_find_patterns(&account->interest, reply, &patterns, &visited);
+    for (uint32_t i = 0; i < patterns.count; i++) {
+        const struct subscription *sub = (const struct subscription *)patterns.entries[i];
+
+        count += leaf_interest_take_subject(&account->leaf_interest, &leaf->told,
+                                            subscription_pattern(sub), &changes[count]);
+    }
+    account_write_end(account);
+    step_count(leaf->peer.shard, visited);
+    send_taken(leaf, changes, count);
+}
+
+/* --- beginning and end ------------------------------------------------------------------------ */
+
+static bool count_existing(struct interest_entry *entry, void *arg)
+{
+    struct leaf_interest *in = arg;
     const struct subscription *sub = subscription_of(entry);
     struct interest_source source = source_of_subscription(sub);
-    struct interest_change what = {.pattern = subscription_pattern(sub),
-                                   .queue = subscription_queue(sub),
-                                   .weight = source.members};
 
-    if (leaf_view_learns(view, &source, what.pattern))
-        leaf_view_tell(view, &what, true);
-    return !view->has_failed;
+    in->is_kept =
+        leaf_interest_add(in, subscription_pattern(sub), subscription_queue(sub), &source);
+    return in->is_kept;
+}
+
+/* The account has yet to count its interest if a reload has added the node's first hub. The caller holds the lock. */
+static bool attach_view(struct leaf *leaf)
+{
+    struct leaf_interest *in = &leaf->account->leaf_interest;
+
+    if (!in->is_kept) {
+        in->is_kept = true;
+        interest_each(&leaf->account->interest, count_existing, in);
+    }
+    if (!in->is_kept) {
+        leaf_interest_fini(in);
+        return false;
+    }
+    leaf_interest_attach(in, &leaf->told);
+    if (in->views->next == NULL)
+        account_count_configured(leaf->account, true);
+    leaf->first_count = table_count(&in->entries);
+    return true;
 }
 
 static bool shares_jetstream(const struct leaf *leaf)
@@ -195,7 +396,9 @@ static void init_view(struct leaf *leaf, struct bytes cluster)
     view->is_in_system_account = leaf->account == &shard->broker->system;
     view->shares_jetstream = shares_jetstream(leaf);
     view->has_changes = &leaf->leafnodes->has_changes;
-    local_interest_init(&view->interest);
+    leaf->has_ring_subject =
+        leaf->is_natter && (leaf->account->has_cluster || shard->options->leaf_remote_count > 1);
+    leaf->has_hub_subject = leaf_view_is_guarded(view);
 }
 
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster)
@@ -210,38 +413,38 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
     leaf->peer.shard->has_system_changes = true;
     init_view(leaf, cluster);
     account_write(account);
-    tell_ring_subjects(leaf);
-    leaf_view_tell_configured(&leaf->told, account, true);
-    interest_each(&account->interest, tell_existing, &leaf->told);
-    leaf->told.next = account->leaf_views;
-    account->leaf_views = &leaf->told;
+    leaf->has_view = attach_view(leaf);
     account_write_end(account);
     peer_set_flow(&leaf->peer, FLOW_ACCOUNTS + account->index);
-    return !leaf->told.has_failed;
+    return leaf->has_view;
 }
 
 static void end_interest(struct leaf *leaf)
 {
-    struct leaf_view **at = &leaf->account->leaf_views;
-
-    if (leaf->is_withdrawn)
+    if (leaf->told.is_withdrawn)
         return;
-    leaf->is_withdrawn = true;
+    leaf->told.is_withdrawn = true;
+    leaf->has_learned = true;
     account_write(leaf->account);
-    while (*at != &leaf->told)
-        at = &(*at)->next;
-    *at = leaf->told.next;
+    if (leaf->has_view)
+        leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
     account_write_end(leaf->account);
-    link_remove_interest(&leaf->link);
+    link_end_interest(&leaf->link);
     leaf->peer.shard->has_system_changes = true;
     leaf->peer.shard->has_new_interest = true;
 }
 
 void leaf_withdraw(struct leaf *leaf)
 {
+    struct buffer text;
+
+    if (leaf->told.is_withdrawn)
+        return;
+    buffer_init(&text, SIZE_MAX);
+    if (leaf->has_learned)
+        write_own_subjects(leaf, &text, 0);
     end_interest(leaf);
-    local_interest_remove_all(&leaf->told.interest);
-    atomic_store(&leaf->leafnodes->has_changes, true);
+    send_text(leaf, &text);
     leafnodes_sync(leaf->leafnodes);
 }
 
@@ -259,132 +462,50 @@ void leaf_unregister(struct leaf *leaf)
     leaf->peer.shard->has_system_changes = true;
     end_interest(leaf);
     leaf->link.is_registered = false;
-    local_interest_fini(&leaf->told.interest);
     leaf->account = NULL;
 }
 
-static void write_change(struct buffer *text, const struct interest_change *change)
+bool leaf_shed(struct peer *p)
 {
-    if (!link_interest_fits(change, 0))
-        return;
-    buffer_put_str(text, change->weight > 0 ? "LS+ " : "LS- ");
-    interest_change_write(text, change);
-}
+    struct leaf *leaf = leaf_of(p);
+    struct account *account = leaf->link.account;
+    struct leaf_interest *in;
 
-static void send_text(struct leaf *leaf, struct bytes text)
-{
-    if (!leaf->has_learned)
-        leaf->link.interest_bytes = text.len;
-    leaf->has_learned = true;
-    while (text.len > 0) {
-        size_t len = text.len < SENT_TOGETHER_BYTES ? text.len : SENT_TOGETHER_BYTES;
-
-        peer_send(&leaf->peer, bytes_of(text.data, len));
-        text = bytes_after(text, len);
+    if (!link_shed(p))
+        return false;
+    if (!leaf->has_view)
+        return true;
+    while (leaf->told.told_count > 0) {
+        send_next_changes(leaf);
+        if (leaf->told.told_count > 0 && step_is_over(p->shard, 1))
+            return false;
     }
-}
-
-/* Keeps the lines that concern the other side by <rules>, and that did not by <before>, which may be NULL. */
-static void keep_allowed(struct buffer *text, const struct leaf_rules *rules,
-                         const struct leaf_rules *before)
-{
-    struct bytes rest = buffer_bytes(text);
-    struct buffer kept;
-
-    buffer_init(&kept, SIZE_MAX);
-    while (rest.len > 0) {
-        size_t len = (size_t)((const char *)memchr(rest.data, '\n', rest.len) - rest.data) + 1;
-        struct bytes words = bytes_of(rest.data, len - 2);
-        struct bytes subject;
-
-        bytes_take_word(&words, &subject); /* LS+ or LS- */
-        bytes_take_word(&words, &subject);
-        if (leaf_rules_concern(rules, subject) &&
-            (before == NULL || !leaf_rules_concern(before, subject)))
-            buffer_put(&kept, bytes_of(rest.data, len));
-        rest = bytes_after(rest, len);
-    }
-    buffer_fini(text);
-    *text = kept;
-}
-
-static void send_changes(struct leaf *leaf)
-{
-    struct interest_change change;
-    struct buffer text;
-    bool has_failed;
-
-    buffer_init(&text, SIZE_MAX);
-    account_write(leaf->account);
-    while (local_interest_take_change(&leaf->told.interest, &change))
-        write_change(&text, &change);
-    has_failed = leaf->told.has_failed || text.has_failed;
-    account_write_end(leaf->account);
-    if (!has_failed && leaf->rules.listed_bytes[LEAF_INWARD] > 0) {
-        /* may take long, so not while others wait for the account */
-        keep_allowed(&text, &leaf->rules, NULL);
-        has_failed = text.has_failed;
-    }
-    if (has_failed)
-        peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
-    else
-        send_text(leaf, buffer_bytes(&text));
-    buffer_fini(&text);
-}
-
-/* Announces or withdraws the known interest that concerns the other side by <rules>, and not by <before>. */
-static void send_difference(struct leaf *leaf, const struct leaf_rules *rules,
-                            const struct leaf_rules *before, bool is_added)
-{
-    struct interest_change change;
-    struct buffer text;
-
-    if (leaf->account == NULL || before->listed_bytes[LEAF_INWARD] == 0)
-        return;
-    buffer_init(&text, SIZE_MAX);
-    account_read(leaf->account);
-    for (uint32_t at = 0; local_interest_next(&leaf->told.interest, &at, &change);) {
-        change.weight = is_added ? change.weight : 0;
-        write_change(&text, &change);
-    }
-    account_read_end(leaf->account);
-    if (!text.has_failed)
-        keep_allowed(&text, rules, before);
-    if (text.has_failed)
-        peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
-    else if (text.len > 0)
-        send_text(leaf, buffer_bytes(&text));
-    buffer_fini(&text);
+    in = &account->leaf_interest;
+    account_write(account);
+    if (in->views->next == NULL)
+        account_count_configured(account, false);
+    leaf_interest_detach(in, &leaf->told);
+    account_write_end(account);
+    leaf->has_view = false;
+    return true;
 }
 
 void leaf_set_rules(struct leaf *leaf, struct leaf_rules *rules)
 {
     struct leaf_rules before = leaf->rules;
 
-    send_difference(leaf, &before, rules, false);
-    send_difference(leaf, rules, &before, true);
     if (leaf->account != NULL)
         account_write(leaf->account);
     leaf->rules = *rules;
     if (leaf->account != NULL) {
+        if (before.listed_bytes[LEAF_INWARD] > 0 || rules->listed_bytes[LEAF_INWARD] > 0)
+            leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
         interest_touch_all(&leaf->account->interest);
         stream_import_touch_all(&leaf->link.stream_imports);
         account_write_end(leaf->account);
     }
     *rules = (struct leaf_rules){0};
     leaf_rules_fini(&before);
-}
-
-void leafnodes_sync(struct leafnodes *leafnodes)
-{
-    if (!atomic_load_explicit(&leafnodes->has_changes, memory_order_relaxed) ||
-        !atomic_exchange(&leafnodes->has_changes, false))
-        return;
-    for (struct leaf *leaf = leafnodes->first; leaf != NULL; leaf = leaf->next) {
-        if (leaf->account != NULL && !leaf->peer.is_closing &&
-            local_interest_has_changed(&leaf->told.interest))
-            send_changes(leaf);
-    }
 }
 
 /* --- messages --------------------------------------------------------------------------------- */
@@ -487,6 +608,5 @@ void leaf_check(const struct peer *p)
 
     link_interest_check(p);
     assert(p->shard == leaf->leafnodes->home);
-    if (leaf->account != NULL && !leaf->told.has_failed)
-        local_interest_check(&leaf->told.interest);
+    assert(leaf->has_view || leaf->told.told_count == 0);
 }

@@ -10,6 +10,10 @@
  * each node of a cluster has its own connection to the hub. No side learns of interest that came from itself, or from
  * another server of the same cluster, nor receives such messages.
  *
+ * The connections of an account share one list of its interest: see account/leaf_interest.h. Each sends its part in
+ * steps (shard/step.h), when it is its turn. Changes precede later messages, unless the connection is very far behind:
+ * then only the interest in their reply subjects does.
+ *
  * Rings are found by interest that returns. The loop subject of NATS finds those that return to the same node. A node
  * with a cluster or several hubs also announces a ring subject (INTEREST_RING_PREFIX), which all nodes of its cluster
  * recognize. That one also passes from other nodes and hubs to hubs. nats-servers never learn of it: old ones return
@@ -23,7 +27,7 @@
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
- * Threads    The home shard's. <told> is changed by all shards, with the accounts locked for writing.
+ * Threads    The home shard's. All shards move <told.position>, with the accounts locked for writing.
  * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
  *            LINK_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H
@@ -58,9 +62,14 @@ struct leaf {
     struct leaf **back;
     struct account *account; /* link.account, but NULL again when it closes */
     struct leaf_view told;   /* what the other side knows of the account's interest */
-    bool has_learned;        /* the first LS+ were sent */
-    bool must_move;          /* it is being handed over: see leaf_handover.h */
-    bool is_withdrawn;       /* see leaf_withdraw() */
+    bool has_view;    /* <told> is attached to the account, which lasts until leaf_shed() is done */
+    bool has_learned; /* the first LS+ were sent */
+    bool has_ring_subject;  /* it announces this node's */
+    bool has_hub_subject;   /* the same */
+    uint32_t first_count;   /* entries of its first list that it has yet to look at */
+    uint64_t backlog_count; /* entries that it has looked at since it was last up to date */
+    bool must_move;         /* it is being handed over: see leaf_handover.h */
+    bool may_move;          /* for that, all interest has been withdrawn */
     /* if this node has connected to a hub; otherwise NULL */
     const struct leaf_remote *remote;
     const struct seed_url *url;
@@ -119,7 +128,7 @@ struct leafnodes {
     uint16_t port;            /* that leaf nodes connect to; 0: none */
     uint64_t urls_digest;     /* of the addresses that leaf nodes were told last */
     uint32_t cluster_reviews; /* cluster->review_count when they were compared */
-    _Atomic bool has_changes; /* a leaf has something to learn: see leafnodes_sync() */
+    _Atomic bool has_changes; /* see leafnodes_have_changes() */
 };
 
 /* Addresses of this cluster that a leaf node learns. Each change costs a line for every leaf node, so large clusters
@@ -162,11 +171,16 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
  *   STATUS_OUT_OF_MEMORY */
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change);
 
-/* Ends all interest on both sides for good, and tells the other side. Messages that are on their way still pass. */
+/* Ends all interest on both sides for good, and tells the other side. That is done when leaf_is_behind() is false.
+ * Messages that are on their way still pass. Later calls have no effect. */
 void leaf_withdraw(struct leaf *leaf);
 
-/* Takes the leaf out of its account, with all interest on both sides. */
+/* Takes the leaf out of its account: no message is sent to it any more. */
 void leaf_unregister(struct leaf *leaf);
+
+/* For struct peer_kind: removes the interest on both sides, for one step. It must have returned true before the leaf is
+ * freed. */
+bool leaf_shed(struct peer *p);
 
 /* Replaces the rules, and leaves *rules empty. Tells the other side of the interest that concerns it now, and withdraws
  * what concerns it no more. */
@@ -192,9 +206,30 @@ const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
 struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const char *ip,
                                        const char *items[LEAF_URLS_MAX]);
 
-/* Sends what the leafs have to learn of their accounts' interest. Call it at the end of a turn, and before a message:
- * the reply may come at once. */
+/* Whether it has interest to send or to remove. */
+static inline bool leaf_is_behind(const struct leaf *leaf)
+{
+    return !leaf->peer.is_closing &&
+           (atomic_load_explicit(&leaf->told.is_behind, memory_order_relaxed) ||
+            leaf->link.shed_account != NULL);
+}
+
+/* Does that for one step, and asks for another turn if that is not enough. Call it only if leaf_is_behind(). */
+void leaf_catch_up(struct leaf *leaf);
+
+/* Lets all leafs catch up, or ask for a turn once the step is over. Call it at the end of a turn. */
 void leafnodes_sync(struct leafnodes *leafnodes);
+
+/* Whether a leaf may be behind. */
+static inline bool leafnodes_have_changes(const struct leafnodes *leafnodes)
+{
+    return atomic_load_explicit(&leafnodes->has_changes, memory_order_acquire);
+}
+
+/* Sends the changes of interest that must precede a message, since an answer may come at once. Returns false if they
+ * are too many. Then call leaf_send_reply_interest() for each message with a reply subject. */
+bool leaf_send_changes(struct leaf *leaf);
+void leaf_send_reply_interest(struct leaf *leaf, struct bytes reply);
 
 void leaf_check(const struct peer *p);
 

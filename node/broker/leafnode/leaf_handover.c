@@ -22,21 +22,23 @@ static bool has_other_node(const struct broker *broker)
     return false;
 }
 
-/* Withdrawing all interest takes as long as a login, so other connections have their turn in between. */
+/* Withdrawing all interest takes as long as a login, so one connection follows the other. */
 static void hand_over_next(struct deadline *deadline, uint64_t now_ns)
 {
     struct leafnodes *leafnodes =
         (struct leafnodes *)((char *)deadline - offsetof(struct leafnodes, handover));
     struct leaf *leaf = leafnodes->first;
 
-    while (leaf != NULL && (!leaf->must_move || leaf->is_withdrawn))
+    while (leaf != NULL && (!leaf->must_move || leaf->may_move || leaf->peer.is_closing))
         leaf = leaf->next;
     if (leaf == NULL)
         return;
     leaf_withdraw(leaf);
-    if (leaf->is_natter)
+    leaf->may_move = !leaf_is_behind(leaf);
+    if (leaf->may_move && leaf->is_natter)
         peer_send(&leaf->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
-    keepalive_flush(&leaf->peer);
+    if (leaf->may_move)
+        keepalive_flush(&leaf->peer);
     timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
 }
 
@@ -62,7 +64,7 @@ bool leaf_handover_is_done(const struct leafnodes *leafnodes)
 
 void leaf_handover_pong(struct leaf *leaf)
 {
-    if (leaf->is_withdrawn && keepalive_is_flushed(&leaf->peer))
+    if (leaf->may_move && keepalive_is_flushed(&leaf->peer))
         peer_close(&leaf->peer, STATUS_SHUTDOWN);
 }
 
@@ -77,8 +79,8 @@ void leaf_handover_note_interest(const struct link *from, const struct account *
     if (leafnodes == NULL || change->weight == 0 || !interest_is_for_loops(change->pattern))
         return;
     origin = from->source.is_node ? interest_origin(change->origin) : from->source.origin;
-    for (struct leaf_view *view = account->leaf_views; view != NULL; view = view->next) {
-        if (view->origin == origin && view->cid != from->peer.cid)
+    for (struct leaf_view *view = account->leaf_interest.views; view != NULL; view = view->next) {
+        if (view->origin == origin && view->cid != from->peer.cid && !view->is_withdrawn)
             keepalive_probe(shard_find(leafnodes->home, view->cid));
     }
 }

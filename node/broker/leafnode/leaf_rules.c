@@ -184,8 +184,12 @@ enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction
  * only one with its pattern belongs to that server, or to one on the way there. */
 static bool awaits_own_answers(const struct subscription *sub)
 {
+    struct interest_entry *other = sub->entry.next;
+
+    if (link_is_gone(subscription_of(other)->peer)) /* its earlier connection */
+        other = other->next;
     return interest_is_for_answers(subscription_pattern(sub)) && subscription_is_plain(sub) &&
-           sub->stream_import == NULL && sub->entry.next == &sub->entry;
+           sub->stream_import == NULL && other == &sub->entry;
 }
 
 bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,

@@ -69,6 +69,9 @@ struct link {
     uint32_t interest_cap;         /* number of tables */
     struct table stream_imports;   /* with <account>: see stream_import.h */
     uint64_t subscription_bytes;   /* charged to <account> */
+    bool is_gone;                  /* see link_is_gone() */
+    struct account *shed_account;  /* where link_shed() continues; NULL: nothing is left */
+    uint32_t shed_at;              /* in the table of that account */
 
     struct link *next;  /* in struct unauthenticated_links */
     struct link **back; /* see list.h; NULL: it is not in that list */
@@ -80,11 +83,18 @@ static inline struct link *link_of(struct peer *p)
     return p->type == PEER_ROUTE || p->type == PEER_LEAF ? (struct link *)p : NULL;
 }
 
+/* Whether <p> is a link whose interest has ended, but is still being removed. Its subscriptions must be ignored. Any
+ * shard may ask while the account is locked. */
+static inline bool link_is_gone(struct peer *p)
+{
+    return link_of(p) != NULL && link_of(p)->is_gone;
+}
+
 /* Initializes <link>, which must be zeroed, gives it to setup->shard, and starts its timers. False when out of
  * memory. */
 bool link_init(struct link *link, const struct peer_setup *setup, bool is_dialled);
 
-/* Call it after link_remove_interest(), from peer_kind.free(). */
+/* Call it once link_shed() has returned true, from peer_kind.free(). */
 void link_fini(struct link *link);
 
 /* Adds a link that was not dialled to <others>. If there are <max> already, closes one of them: see

@@ -8,6 +8,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
+/* With no more subscriptions than this, a link removes all of it at once. */
+#define REMOVED_AT_ONCE_MAX 256
+
 /* --- tables ----------------------------------------------------------------------------------- */
 
 static bool is_interest(const void *item, const void *key)
@@ -18,6 +21,12 @@ static bool is_interest(const void *item, const void *key)
     return bytes_equal(subscription_pattern(sub), change->pattern) &&
            bytes_equal(subscription_queue(sub), change->queue) &&
            sub->origin == interest_origin(change->origin);
+}
+
+static uint32_t hash_of(struct bytes pattern, struct bytes queue, uint64_t origin)
+{
+    return interest_change_hash(pattern, queue) ^
+           (origin == 0 ? 0 : bytes_hash(bytes_of((const char *)&origin, sizeof origin)) * 17);
 }
 
 static uint32_t table_index(const struct link *link, const struct account *account)
@@ -166,7 +175,7 @@ static enum status add_interest(struct link *link, struct account *account,
 enum status link_set_interest(struct link *link, struct account *account,
                               const struct interest_change *change, bool is_full)
 {
-    uint32_t hash = interest_change_hash_all(change);
+    uint32_t hash = hash_of(change->pattern, change->queue, interest_origin(change->origin));
     struct subscription *sub = table_find(link_interest(link, account), hash, is_interest, change);
 
     if (change->weight == (sub == NULL ? 0 : sub->weight))
@@ -190,10 +199,17 @@ enum status link_rebuild_imports(struct link *link)
     return stream_import_rebuild(&importer, link_interest(link, link->account));
 }
 
-void link_remove_interest(struct link *link)
+/* --- the end ---------------------------------------------------------------------------------- */
+
+static struct account *first_account(const struct link *link)
+{
+    return link->account != NULL ? link->account : link->peer.shard->broker->accounts.first;
+}
+
+static void remove_all_interest(struct link *link)
 {
     struct broker *broker = link->peer.shard->broker;
-    struct account *account = link->account != NULL ? link->account : broker->accounts.first;
+    struct account *account = first_account(link);
     struct importer importer = importer_of(link);
     struct subscription *sub;
 
@@ -210,6 +226,62 @@ void link_remove_interest(struct link *link)
     link->interest_cap = 0;
 }
 
+void link_end_interest(struct link *link)
+{
+    struct broker *broker = link->peer.shard->broker;
+    bool has_imports = table_count(&link->stream_imports) > 0;
+
+    if (link_interest_count(link) + table_count(&link->stream_imports) <= REMOVED_AT_ONCE_MAX) {
+        remove_all_interest(link);
+        return;
+    }
+    link->shed_account = first_account(link);
+    broker_lock(broker);
+    link->is_gone = true;
+    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a)) {
+        if (has_imports || link->account == a ||
+            (link->account == NULL && table_count(link_interest(link, a)) > 0))
+            interest_touch_all(&a->interest);
+    }
+    broker_unlock(broker);
+}
+
+/* Removes one subscription in <shed_account>, which must have some. Returns the visits that this took. */
+static uint64_t shed_one(struct link *link)
+{
+    const struct table *table = link_interest(link, link->shed_account);
+    uint32_t imports = table_count(&link->stream_imports);
+    struct subscription *sub;
+    struct bytes pattern;
+
+    while ((sub = table_next(table, &link->shed_at)) == NULL)
+        link->shed_at = 0; /* the table has become smaller */
+    link->shed_at--;       /* another one may move into its slot */
+    pattern = subscription_pattern(sub);
+    drop_interest(link, link->shed_account, sub,
+                  hash_of(pattern, subscription_queue(sub), sub->origin));
+    return (1 + pattern.len / 8) * (1 + imports - table_count(&link->stream_imports));
+}
+
+bool link_shed(struct peer *p)
+{
+    struct link *link = link_of(p);
+
+    while (link->shed_account != NULL) {
+        if (table_count(link_interest(link, link->shed_account)) == 0) {
+            link->shed_account = link->account != NULL ? NULL : accounts_next(link->shed_account);
+            continue;
+        }
+        p->shard->has_new_interest = true;
+        p->shard->has_system_changes |= link->shed_account == &p->shard->broker->system;
+        if (step_is_over(p->shard, shed_one(link)))
+            return false;
+    }
+    if (link->interest_cap > 0)
+        remove_all_interest(link); /* only the empty tables */
+    return true;
+}
+
 void link_interest_check(const struct peer *p)
 {
     const struct link *link = (const struct link *)p;
@@ -222,5 +294,5 @@ void link_interest_check(const struct peer *p)
     }
     stream_import_check(&link->stream_imports, p);
     assert(link->interest_cap <= atomic_load(&p->shard->broker->accounts.count));
-    assert(link->interest_cap == 0 || (link->is_registered && !p->is_closing));
+    assert(link->interest_cap == 0 || link->is_gone || (link->is_registered && !p->is_closing));
 }

@@ -30,8 +30,12 @@ enum status link_set_interest(struct link *link, struct account *account,
 /* Call it after a reload. Errors are those of stream_import_rebuild(). */
 enum status link_rebuild_imports(struct link *link);
 
-/* Removes all its interest in one step. */
-void link_remove_interest(struct link *link);
+/* Ends all its interest for good: no plan contains it any more. If it is much, link_shed() has to remove it. Other
+ * servers learn of the end only then, and their messages find no subscriber here meanwhile. */
+void link_end_interest(struct link *link);
+
+/* For struct peer_kind: removes such interest, for one step. True if nothing is left. */
+bool link_shed(struct peer *p);
 
 /* For struct peer_kind. */
 void link_interest_check(const struct peer *p);

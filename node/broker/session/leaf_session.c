@@ -669,6 +669,8 @@ static void leaf_session_free(struct peer *p)
     struct leaf *leaf = leaf_of(p);
 
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
+    while (!leaf_shed(p))
+        continue;
     leaf_events_end(leaf);
     LIST_REMOVE(leaf);
     leaf_login_forget_connect(leaf);
@@ -682,7 +684,7 @@ static const struct link_kind leaf_kind = {
     .peer = {LINK_PEER_KIND, .type = PEER_LEAF, .name = "leafnode", .login = &leaf_login_rules,
              .need = leaf_session_need, .options_changed = leaf_session_options_changed,
              .ping_rules = leaf_session_ping_rules, .name_of = leaf_session_name,
-             .resumed = leaf_session_resumed, .closed = leaf_session_closed,
+             .resumed = leaf_session_resumed, .closed = leaf_session_closed, .shed = leaf_shed,
              .free = leaf_session_free, .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,

@@ -311,7 +311,7 @@ static void route_session_closed(struct peer *p)
     struct route *route = route_of(p);
 
     account_connections_forget(route);
-    link_remove_interest(&route->link);
+    link_end_interest(&route->link);
     membership_route_closed(route->cluster, route);
 }
 
@@ -321,6 +321,8 @@ static void route_session_free(struct peer *p)
     struct shard_stats traffic;
 
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
+    while (!link_shed(p))
+        continue;
     traffic = peer_traffic(p);
     usage_sum(&route->cluster->past, &traffic);
     LIST_REMOVE(route);
@@ -363,7 +365,7 @@ static const struct link_kind route_kind = {
              .options_changed = route_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = route_session_refill, .has_waiting = route_session_has_waiting,
-             .closed = route_session_closed, .free = route_session_free,
+             .closed = route_session_closed, .shed = link_shed, .free = route_session_free,
              .check = route_session_check},
     .parse = route_parser_next,
     .on_message = on_route_message,

@@ -76,6 +76,11 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
 
         shard->now_ns = now_ns;
         peer_unmark(p);
+        if (leaf_of(p) != NULL && leaf_is_behind(leaf_of(p))) {
+            leaf_catch_up(leaf_of(p));
+            step_end(shard);
+            is_dirty |= p->is_dirty;
+        }
         callbacks->serve(p, is_dirty);
         step_end(shard);
         now_ns = callbacks->now_ns(shard);
@@ -175,7 +180,7 @@ void turn_end(struct shard *shard)
     struct leafnodes *leafnodes = shard->broker->leafnodes;
     bool has_new_interest = shard->has_new_interest &&
                             ((cluster != NULL && accounts_have_changed(&shard->broker->accounts)) ||
-                             (leafnodes != NULL && atomic_load(&leafnodes->has_changes)));
+                             (leafnodes != NULL && leafnodes_have_changes(leafnodes)));
     bool has_system_changes = system_account_turn_end(shard);
 
     shard->has_new_interest = false;

@@ -38,6 +38,7 @@ bool broker_init(struct broker *broker, const struct options *options, struct ac
     address_limits_init(&broker->address_limits, lock);
     accounts_init(&broker->accounts, lock);
     broker->accounts.last_values.peer = &last_values_peer;
+    broker->accounts.has_leafnodes = options->leafnode_port != 0 || options->leaf_remote_count > 0;
     accounts_adopt(&broker->accounts, &broker->global);
     accounts_adopt(&broker->accounts, &broker->system);
     return true;

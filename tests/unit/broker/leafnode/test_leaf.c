@@ -893,33 +893,6 @@ Test(leaf_session, permissions_are_checked_once_for_all_interest_of_a_leaf_node)
                  visits + 3);
 }
 
-#define LONG_NAME 3000
-
-static void subscribe_to_long_subjects(struct client *a, int count)
-{
-    struct buffer lines;
-
-    buffer_init(&lines, SIZE_MAX);
-    for (int i = 0; i < count; i++)
-        buffer_put_str(&lines, text_of("SUB %0*d %d\r\n", LONG_NAME, i, i));
-    say_bytes(a, buffer_bytes(&lines));
-    buffer_fini(&lines);
-}
-
-Test(leaf_session, changed_interest_does_not_raise_the_limits_of_a_slow_leaf_node)
-{
-    struct leaf *leaf = fake_leaf_joins("west");
-    struct client *a = join(0);
-
-    fixture.options.max_pending = 10000;
-    fake_leaf_say(leaf, "LS+ big\r\n");
-    subscribe_to_long_subjects(a, 5);
-    say_large(a, "big", 'x', 1000);
-    cr_expect_eq(leaf->link.dropped, 1);
-    subscribe_to_long_subjects(a, (int)(LINK_PROTOCOL_PENDING_MAX / LONG_NAME) + 5);
-    cr_expect_eq(leaf->peer.status, STATUS_SLOW_PENDING);
-}
-
 Test(leaf_session, login_costs_the_account_nothing_and_waits_while_it_is_throttled)
 {
     struct work_budget *budget = &fixture.broker.global.work_budget;
