@@ -140,10 +140,11 @@ static bool receives(const struct delivery *d, struct peer *to, const struct for
 
     if (to->is_closing || to->headers != form->headers || (to->type == PEER_LEAF) != is_for_leafs)
         return false;
-    if (is_for_leafs) /* nats-server takes each name from a leaf connection for a queue group */
+    if (is_for_leafs) { /* nats-server takes each name from a leaf connection for a queue group */
         return (form->left_accounts.len > 0) ==
                (d->source.left_accounts.len > 0 && leaf_of(to)->is_natter &&
                 storable_is_answer(d->source.left_accounts));
+    }
     return form->has_origin == (d->source.origin.len > 0 && route_reads_origins(route_of(to)));
 }
 

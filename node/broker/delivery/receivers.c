@@ -506,8 +506,8 @@ static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t c
     }
 }
 
-/* The publisher pays in advance for copies on other shards. Otherwise it could fill the ring with seconds of work before
- * they have measured any. */
+/* The publisher pays in advance for copies on other shards. Otherwise it could fill the ring with seconds of work
+ * before they have measured any. */
 #define COPY_ELSEWHERE_NS UINT64_C(100)
 
 static void count_copies(struct shard *shard, struct tally tally)
