@@ -48,7 +48,8 @@ target_include_directories(natter::mbedcrypto SYSTEM INTERFACE ${MBEDTLS_INCLUDE
 target_compile_definitions(natter::mbedcrypto INTERFACE MBEDTLS_ALLOW_PRIVATE_ACCESS)
 target_link_libraries(natter::mbedx509 INTERFACE natter::mbedcrypto)
 target_link_libraries(natter::mbedtls INTERFACE natter::mbedx509)
-set(replaced ecp_group_load ecp_mul ecp_mul_restartable ecdsa_read_signature pk_parse_subpubkey pk_sign pk_verify_ext)
+set(replaced ecp_group_load ecp_mul ecp_mul_restartable ecdsa_read_signature pk_parse_subpubkey pk_sign
+    x509_crt_parse_der x509_crt_verify_restartable)
 if(EXISTS ${MBEDTLS_INCLUDE}/mbedtls/build_info.h) # version 3
     list(APPEND replaced pk_sign_ext)
 endif()
@@ -62,14 +63,14 @@ foreach(function ${replaced})
     target_link_options(natter::mbedtls INTERFACE LINKER:--wrap=mbedtls_${function})
 endforeach()
 # Which nothing else calls for in each program that reads a key or a certificate.
-foreach(function ecp_mul pk_sign)
+foreach(function ecp_mul pk_sign x509_crt_parse_der)
     target_link_options(natter::mbedtls INTERFACE LINKER:--undefined=__wrap_mbedtls_${function})
 endforeach()
 
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 add_library(natter::sodium ALIAS PkgConfig::SODIUM)
 
-# Of OpenSSL's libcrypto, only encryption and signatures are used: it has the fastest ones for each processor.
+# Of OpenSSL's libcrypto, encryption and signatures are used, which are the fastest, and the check of certificates.
 # lib/net/tls/libcrypto.h loads it when it is needed. Static programs cannot do that.
 pkg_check_modules(LIBCRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 add_library(natter::libcrypto INTERFACE IMPORTED)

@@ -69,6 +69,8 @@ natter_add_test(unit/net/tls/build_fails_without_threading LABELS unit
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/net/tls/build_fails_without_threading ${CMAKE_C_COMPILER} ${MBEDTLS_INCLUDE})
 target_link_libraries(test_tls_cost PRIVATE natter::mbedtls natter::libcrypto natter::sodium)
 target_link_options(test_tls_cost PRIVATE LINKER:--wrap=send,--wrap=crypto_scalarmult_curve25519)
+target_link_libraries(test_tls_trust PRIVATE natter::mbedtls natter::libcrypto natter_tls_keys)
+target_link_options(test_tls_trust PRIVATE LINKER:--wrap=time)
 natter_unit_tests(websocket natter_out_of_memory natter_websocket)
 natter_unit_tests(settings natter_settings)
 natter_unit_tests(auth natter_out_of_memory natter_auth natter::sodium)

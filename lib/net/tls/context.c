@@ -11,6 +11,7 @@
 #include "lib/net/tls/library.h"
 #include "lib/net/tls/seal.h"
 #include "lib/net/tls/signature.h"
+#include "lib/net/tls/trust.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -25,18 +26,16 @@
 #include <time.h>
 #include <unistd.h>
 
-#define TICKET_SECONDS (24u * 3600)
-
 struct tls_context {
     mbedtls_ssl_config config;
     mbedtls_x509_crt chain; /* its own certificate, and those that signed it */
-    mbedtls_x509_crt roots; /* to verify the peer's */
+    mbedtls_x509_crt roots; /* of the CA file; servers send their names to clients */
+    struct tls_trust trust;
     mbedtls_pk_context key;
     struct tls_signer signer; /* for <key> */
     mbedtls_ssl_ticket_context tickets;
     int suites[TLS_SUITES_MAX + 1];
     library_curve curves[TLS_CURVES_MAX + 1];
-    char *pins;    /* NULL: any key is accepted */
     bool can_sign; /* keyUsage of its own certificate */
     struct token_bucket handshakes;
     enum tls_side side;
@@ -117,7 +116,7 @@ static bool read_certificates(mbedtls_x509_crt *out, const char *what, const cha
 
     if (!check_readable(what, file, error))
         return false;
-    failure = mbedtls_x509_crt_parse_file(out, file);
+    failure = tls_trust_read_file(out, file);
     if (failure > skipped_max) {
         net_error_set(error,
                       "%d of the certificates in the %s %s cannot be read: they are damaged, or "
@@ -161,12 +160,6 @@ static bool has_purpose(const mbedtls_x509_crt *certificate, const char *oid)
     return mbedtls_x509_crt_check_extended_key_usage(certificate, oid, strlen(oid)) == 0;
 }
 
-/* nats-server ignores keyUsage, of its own certificate and of others. Many for RSA have only keyEncipherment. */
-static void ignore_key_usage(mbedtls_x509_crt *certificate)
-{
-    certificate->ext_types &= ~MBEDTLS_X509_EXT_KEY_USAGE;
-}
-
 /* Servers: whether a handshake can succeed with this certificate. */
 static bool check_usable(const struct tls_context *context, const char *file,
                          struct net_error *error)
@@ -206,7 +199,7 @@ static bool read_own_certificate(struct tls_context *context, const struct tls_s
         return false;
     context->can_sign =
         mbedtls_x509_crt_check_key_usage(&context->chain, MBEDTLS_X509_KU_DIGITAL_SIGNATURE) == 0;
-    ignore_key_usage(&context->chain);
+    tls_trust_ignore_key_usage(&context->chain);
     tls_signer_init(&context->signer, &context->key);
     failure = mbedtls_ssl_conf_own_cert(&context->config, &context->chain, &context->key);
     if (failure != 0)
@@ -230,6 +223,11 @@ static bool read_roots(struct tls_context *context, const struct tls_settings *s
         return true;
     if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error))
         return false;
+    if (verifies_peer(context, settings) &&
+        tls_trust_set_roots(&context->trust, &context->roots) > 0 && !is_system) {
+        net_error_set(error, "the CA file %s cannot be used: a certificate in it is damaged", file);
+        return false;
+    }
     mbedtls_ssl_conf_ca_chain(&context->config, &context->roots, NULL);
     if (is_system)
         mbedtls_ssl_conf_cert_req_ca_list(&context->config, MBEDTLS_SSL_CERT_REQ_CA_LIST_DISABLED);
@@ -282,20 +280,6 @@ static bool set_versions(struct tls_context *context, struct tls_versions versio
     return true;
 }
 
-/* Called for each certificate of the peer's chain; its own has depth 0. */
-static int check_peer(void *arg, mbedtls_x509_crt *certificate, int depth, uint32_t *doubts)
-{
-    const struct tls_context *context = arg;
-    unsigned char digest[crypto_hash_sha256_BYTES];
-
-    (void)doubts;
-    if (depth > 0)
-        return 0;
-    ignore_key_usage(certificate);
-    crypto_hash_sha256(digest, certificate->pk_raw.p, certificate->pk_raw.len);
-    return context->pins == NULL || tls_is_pinned(context->pins, digest) ? 0 : TLS_NOT_PINNED;
-}
-
 static bool choose_pins(struct tls_context *context, const struct tls_settings *settings,
                         struct net_error *error)
 {
@@ -305,8 +289,8 @@ static bool choose_pins(struct tls_context *context, const struct tls_settings *
         net_error_set(error, "pinned_certs needs client certificates: set verify");
         return false;
     }
-    context->pins = bytes_dup(bytes_of_str(settings->pinned_certs));
-    if (context->pins == NULL) {
+    context->trust.pins = bytes_dup(bytes_of_str(settings->pinned_certs));
+    if (context->trust.pins == NULL) {
         net_error_set(error, "cannot set up TLS: out of memory");
         return false;
     }
@@ -318,12 +302,12 @@ static bool choose_pins(struct tls_context *context, const struct tls_settings *
 static int choose_tickets(struct tls_context *context, const struct tls_settings *settings)
 {
     int failure = mbedtls_ssl_ticket_setup(&context->tickets, library_random, NULL,
-                                           MBEDTLS_CIPHER_AES_256_GCM, TICKET_SECONDS);
+                                           MBEDTLS_CIPHER_AES_256_GCM, TLS_TICKET_SECONDS);
     if (settings->verify)
         library_disable_1_3_tickets(&context->config);
     if (failure == 0)
         mbedtls_ssl_conf_session_tickets_cb(&context->config, mbedtls_ssl_ticket_write,
-                                            mbedtls_ssl_ticket_parse, &context->tickets);
+                                            tls_trust_parse_ticket, &context->tickets);
     return failure;
 }
 
@@ -357,7 +341,6 @@ static bool set_rules(struct tls_context *context, const struct tls_settings *se
         return false;
     }
     mbedtls_ssl_conf_authmode(config, auth_mode(context, settings));
-    mbedtls_ssl_conf_verify(config, check_peer, context);
     mbedtls_ssl_conf_renegotiation(config, MBEDTLS_SSL_RENEGOTIATION_DISABLED);
     return set_versions(context, versions, error) &&
            choose_ciphers(context, settings, versions, error) &&
@@ -453,7 +436,7 @@ void tls_context_unref(struct tls_context *context)
     mbedtls_x509_crt_free(&context->roots);
     tls_signer_fini(&context->signer);
     mbedtls_pk_free(&context->key);
-    free(context->pins);
+    tls_trust_fini(&context->trust);
     free(context);
 }
 
@@ -544,6 +527,11 @@ bool tls_context_can_dial(const struct tls_context *context)
 const struct mbedtls_ssl_config *tls_context_config(const struct tls_context *context)
 {
     return &context->config;
+}
+
+const struct tls_trust *tls_context_trust(const struct tls_context *context)
+{
+    return &context->trust;
 }
 
 enum tls_side tls_context_side(const struct tls_context *context)

@@ -7,7 +7,8 @@
  *
  * Ownership  Reference-counted.
  * Threads    Any.
- * Cost       tls_context_new() takes some milliseconds: it reads files and checks the key. */
+ * Cost       tls_context_new() takes some milliseconds: it reads files and checks the key. With the CA certificates
+ *            of the system, it takes up to 0.1 s. */
 #ifndef NATTER_LIB_NET_TLS_CONTEXT_H
 #define NATTER_LIB_NET_TLS_CONTEXT_H
 
@@ -62,9 +63,11 @@ bool tls_context_admit(struct tls_context *context);
 #define TLS_NOT_PINNED (-0x7fff)
 #define TLS_TOO_MANY (-0x7ffe)
 
-/* For tls_stream: the configuration for mbedTLS. */
+/* For tls_stream: the configuration for mbedTLS, and the rules for tls_check_init(). */
 struct mbedtls_ssl_config;
 const struct mbedtls_ssl_config *tls_context_config(const struct tls_context *context);
+struct tls_trust;
+const struct tls_trust *tls_context_trust(const struct tls_context *context);
 enum tls_side tls_context_side(const struct tls_context *context);
 
 #endif

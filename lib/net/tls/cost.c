@@ -18,14 +18,6 @@ __typeof__(mbedtls_ecp_mul_restartable) __real_mbedtls_ecp_mul_restartable,
 __typeof__(mbedtls_ecp_group_load) __real_mbedtls_ecp_group_load, __wrap_mbedtls_ecp_group_load;
 __typeof__(mbedtls_pk_parse_subpubkey) __real_mbedtls_pk_parse_subpubkey,
     __wrap_mbedtls_pk_parse_subpubkey;
-__typeof__(mbedtls_pk_verify_ext) __real_mbedtls_pk_verify_ext, __wrap_mbedtls_pk_verify_ext;
-
-static _Thread_local int signatures_left = TLS_COST_SIGNATURES_MAX;
-
-void tls_cost_begin(void)
-{
-    signatures_left = TLS_COST_SIGNATURES_MAX;
-}
 
 /* --- key agreement ----------------------------------------------------------------------------- */
 
@@ -163,17 +155,4 @@ int __wrap_mbedtls_ecp_group_load(mbedtls_ecp_group *group, mbedtls_ecp_group_id
     default:
         return MBEDTLS_ERR_ECP_FEATURE_UNAVAILABLE;
     }
-}
-
-/* mbedTLS calls this for a certificate with each candidate for its signer. */
-int __wrap_mbedtls_pk_verify_ext(mbedtls_pk_type_t type, const void *options,
-                                 mbedtls_pk_context *key, mbedtls_md_type_t digest,
-                                 const unsigned char *hash, size_t hash_len,
-                                 const unsigned char *signature, size_t signature_len)
-{
-    if (signatures_left == 0)
-        return MBEDTLS_ERR_PK_SIG_LEN_MISMATCH;
-    signatures_left--;
-    return __real_mbedtls_pk_verify_ext(type, options, key, digest, hash, hash_len, signature,
-                                        signature_len);
 }

@@ -1,11 +1,10 @@
 #include "lib/net/tls/handshake.h"
 
 #include "lib/net/tls/choice.h"
-#include "lib/net/tls/cost.h"
 #include "lib/net/tls/flight.h"
 #include "lib/net/tls/library.h"
+#include "lib/net/tls/trust.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <mbedtls/error.h>
 #include <mbedtls/net_sockets.h>
@@ -17,10 +16,8 @@
 #include <sys/socket.h>
 
 #define RECEIVES_A_STEP 16
-#define ALERT_BYTES 7 /* an unencrypted record with an alert: head, level, description */
-#define IP_BYTES_MAX 16
+#define ALERT_BYTES 7            /* an unencrypted record with an alert: head, level, description */
 #define CERTIFICATE_REQUIRED 116 /* an alert of TLS 1.3 */
-#define SAN_IP_TAG (MBEDTLS_ASN1_CONTEXT_SPECIFIC | 7)
 
 /* What mbedTLS exports. */
 struct exported {
@@ -32,6 +29,7 @@ struct exported {
 struct tls_handshake {
     mbedtls_ssl_context ssl;
     struct tls_context *context;
+    struct tls_check check; /* of the peer's certificate */
     struct exported keys;
     bool has_keys;
     bool has_secrets; /* TLS 1.3: the keys are secrets */
@@ -43,9 +41,6 @@ struct tls_handshake {
     unsigned receives_left;          /* how often this step can still read from the socket */
     unsigned char last[ALERT_BYTES]; /* the last bytes that were received */
     bool wants_write;                /* there is output that the socket did not accept */
-    unsigned char ip[IP_BYTES_MAX];  /* the server's certificate must contain this address */
-    size_t ip_len;                   /* 0: it need not */
-    char *other_name;                /* or this host name; NULL: none */
 };
 
 /* --- keys ------------------------------------------------------------------------------------ */
@@ -375,36 +370,12 @@ void tls_alert_explain(unsigned char alert, char *out, size_t size)
         snprintf(out, size, "the other side refused: TLS alert %d", alert);
 }
 
-/* The host name that the certificate must contain, or NULL. mbedTLS 3.6 stores an empty one for NULL. */
-static const char *server_name_of(const struct tls_handshake *tls)
-{
-    const char *name = tls->ssl.hostname;
-
-    return name == NULL || name[0] == '\0' ? NULL : name;
-}
-
-/* Explains why the certificate was rejected. A wrong name is reported only if nothing else is wrong. False if the
- * certificate was not the reason. */
+/* False if the peer's certificate was not the reason. */
 static bool explain_certificate(const struct tls_handshake *tls, char *out, size_t size)
 {
-    uint32_t flags = mbedtls_ssl_get_verify_result(&tls->ssl);
-    uint32_t others = flags & ~(uint32_t)MBEDTLS_X509_BADCERT_CN_MISMATCH;
-    const char *name = server_name_of(tls);
-
-    if (tls->failure != MBEDTLS_ERR_X509_CERT_VERIFY_FAILED &&
-        tls->failure != LIBRARY_BAD_CERTIFICATE)
-        return false;
-    if (flags == 0 || flags == UINT32_MAX)
-        return false;
-    if (others == 0) {
-        snprintf(out, size, "the certificate is not valid for %s",
-                 name != NULL ? name : "the address that was dialled");
-        return true;
-    }
-    if (mbedtls_x509_crt_verify_info(out, size, "", others) <= 0)
-        return false;
-    out[strcspn(out, "\n")] = '\0';
-    return true;
+    return (tls->failure == MBEDTLS_ERR_X509_CERT_VERIFY_FAILED ||
+            tls->failure == LIBRARY_BAD_CERTIFICATE) &&
+           tls_check_explain(&tls->check, out, size);
 }
 
 void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t size)
@@ -429,42 +400,6 @@ void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t si
 
 /* --- the handshake --------------------------------------------------------------------------- */
 
-static bool has_ip(const struct tls_handshake *tls, const mbedtls_x509_crt *certificate)
-{
-    const mbedtls_x509_sequence *name;
-
-    for (name = &certificate->subject_alt_names; name != NULL; name = name->next) {
-        if (name->buf.tag == SAN_IP_TAG && tls->ip_len > 0 && name->buf.len == tls->ip_len &&
-            memcmp(name->buf.p, tls->ip, tls->ip_len) == 0)
-            return true;
-    }
-    return false;
-}
-
-/* mbedTLS compares names only while it verifies a certificate. Without a CA that fails, but at once. */
-static bool has_name(const char *name, mbedtls_x509_crt *certificate)
-{
-    uint32_t flags = 0;
-
-    (void)mbedtls_x509_crt_verify(certificate, certificate, NULL, name, &flags, NULL, NULL);
-    return (flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) == 0;
-}
-
-/* mbedTLS compares a single host name, and no IP addresses. Accept a certificate that contains any that we expect. Then
- * call the context's own check, which compares pins. */
-static int verify_certificate(void *arg, mbedtls_x509_crt *certificate, int depth, uint32_t *flags)
-{
-    const struct tls_handshake *tls = arg;
-    const mbedtls_ssl_config *config = tls_context_config(tls->context);
-
-    if (depth == 0 && (has_ip(tls, certificate) ||
-                       (tls->other_name != NULL && has_name(tls->other_name, certificate))))
-        *flags &= ~(uint32_t)MBEDTLS_X509_BADCERT_CN_MISMATCH;
-    else if (depth == 0 && server_name_of(tls) == NULL)
-        *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
-    return config->f_vrfy == NULL ? 0 : config->f_vrfy(config->p_vrfy, certificate, depth, flags);
-}
-
 ssize_t tls_handshake_step(struct tls_handshake *tls)
 {
     int code;
@@ -473,7 +408,6 @@ ssize_t tls_handshake_step(struct tls_handshake *tls)
         return end_result(tls);
     tls->receives_left = RECEIVES_A_STEP;
     begin_export(tls);
-    tls_cost_begin();
     do {
         code = mbedtls_ssl_handshake(&tls->ssl);
         if ((code == 0 || code == MBEDTLS_ERR_SSL_WANT_READ) && !tls_flight_flush(&tls->flight))
@@ -490,38 +424,25 @@ bool tls_handshake_wants_write(const struct tls_handshake *tls)
 
 /* --- beginning and end ----------------------------------------------------------------------- */
 
-static bool expect_ip(struct tls_handshake *tls, const char *ip)
+bool tls_handshake_accept_address(struct tls_handshake *tls, const char *ip)
 {
-    if (inet_pton(AF_INET, ip, tls->ip) == 1)
-        tls->ip_len = 4;
-    else if (inet_pton(AF_INET6, ip, tls->ip) == 1)
-        tls->ip_len = IP_BYTES_MAX;
-    else
-        return false;
-    mbedtls_ssl_set_verify(&tls->ssl, verify_certificate, tls);
-    return true;
-}
-
-void tls_handshake_accept_address(struct tls_handshake *tls, const char *ip)
-{
-    (void)expect_ip(tls, ip);
+    return !tls_is_address(ip) || tls_check_accept(&tls->check, TLS_NAME_ADDRESS, ip);
 }
 
 bool tls_handshake_accept_name(struct tls_handshake *tls, const char *name)
 {
-    free(tls->other_name);
-    tls->other_name = strdup(name);
-    mbedtls_ssl_set_verify(&tls->ssl, verify_certificate, tls);
-    return tls->other_name != NULL;
+    return tls_check_accept(&tls->check, TLS_NAME_OTHER, name);
 }
 
 /* Sets the name or IP address that the certificate must contain. An IP address must not be in SNI. Without a name, call
  * mbedtls_ssl_set_hostname(NULL): otherwise mbedTLS 3.6 rejects every certificate. */
 static bool expect_server(struct tls_handshake *tls, const char *server_name)
 {
-    bool has_name = server_name != NULL && !expect_ip(tls, server_name);
+    bool has_name = server_name != NULL && !tls_is_address(server_name);
 
-    return mbedtls_ssl_set_hostname(&tls->ssl, has_name ? server_name : NULL) == 0;
+    tls_check_init(&tls->check, tls_context_trust(tls->context), &tls->ssl);
+    return (server_name == NULL || tls_check_accept(&tls->check, TLS_NAME_DIALLED, server_name)) &&
+           mbedtls_ssl_set_hostname(&tls->ssl, has_name ? server_name : NULL) == 0;
 }
 
 /* If connection_rate_limit is reached, the handshake fails at once, without memory for a session. */
@@ -560,7 +481,7 @@ void tls_handshake_free(struct tls_handshake *tls)
         return;
     mbedtls_ssl_free(&tls->ssl);
     tls_context_unref(tls->context);
-    free(tls->other_name);
+    tls_check_fini(&tls->check);
     sodium_memzero(&tls->keys, sizeof tls->keys);
     free(tls);
 }

@@ -25,7 +25,7 @@ struct tls_handshake *tls_handshake_new(struct tls_context *context, int fd,
 void tls_handshake_free(struct tls_handshake *tls); /* ignores NULL */
 
 /* As tls_stream_accept_address() and tls_stream_accept_name(). */
-void tls_handshake_accept_address(struct tls_handshake *tls, const char *ip);
+bool tls_handshake_accept_address(struct tls_handshake *tls, const char *ip);
 bool tls_handshake_accept_name(struct tls_handshake *tls, const char *name);
 
 /* Goes on as far as possible. Returns 0 when the handshake is done, or one of the results of stream.h. Then errno is

@@ -16,6 +16,7 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/rsa.h>
+#include <openssl/x509v3.h>
 
 /* Add functions that you need here. */
 #define LIBCRYPTO_FUNCTIONS(X)                                                                     \
@@ -60,7 +61,44 @@
     X(OSSL_PARAM_construct_octet_string)                                                           \
     X(OSSL_PARAM_construct_utf8_string)                                                            \
     X(OpenSSL_version)                                                                             \
-    X(d2i_AutoPrivateKey)
+    X(d2i_AutoPrivateKey)                                                                          \
+    LIBCRYPTO_X509_FUNCTIONS(X)
+
+/* For certificates. */
+#define LIBCRYPTO_X509_FUNCTIONS(X)                                                                \
+    X(ASN1_TIME_to_tm)                                                                             \
+    X(OBJ_nid2obj)                                                                                 \
+    X(OPENSSL_sk_delete_ptr)                                                                       \
+    X(OPENSSL_sk_dup)                                                                              \
+    X(OPENSSL_sk_free)                                                                             \
+    X(OPENSSL_sk_new_null)                                                                         \
+    X(OPENSSL_sk_num)                                                                              \
+    X(OPENSSL_sk_push)                                                                             \
+    X(OPENSSL_sk_value)                                                                            \
+    X(X509_STORE_CTX_free)                                                                         \
+    X(X509_STORE_CTX_get0_chain)                                                                   \
+    X(X509_STORE_CTX_get0_param)                                                                   \
+    X(X509_STORE_CTX_get_current_cert)                                                             \
+    X(X509_STORE_CTX_get_error)                                                                    \
+    X(X509_STORE_CTX_get_ex_data)                                                                  \
+    X(X509_STORE_CTX_init)                                                                         \
+    X(X509_STORE_CTX_new)                                                                          \
+    X(X509_STORE_CTX_set0_trusted_stack)                                                           \
+    X(X509_STORE_CTX_set_ex_data)                                                                  \
+    X(X509_STORE_CTX_set_purpose)                                                                  \
+    X(X509_STORE_CTX_set_verify_cb)                                                                \
+    X(X509_VERIFY_PARAM_add0_policy)                                                               \
+    X(X509_VERIFY_PARAM_set_auth_level)                                                            \
+    X(X509_VERIFY_PARAM_set_flags)                                                                 \
+    X(X509_VERIFY_PARAM_set_hostflags)                                                             \
+    X(X509_check_host)                                                                             \
+    X(X509_check_ip_asc)                                                                           \
+    X(X509_free)                                                                                   \
+    X(X509_get0_notAfter)                                                                          \
+    X(X509_get_extended_key_usage)                                                                 \
+    X(X509_verify_cert)                                                                            \
+    X(X509_verify_cert_error_string)                                                               \
+    X(d2i_X509)
 
 #define LIBCRYPTO_POINTER(function) __typeof__(function) *function;
 extern struct libcrypto {

@@ -668,9 +668,9 @@ bool tls_stream_begin(struct stream *stream, struct tls_context *context, const 
     return true;
 }
 
-void tls_stream_accept_address(struct stream *stream, const char *ip)
+bool tls_stream_accept_address(struct stream *stream, const char *ip)
 {
-    tls_handshake_accept_address(tls_of(stream)->handshake, ip);
+    return tls_handshake_accept_address(tls_of(stream)->handshake, ip);
 }
 
 bool tls_stream_accept_name(struct stream *stream, const char *name)

@@ -46,10 +46,10 @@
 bool tls_stream_begin(struct stream *stream, struct tls_context *context, const char *server_name);
 
 /* For a client that named a server: also accept a certificate that contains the IP address <ip> instead of that name.
- * Call it before the handshake. Does nothing if <ip> is not an IP address. */
-void tls_stream_accept_address(struct stream *stream, const char *ip);
+ * Call it before the handshake. Does nothing if <ip> is not an IP address. Returns false if out of memory. */
+bool tls_stream_accept_address(struct stream *stream, const char *ip);
 
-/* The same for another host name. Returns false if out of memory. */
+/* The same for another host name. */
 bool tls_stream_accept_name(struct stream *stream, const char *name);
 
 /* Continues the handshake. Returns 0 when it is done, or one of the results of stream.h. */

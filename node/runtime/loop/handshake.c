@@ -381,9 +381,8 @@ static bool start_as_tls_client(struct connection *conn, const struct handshake_
     if (terms->server_other_name != NULL &&
         !tls_stream_accept_name(&conn->stream, terms->server_other_name))
         return false;
-    if (terms->server_address != NULL)
-        tls_stream_accept_address(&conn->stream, terms->server_address);
-    return true;
+    return terms->server_address == NULL ||
+           tls_stream_accept_address(&conn->stream, terms->server_address);
 }
 
 bool handshake_begin(struct connection *conn, const struct handshake_terms *terms)

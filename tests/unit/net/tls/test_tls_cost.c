@@ -128,27 +128,6 @@ Test(tls_cost, only_supported_curves_are_loaded)
     cr_expect_neq(load_curve(MBEDTLS_ECP_DP_BP512R1), 0);
 }
 
-/* Without a key, mbedTLS reports bad input. Beyond the limit, it is not called. */
-static int verify(void)
-{
-    unsigned char bytes[32] = {0};
-    mbedtls_pk_context key;
-
-    mbedtls_pk_init(&key);
-    return mbedtls_pk_verify_ext(MBEDTLS_PK_RSA, NULL, &key, MBEDTLS_MD_SHA256, bytes, sizeof bytes,
-                                 bytes, sizeof bytes);
-}
-
-Test(tls_cost, signatures_in_a_step_are_limited)
-{
-    for (int step = 0; step < 2; step++) {
-        tls_cost_begin();
-        for (int i = 0; i < TLS_COST_SIGNATURES_MAX; i++)
-            cr_expect_eq(verify(), MBEDTLS_ERR_PK_BAD_INPUT_DATA);
-        cr_expect_eq(verify(), MBEDTLS_ERR_PK_SIG_LEN_MISMATCH);
-    }
-}
-
 typedef int random_fn(void *arg, unsigned char *out, size_t len);
 
 static int fill_random(void *arg, unsigned char *out, size_t len)
@@ -436,9 +415,9 @@ static void expect_fast_handshake(int verified_count)
 Test(tls_cost, handshakes_use_fast_libraries_and_few_system_calls)
 {
     connect_both();
-    expect_fast_handshake(2);
+    expect_fast_handshake(1); /* libcrypto checks the signatures of certificates by itself */
     connect_with(server_context("server", true), client_context("ca.pem", "client"), "localhost");
-    expect_fast_handshake(4);
-    connect_both_by_1_2();
     expect_fast_handshake(2);
+    connect_both_by_1_2();
+    expect_fast_handshake(1);
 }
