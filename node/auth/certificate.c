@@ -22,12 +22,29 @@ static void add_alternative_name(struct certificate *c, struct bytes name)
     c->len += name.len + 1; /* the rest of <room> is zero, which terminates the name */
 }
 
+/* A CA's name constraints apply to each kind of name separately. So a name must not look like one of another kind, or
+ * like a subject: the URI "a.bank.test" would evade the constraints for host names. */
+static bool looks_like(struct bytes name, enum name_kind kind)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.data[i] == ':')
+            return kind == NAME_URI;
+        if (name.data[i] == '@')
+            return kind == NAME_EMAIL;
+        if (name.data[i] == '=')
+            return false;
+    }
+    return kind == NAME_HOST;
+}
+
 static void add_alternative_names(struct certificate *c, const mbedtls_x509_sequence *names,
                                   enum name_kind kind)
 {
     for (; names != NULL; names = names->next) {
-        if (names->buf.tag == (MBEDTLS_ASN1_CONTEXT_SPECIFIC | (int)kind))
-            add_alternative_name(c, bytes_of((const char *)names->buf.p, names->buf.len));
+        struct bytes name = bytes_of((const char *)names->buf.p, names->buf.len);
+
+        if (names->buf.tag == (MBEDTLS_ASN1_CONTEXT_SPECIFIC | (int)kind) && looks_like(name, kind))
+            add_alternative_name(c, name);
     }
 }
 

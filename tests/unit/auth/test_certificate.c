@@ -61,6 +61,17 @@ Test(certificate, contains_its_names_and_hosts)
     cr_expect_not(certificate_names_host(c, "shop.example"));
 }
 
+Test(certificate, name_that_looks_like_another_kind_is_ignored)
+{
+    const struct certificate *c = read_certificate("chains/disguised.crt");
+
+    cr_expect_not(certificate_names(c, "a.bank.test"), "it is a URI");
+    cr_expect_not(certificate_names_host(c, "b.bank.test"), "it is an e-mail address");
+    cr_expect_not(certificate_names(c, "ali@bank.test"), "it is a host name");
+    cr_expect_not(certificate_names(c, "CN=ali"), "it is a host name");
+    cr_expect(certificate_names(c, "CN=peer"));
+}
+
 Test(certificate, wildcard_matches_one_label)
 {
     static const struct certificate c = {.names = {"*.shop.example"}, .count = 1};
