@@ -93,6 +93,16 @@ static void apply_origins(struct server *server)
     };
 }
 
+/* Whether the configuration says that nodes have TLS for clients. Clients of an encrypted gate need that. Without
+ * verify, ca_file has no other use than to check nodes. */
+static bool nodes_use_tls(const struct options *options)
+{
+    const struct tls_settings *tls = &options->tls;
+
+    return (tls_is_configured(tls) && options->gate_port != 0 && !options->gate_no_tls) ||
+           (tls->ca_file != NULL && tls->ca_file[0] != '\0' && !tls->verify);
+}
+
 /* Loads keys and certificates for new connections. False if some cannot be used. */
 static bool load_tls(struct server *server)
 {
@@ -110,7 +120,7 @@ static bool load_tls(struct server *server)
     gates_encrypt(&server->gates, GATES_PLAIN, options->gate_no_tls ? NULL : server->tls);
     gates_encrypt(&server->gates, GATES_WEBSOCKET, options->websocket_no_tls ? NULL : server->tls);
     web_encrypt(&server->web, options->http_no_tls ? NULL : server->tls);
-    web_set_ca(&server->web, options->tls.ca_file);
+    web_set_node_tls(&server->web, options->tls.ca_file, nodes_use_tls(options));
     tls_report_begin(&server->certificates, is_loaded);
     tls_report_add(&server->certificates, "servers", server->cluster_tls);
     tls_report_add(&server->certificates, "clients", server->tls);

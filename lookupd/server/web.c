@@ -450,10 +450,10 @@ void web_encrypt(struct web *web, struct tls_context *context)
         http_server_encrypt(web->http, context);
 }
 
-void web_set_ca(struct web *web, const char *ca_file)
+void web_set_node_tls(struct web *web, const char *ca_file, bool needs_tls)
 {
     if (web->http != NULL)
-        visits_set_ca(&web->visits, ca_file);
+        visits_set_tls(&web->visits, ca_file, needs_tls);
 }
 
 unsigned web_port(const struct web *web)

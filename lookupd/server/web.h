@@ -70,8 +70,8 @@ void web_set_users(struct web *web, const struct users *users, bool allows_publi
 /* Sets the TLS context for new connections. NULL: no encryption. */
 void web_encrypt(struct web *web, struct tls_context *context);
 
-/* Sets the CA certificates for connections to nodes: see visits_set_ca(). */
-void web_set_ca(struct web *web, const char *ca_file);
+/* Sets the rules for connections to nodes: see visits_set_tls(). */
+void web_set_node_tls(struct web *web, const char *ca_file, bool needs_tls);
 
 void web_close(struct web *web);
 

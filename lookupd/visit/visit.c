@@ -74,19 +74,26 @@ void visit_greet(struct visit *visit)
     visit->phase = VISIT_GREETED;
 }
 
-/* With TLS, anything after INFO would be plain text from somebody else. */
+/* This INFO is not encrypted, so anybody on the way can change it: it can switch TLS on, but not off. With TLS,
+ * anything after INFO would be plain text from somebody else. */
 static void take_info(struct visit *visit, struct bytes json, bool is_last)
 {
     json_t *info;
+    bool is_required, is_available;
 
     if (visit->phase != VISIT_NEW)
         return;
     info = json_read(json);
     visit->cid = json_read_number(info, "client_id");
+    is_required = json_is_true(json_object_get(info, "tls_required"));
+    is_available = is_required || json_is_true(json_object_get(info, "tls_available"));
     if (!json_is_object(info))
         visit_fail(visit, "NODE_UNREACHABLE", bytes_of_str("the node sent no valid INFO"));
-    else if (!json_is_true(json_object_get(info, "tls_required")))
+    else if (!is_required && !visit->needs_tls)
         visit_greet(visit);
+    else if (!is_available)
+        visit_fail(visit, "NODE_UNREACHABLE",
+                   bytes_of_str("the node offers no TLS, but this daemon expects it"));
     else if (is_last)
         visit->phase = VISIT_ENCRYPTS;
     else

@@ -31,7 +31,7 @@
 
 enum visit_phase {
     VISIT_NEW,      /* waits for INFO */
-    VISIT_ENCRYPTS, /* the node requires TLS: start it, then call visit_greet() */
+    VISIT_ENCRYPTS, /* either side requires TLS: start it, then call visit_greet() */
     VISIT_GREETED,  /* waits for PONG */
     VISIT_WAITS,    /* for the reply to its request */
     VISIT_LISTENS,  /* messages arrive */
@@ -42,6 +42,7 @@ enum visit_phase {
 struct visit {
     enum visit_phase phase;
     bool is_listener;
+    bool needs_tls; /* set by the runtime before INFO: send no greeting without TLS */
     uint32_t
         timeout_ms; /* for the reply; 0 if the visit sends no request. The runtime keeps the time */
     struct buffer reply;    /* as a JSON object */

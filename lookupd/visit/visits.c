@@ -360,6 +360,7 @@ static bool choose_node(struct visitor *visitor)
         return false;
     snprintf(visitor->node, sizeof visitor->node, "%s", member_name(best[0]));
     snprintf(visitor->node_id, sizeof visitor->node_id, "%s", best[0]->info.server_id);
+    visitor->visit.needs_tls = visitor->visits->needs_tls || best[0]->condition.requires_tls;
     count = client_url_gather(&best[0]->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
     for (size_t i = 0; i < count; i++) {
         if (is_remote(best[0], urls[i]))
@@ -470,8 +471,9 @@ bool visits_open(struct visits *visits, struct ev_loop *loop, struct registry *r
     return true;
 }
 
-void visits_set_ca(struct visits *visits, const char *ca_file)
+void visits_set_tls(struct visits *visits, const char *ca_file, bool needs_tls)
 {
+    visits->needs_tls = needs_tls;
     visits->ca_file = ca_file;
     tls_context_replace(&visits->tls, NULL);
 }

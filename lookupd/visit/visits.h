@@ -29,7 +29,8 @@ struct visits {
     struct ev_loop *loop;
     struct channels channels;
     struct resolver *resolver;
-    const char *ca_file;     /* see visits_set_ca() */
+    const char *ca_file; /* these two: see visits_set_tls() */
+    bool needs_tls;
     struct tls_context *tls; /* for nodes that require it; NULL until the first one */
     struct visitor *visitors;
     uint32_t count;
@@ -42,8 +43,11 @@ struct visits {
 bool visits_open(struct visits *visits, struct ev_loop *loop, struct registry *registry);
 
 /* Sets the file with the CA certificates that have signed those of nodes; NULL or "": those of the system. The text
- * must live until the next call. Call it again when the file has changed. */
-void visits_set_ca(struct visits *visits, const char *ca_file);
+ * must live until the next call. Call it again when the file has changed.
+ *
+ * With <needs_tls>, no credentials are sent without TLS. Otherwise that holds for nodes that have reported over their
+ * route that they require TLS. */
+void visits_set_tls(struct visits *visits, const char *ca_file, bool needs_tls);
 
 /* Answers a request whose caller may send it. */
 void visits_serve(struct visits *visits, enum api_visit kind, const struct http_request *request,

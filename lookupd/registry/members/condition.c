@@ -64,6 +64,7 @@ void condition_read(struct condition *condition, struct bytes json, uint64_t now
 
     if (json_is_object(varz)) {
         condition->cert_expires_s = first_expiry(varz);
+        condition->requires_tls = json_is_true(json_object_get(varz, "tls_required"));
         condition->unreachable = json_read_number(own, "members_unreachable");
         condition->memory_percent = limit == 0 ? 0 : (unsigned)((double)used / (double)limit * 100);
         note(&condition->reload_refused_since_ns,

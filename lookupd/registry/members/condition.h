@@ -20,6 +20,7 @@
 /* All zero while nothing is known. */
 struct condition {
     uint64_t cert_expires_s; /* the first of its certificates, in seconds since 1970; 0: none */
+    bool requires_tls;       /* of its clients */
     uint64_t reload_refused_since_ns; /* wall clock, as are the next three; 0: not the case */
     uint64_t memory_short_since_ns;
     uint64_t no_route_since_ns;

@@ -5,6 +5,7 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
+const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
 const tls = require('node:tls');
@@ -70,6 +71,37 @@ describe('a lookup daemon with TLS', () => {
         assert.equal(message, 'NODE_UNREACHABLE');
         assert.match(text, /certificate/);
     }));
+
+    // The node advertises the address of somebody who claims that it needs no TLS.
+    for (const [source, options, scheme, isKnown] of [
+        ['its gate has TLS', { lines: `tls { cert_file: "${key('server.pem')}", key_file: "${key('server.key')}" }` }, 'https', ''],
+        ['it has a CA for nodes', { gate: 'no_tls: true', lines: tlsBlock('server') }, 'https', ''],
+        ['the node has reported TLS', {}, 'http', 'certificate'],
+    ]) {
+        it(`sends no password without TLS if ${source}`, withCluster(async (cluster, t) => {
+            let overheard = '';
+            const impostor = net.createServer((socket) => {
+                socket.on('error', () => {}).write('INFO {"tls_required":false}\r\n');
+                socket.on('data', (data) => { overheard += data; socket.end('PONG\r\n'); });
+            });
+            await new Promise((resolve) => impostor.listen(0, '127.0.0.1', resolve));
+            t.after(() => impostor.close());
+            const daemon = await cluster.daemon(options);
+            const curl = (page, ...more) => run('curl', ['-sS', '--cacert', key('ca.pem'), '-u', OPERATOR, ...more,
+                `${scheme}://127.0.0.1:${daemon.httpPort}/${page}`]);
+            // An expired certificate shows up among the problems as soon as the daemon has the node's report.
+            await cluster.node({ args: ['--tlscert', key('expired.pem'), '--tlskey', key('server.key'),
+                '--client_advertise', `127.0.0.1:${impostor.address().port}`] });
+            await until(async () => (await curl('connect', '-f')).status === 0);
+            await until(async () => (await curl('problems')).stdout.includes(isKnown));
+
+            for (const page of ['publish', 'request', 'listen']) {
+                const { stdout } = await curl(page, '-d', '{"subject":"tea","user":"ann","password":"secret"}');
+                assert.equal(overheard, '');
+                assert.match(JSON.parse(stdout).text, /offers no TLS/);
+            }
+        }));
+    }
 
     it('accepts only servers with a certificate of the cluster\'s authority', withCluster(async (cluster) => {
         const daemon = await cluster.daemon({ lines: `debug: true\ncluster { ${tlsBlock('server')} }\n${tlsBlock('server')}` });

@@ -153,6 +153,21 @@ Test(visit, sends_credentials_only_with_tls_if_the_node_requires_it)
     end();
 }
 
+Test(visit, info_cannot_switch_tls_off)
+{
+    static const char *const texts[] = {"INFO {\"tls_required\":false}\r\n", INFO,
+                                        "INFO {\"tls_available\":true}\r\n"};
+
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        begin("{\"subject\":\"a\",\"user\":\"ann\",\"password\":\"secret\"}", API_PUBLISH);
+        visit.needs_tls = true;
+        says(texts[i]);
+        cr_expect_eq(visit.phase, i < 2 ? VISIT_FAILED : VISIT_ENCRYPTS, "%s", texts[i]);
+        cr_expect_eq(visit.out.len, 0);
+        end();
+    }
+}
+
 Test(visit, text_before_tls_fails_it)
 {
     begin("{\"subject\":\"a\"}", API_PUBLISH);
