@@ -21,14 +21,25 @@ function textOfStep(step) {
 
 // Returns the first lines that a client of the set-up sends. It has an inbox if it makes requests.
 function greeting(setup, { name, hasEcho }) {
-    const options = { user: name, pass: 'secret', verbose: false, headers: true, no_responders: true, echo: hasEcho, protocol: 1 };
+    const options = {
+        user: name,
+        pass: 'secret',
+        verbose: false,
+        headers: true,
+        no_responders: true,
+        echo: hasEcho,
+        protocol: 1,
+    };
     const hasInbox = setup.steps.some((step) => step.client === name && step.isRequest);
     return `CONNECT ${JSON.stringify(options)}\r\n${hasInbox ? `SUB _INBOX.${name}.* ${INBOX_SID}\r\n` : ''}`;
 }
 
 // Describes a message without the parts that differ from run to run.
 function describe(subject, reply, header) {
-    const fields = header.split('\r\n').slice(1).filter(Boolean)
+    const fields = header
+        .split('\r\n')
+        .slice(1)
+        .filter(Boolean)
         .map((field) => field.replace(/^(Nats-Request-Info): .*"acc":"([^"]*)".*/, '$1: $2'));
     return [subject, ...(reply ? [`reply ${reply}`] : []), ...fields.sort()].join(', ').replace(/_R_\.[^,]*/g, '_R_');
 }
@@ -44,10 +55,16 @@ class Client {
     connect(port) {
         const { name } = this.client;
         this.isLeaving = false;
-        this.connection = new Connection(net.connect(port, '127.0.0.1'), (line, body) => this.read(line, body), () => {
-            if (!this.isLeaving) this.observe({ kind: 'client', client: name }, 'closed');
-        });
-        this.connection.send(greeting(this.setup, this.client) + [...this.subscriptions.values()].map(textOfStep).join(''));
+        this.connection = new Connection(
+            net.connect(port, '127.0.0.1'),
+            (line, body) => this.read(line, body),
+            () => {
+                if (!this.isLeaving) this.observe({ kind: 'client', client: name }, 'closed');
+            },
+        );
+        this.connection.send(
+            greeting(this.setup, this.client) + [...this.subscriptions.values()].map(textOfStep).join(''),
+        );
     }
 
     leave() {
@@ -76,7 +93,13 @@ class Client {
         if (operation === 'INFO') return;
         this.onTraffic(`${this.client.server} > ${this.client.name}: ${line}`);
         if (operation === '-ERR')
-            return this.observe({ kind: 'error', client: this.client.name }, line.slice(5).replace(/_R_\.[^"]*/, '_R_').replace(/ \(sid .*\)/, ''));
+            return this.observe(
+                { kind: 'error', client: this.client.name },
+                line
+                    .slice(5)
+                    .replace(/_R_\.[^"]*/, '_R_')
+                    .replace(/ \(sid .*\)/, ''),
+            );
 
         words.pop();
         const headerSize = operation === 'HMSG' ? Number(words.pop()) : 0;
@@ -101,8 +124,10 @@ class Client {
         const [first, client, id] = subject.split('.');
         if (first !== '_INBOX' || client !== this.client.name) return;
         const observation = { kind: 'status', step: Number(id), client };
-        if (header.startsWith('NATS/1.0 503')) this.observe(observation, 'no responders'); // to any one subscription
-        else if (sid === INBOX_SID) this.observe(observation, `JetStream, domain ${/"domain":"(\w+)"/.exec(payload)?.[1] ?? 'none'}`);
+        if (header.startsWith('NATS/1.0 503'))
+            this.observe(observation, 'no responders'); // to any one subscription
+        else if (sid === INBOX_SID)
+            this.observe(observation, `JetStream, domain ${/"domain":"(\w+)"/.exec(payload)?.[1] ?? 'none'}`);
     }
 }
 

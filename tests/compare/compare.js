@@ -2,12 +2,15 @@
 // compare: runs a set-up with nats-servers only, and with natter in its places, and finds the differences.
 
 const { runExperiment } = require('./experiment');
-const { withoutKnownCauses, isKnown } = require('./known');
+const { withoutKnownCauses, knownAmong } = require('./known');
 
 // natter runs once. After a difference, the reference runs so many more times: see README.md.
 const REFERENCE_REPEATS = 12;
 
-const withoutNatter = (setup) => ({ ...setup, servers: setup.servers.map((server) => ({ ...server, isNatter: false })) });
+const withoutNatter = (setup) => ({
+    ...setup,
+    servers: setup.servers.map((server) => ({ ...server, isNatter: false })),
+});
 const failureOf = (observations) => observations.find(({ kind }) => kind === 'failure');
 const valuesOf = (observations, key) => observations.find((observation) => observation.key === key)?.values ?? [];
 const areEqual = (values, others) => values.join('\n') === others.join('\n');
@@ -17,8 +20,13 @@ const areEqual = (values, others) => values.join('\n') === others.join('\n');
 function differencesOf(reference, natter) {
     const end = Math.min(failureOf(reference)?.round ?? Infinity, failureOf(natter)?.round ?? Infinity);
     const all = new Map([...reference, ...natter].map((observation) => [observation.key, observation]));
-    return [...all.values()].filter(({ round, kind }) => round < end || (round === end && kind === 'failure'))
-        .map(({ values, ...rest }) => ({ ...rest, expected: valuesOf(reference, rest.key), actual: valuesOf(natter, rest.key) }))
+    return [...all.values()]
+        .filter(({ round, kind }) => round < end || (round === end && kind === 'failure'))
+        .map(({ values, ...rest }) => ({
+            ...rest,
+            expected: valuesOf(reference, rest.key),
+            actual: valuesOf(natter, rest.key),
+        }))
         .filter(({ expected, actual }) => !areEqual(expected, actual))
         .sort((a, b) => a.round - b.round || a.key.localeCompare(b.key));
 }
@@ -29,7 +37,7 @@ async function compare(wholeSetup, programs, repeats = REFERENCE_REPEATS) {
     const setup = withoutKnownCauses(wholeSetup);
     const reference = await runExperiment(withoutNatter(setup), programs);
     const differences = differencesOf(reference, await runExperiment(setup, programs));
-    const known = differences.filter((difference) => isKnown(difference, setup));
+    const known = knownAmong(differences, setup);
     let faults = differences.filter((difference) => !known.includes(difference));
 
     const unstable = [];

@@ -19,7 +19,8 @@ function render(value, indent = '') {
 
 function renderMembers(value, indent) {
     if (Array.isArray(value)) return value.map((member) => render(member, indent));
-    return Object.entries(value).filter(([, member]) => !isEmpty(member))
+    return Object.entries(value)
+        .filter(([, member]) => !isEmpty(member))
         .map(([key, member]) => `${/^\w+$/.test(key) ? key : JSON.stringify(key)}: ${render(member, indent)}`);
 }
 
@@ -35,12 +36,18 @@ class Config {
     }
 
     options(block, owner) {
-        return Object.fromEntries(this.rules('option', owner).filter((r) => r.block === block).map((r) => [r.key, r.value]));
+        return Object.fromEntries(
+            this.rules('option', owner)
+                .filter((r) => r.block === block)
+                .map((r) => [r.key, r.value]),
+        );
     }
 
     permission(owner, action) {
-        const subjects = (effect) => this.rules('permission', owner)
-            .filter((rule) => rule.action === action && rule.effect === effect).map((rule) => rule.subject);
+        const subjects = (effect) =>
+            this.rules('permission', owner)
+                .filter((rule) => rule.action === action && rule.effect === effect)
+                .map((rule) => rule.subject);
         return { allow: subjects('allow'), deny: subjects('deny') };
     }
 
@@ -49,7 +56,9 @@ class Config {
         const names = [
             ...setup.clients.filter((client) => client.server === server.name && client.account === account),
             ...setup.remotes.filter((remote) => remote.hub === server.site && remote.hubAccount === account),
-        ].map(({ name }) => name).filter((name) => this.rules('lockout', name).length === 0);
+        ]
+            .map(({ name }) => name)
+            .filter((name) => this.rules('lockout', name).length === 0);
         // An account without users would be left out of the file, and a server without users admits everybody.
         return (names.length > 0 ? names : [`nobody_${account.replace('$', '')}`]).map((user) => ({
             user,
@@ -63,7 +72,11 @@ class Config {
     }
 
     mappings(account) {
-        return Object.fromEntries(this.rules('mapping').filter((r) => r.account === account).map((r) => [r.subject, r.to]));
+        return Object.fromEntries(
+            this.rules('mapping')
+                .filter((r) => r.account === account)
+                .map((r) => [r.subject, r.to]),
+        );
     }
 
     account(name) {
@@ -74,8 +87,14 @@ class Config {
             jetstream: this.rules('jetstream').length > 0 ? 'enabled' : undefined,
             mappings: this.mappings(name),
             exports: [...exportedTypes].map((type) => ({ [type]: '>' })),
-            imports: imports.filter((rule) => rule.account === name).map(({ type, from, subject, to, prefix, share }) =>
-                ({ [type]: { account: from, subject }, to, prefix, share })),
+            imports: imports
+                .filter((rule) => rule.account === name)
+                .map(({ type, from, subject, to, prefix, share }) => ({
+                    [type]: { account: from, subject },
+                    to,
+                    prefix,
+                    share,
+                })),
         };
     }
 
@@ -93,9 +112,13 @@ class Config {
         return {
             name: server.site,
             listen: places.listen(server, 'routes'),
-            routes: this.links.filter((link) => link.from === server.name && !link.remote)
+            routes: this.links
+                .filter((link) => link.from === server.name && !link.remote)
                 .map((link) => `nats-route://${places.dial(link)}`),
-            permissions: { import: this.permission(server.site, 'publish'), export: this.permission(server.site, 'subscribe') },
+            permissions: {
+                import: this.permission(server.site, 'publish'),
+                export: this.permission(server.site, 'subscribe'),
+            },
             advertise: NOWHERE,
             pool_size: -1,
             compression: 'off',
@@ -107,12 +130,14 @@ class Config {
 
     leafnodes() {
         const { setup, server, places } = this;
-        const remotes = this.links.filter((link) => link.from === server.name && link.remote).map((link) => ({
-            url: `nats-leaf://${link.remote.name}:secret@${places.dial(link)}`,
-            account: link.remote.account,
-            compression: 'off',
-            ...this.options('remote', link.remote.name),
-        }));
+        const remotes = this.links
+            .filter((link) => link.from === server.name && link.remote)
+            .map((link) => ({
+                url: `nats-leaf://${link.remote.name}:secret@${places.dial(link)}`,
+                account: link.remote.account,
+                compression: 'off',
+                ...this.options('remote', link.remote.name),
+            }));
         const listener = setup.remotes.some((remote) => remote.hub === server.site) && {
             listen: places.listen(server, 'leafnodes'),
             advertise: NOWHERE,
@@ -131,7 +156,10 @@ class Config {
             listen: places.listen(server, 'clients'),
             ...this.options('server'),
             jetstream: jetstream && { store_dir: `${server.name}.store`, domain: jetstream.domain ?? undefined },
-            authorization: { timeout: TIMEOUT_SECONDS, users: setup.accounts[0] === '$G' ? this.users('$G') : undefined },
+            authorization: {
+                timeout: TIMEOUT_SECONDS,
+                users: setup.accounts[0] === '$G' ? this.users('$G') : undefined,
+            },
             ...this.accounts(),
             cluster: this.cluster(),
             leafnodes: this.leafnodes(),

@@ -11,12 +11,14 @@ class Connection {
         socket.setNoDelay(true).setEncoding('latin1');
         socket.on('data', (text) => this.read(text));
         socket.on('error', () => {}); // 'close' follows
-        this.closed = new Promise((resolve) => socket.on('close', () => {
-            this.isClosed = true;
-            onClose();
-            for (const answer of this.pings.splice(0)) answer?.();
-            resolve();
-        }));
+        this.closed = new Promise((resolve) =>
+            socket.on('close', () => {
+                this.isClosed = true;
+                onClose();
+                for (const answer of this.pings.splice(0)) answer?.();
+                resolve();
+            }),
+        );
     }
 
     read(text) {

@@ -34,7 +34,8 @@ class Failure extends Error {}
 
 // Steps share a round if their order among different clients does not matter.
 function roundsOf(steps) {
-    const groupOf = ({ action, size }) => (action.endsWith('subscribe') && 'interest') || (action === 'publish' && !size && 'messages');
+    const groupOf = ({ action, size }) =>
+        (action.endsWith('subscribe') && 'interest') || (action === 'publish' && !size && 'messages');
     const rounds = [];
     steps.forEach((step, i) => {
         if (i > 0 && groupOf(step) && groupOf(step) === groupOf(steps[i - 1])) rounds.at(-1).push(step);
@@ -97,10 +98,13 @@ class Experiment {
 
     async startServer(server) {
         const { name, isNatter, shards } = server;
-        const [program, flags] = isNatter ? [this.programs.natter, ['--shards', shards]] : [this.programs.reference, []];
+        const [program, flags] = isNatter
+            ? [this.programs.natter, ['--shards', shards]]
+            : [this.programs.reference, []];
         const started = new Server(program, flags, this.folder, name, this.config(server, 'before'));
         this.servers.set(name, started);
-        if (!await started.port('clients')) this.fail(name, `does not start: ${started.log.trim().split('\n').at(-1).replaceAll(this.folder, '.')}`);
+        if (!(await started.port('clients')))
+            this.fail(name, `does not start: ${started.log.trim().split('\n').at(-1).replaceAll(this.folder, '.')}`);
         for (const tap of this.taps.filter(({ link }) => link.to === name))
             tap.targetPort = await started.port(tap.link.remote ? 'leafnodes' : 'routes');
         await Promise.all(this.taps.filter(({ link }) => link.from === name).map((tap) => tap.handshake));
@@ -125,7 +129,8 @@ class Experiment {
     // A server may close links to apply new permissions. They come back.
     async reload() {
         for (const server of this.setup.servers) {
-            if (!await this.servers.get(server.name).reload(this.config(server, 'after'))) this.fail(server.name, 'does not reload');
+            if (!(await this.servers.get(server.name).reload(this.config(server, 'after'))))
+                this.fail(server.name, 'does not reload');
             await this.waitUntilIdle();
             const closed = this.taps.filter((tap) => tap.state === 'closed');
             for (const { link } of closed) this.observe({ kind: 'link', name: link.name }, 'closed');
@@ -154,7 +159,8 @@ class Experiment {
         this.trace(`step ${JSON.stringify(step)}`);
         if (step.action === 'reload') await this.reload();
         else if (step.action === 'reconnect') await this.reconnect(step.client);
-        else if (step.action === 'cut') await this.reopen(this.taps.filter(({ link }) => [link.from, link.to].includes(step.server)));
+        else if (step.action === 'cut')
+            await this.reopen(this.taps.filter(({ link }) => [link.from, link.to].includes(step.server)));
         else this.clients.get(step.client).perform(step);
     }
 
@@ -181,8 +187,9 @@ class Experiment {
 // each operation, and the logs.
 async function runExperiment(setup, programs, trace = () => {}) {
     const experiment = new Experiment(setup, programs, trace);
-    const timeout = new Promise((resolve) => { experiment.timer = setTimeout(resolve, TIMEOUT_MS); })
-        .then(() => experiment.fail('experiment', 'hangs'));
+    const timeout = new Promise((resolve) => {
+        experiment.timer = setTimeout(resolve, TIMEOUT_MS);
+    }).then(() => experiment.fail('experiment', 'hangs'));
     try {
         await Promise.race([experiment.performAll(), timeout]);
     } catch (error) {
@@ -191,7 +198,10 @@ async function runExperiment(setup, programs, trace = () => {}) {
         clearTimeout(experiment.timer);
         await experiment.stop();
     }
-    return [...experiment.observations.values()].map((observation) => ({ ...observation, values: observation.values.sort() }));
+    return [...experiment.observations.values()].map((observation) => ({
+        ...observation,
+        values: observation.values.sort(),
+    }));
 }
 
 module.exports = { runExperiment };

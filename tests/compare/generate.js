@@ -6,8 +6,15 @@ const { overlap } = require('./subjects');
 // Few subjects, so that rules, subscriptions and messages often meet.
 const FIRST_TOKENS = ['a', 'b', 'c'];
 const RESERVED_SUBJECTS = [
-    '$KV.b.k', '$OBJ.b.k', '$JS.API.INFO', '$JS.d.API.INFO', '$JS.e.API.INFO', '$JS.d.API.$KV.b.k', '$JS.EVENT.x',
-    '$JS.ACK.s.c.1.1.1.1.0', '$NRG.x',
+    '$KV.b.k',
+    '$OBJ.b.k',
+    '$JS.API.INFO',
+    '$JS.d.API.INFO',
+    '$JS.e.API.INFO',
+    '$JS.d.API.$KV.b.k',
+    '$JS.EVENT.x',
+    '$JS.ACK.s.c.1.1.1.1.0',
+    '$NRG.x',
 ];
 const RESERVED_PATTERNS = ['$KV.>', '$KV.*.k', '$OBJ.>', '$JS.>', '$JS.API.>', '$JS.*.API.>', '$JS.d.API.>'];
 
@@ -15,10 +22,24 @@ const RESERVED_PATTERNS = ['$KV.>', '$KV.*.k', '$OBJ.>', '$JS.>', '$JS.API.>', '
 const SHAPES = [
     [['one', 1, 1]],
     [['one', 2, 3]],
-    [['hub', 1, 1], ['east', 1, 1, 'hub']],
-    [['hub', 1, 2], ['east', 1, 1, 'hub'], ['west', 1, 1, 'hub']],
-    [['hub', 2, 2], ['east', 2, 2, 'hub']],
-    [['hub', 1, 1], ['middle', 1, 2, 'hub'], ['end', 1, 1, 'middle']],
+    [
+        ['hub', 1, 1],
+        ['east', 1, 1, 'hub'],
+    ],
+    [
+        ['hub', 1, 2],
+        ['east', 1, 1, 'hub'],
+        ['west', 1, 1, 'hub'],
+    ],
+    [
+        ['hub', 2, 2],
+        ['east', 2, 2, 'hub'],
+    ],
+    [
+        ['hub', 1, 1],
+        ['middle', 1, 2, 'hub'],
+        ['end', 1, 1, 'middle'],
+    ],
 ];
 
 class Random {
@@ -26,17 +47,26 @@ class Random {
         this.state = seed;
     }
 
-    fraction() { // a counter, mixed by the finalizer of MurmurHash3
-        let x = this.state = (this.state + 0x9e3779b9) | 0;
+    fraction() {
+        // a counter, mixed by the finalizer of MurmurHash3
+        let x = (this.state = (this.state + 0x9e3779b9) | 0);
         x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);
         x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35);
         return ((x ^ (x >>> 16)) >>> 0) / 2 ** 32;
     }
 
-    chance(probability) { return this.fraction() < probability; }
-    between(min, max) { return min + Math.floor(this.fraction() * (max - min + 1)); }
-    pick(list) { return list[this.between(0, list.length - 1)]; }
-    repeat(min, max, action) { for (let n = this.between(min, max); n > 0; n--) action(); }
+    chance(probability) {
+        return this.fraction() < probability;
+    }
+    between(min, max) {
+        return min + Math.floor(this.fraction() * (max - min + 1));
+    }
+    pick(list) {
+        return list[this.between(0, list.length - 1)];
+    }
+    repeat(min, max, action) {
+        for (let n = this.between(min, max); n > 0; n--) action();
+    }
 }
 
 class Generator {
@@ -91,26 +121,41 @@ class Generator {
 
     addRemotes(site, hub) {
         const { random, accounts, setup } = this;
-        const pairs = random.chance(0.5) ? [[random.pick(accounts), random.pick(accounts)]] : accounts.map((a) => [a, a]);
+        const pairs = random.chance(0.5)
+            ? [[random.pick(accounts), random.pick(accounts)]]
+            : accounts.map((a) => [a, a]);
         for (const [account, hubAccount] of pairs) {
             const name = `r${setup.remotes.length + 1}`;
-            setup.remotes.push({ name, site, account, hub, hubAccount, offset: random.between(0, 1), stride: random.between(0, 1) });
+            setup.remotes.push({
+                name,
+                site,
+                account,
+                hub,
+                hubAccount,
+                offset: random.between(0, 1),
+                stride: random.between(0, 1),
+            });
         }
     }
 
     addClients() {
         const { random, setup } = this;
-        const add = (server) => setup.clients.push({
-            name: `c${setup.clients.length + 1}`, server: server.name, account: random.pick(this.accounts),
-            hasEcho: random.chance(0.9),
-        });
+        const add = (server) =>
+            setup.clients.push({
+                name: `c${setup.clients.length + 1}`,
+                server: server.name,
+                account: random.pick(this.accounts),
+                hasEcho: random.chance(0.9),
+            });
         for (const server of setup.servers) random.repeat(1, 2, () => add(server));
         random.repeat(2, 3, () => add(random.pick(setup.servers)));
     }
 
     placeNatter() {
         const { random, setup } = this;
-        const places = setup.servers.filter((s) => !setup.rules.some((r) => r.kind === 'jetstream' && r.owner === s.site));
+        const places = setup.servers.filter(
+            (s) => !setup.rules.some((r) => r.kind === 'jetstream' && r.owner === s.site),
+        );
         const share = random.pick([1, 0.5, 0.5]);
         for (const server of places) server.isNatter = random.chance(share);
         random.pick(places).isNatter = true;
@@ -129,11 +174,25 @@ class Generator {
         const index = random.between(1, accounts.length - 1); // accounts import from earlier ones, so there is no cycle
         const [subject, to] = this.renaming();
         const type = random.pick(['stream', 'service']);
-        const rule = { kind: 'import', owner: site, type, account: accounts[index], from: accounts[random.between(0, index - 1)], subject };
-        Object.assign(rule, random.pick([{}, { to }, type === 'stream' ? { prefix: random.pick(FIRST_TOKENS) } : { share: true }]));
+        const rule = {
+            kind: 'import',
+            owner: site,
+            type,
+            account: accounts[index],
+            from: accounts[random.between(0, index - 1)],
+            subject,
+        };
+        Object.assign(
+            rule,
+            random.pick([{}, { to }, type === 'stream' ? { prefix: random.pick(FIRST_TOKENS) } : { share: true }]),
+        );
         if (type === 'service' && rule.to) [rule.subject, rule.to] = [to, subject].map((s) => s.replace(/\$\d/g, '*'));
 
-        const isTwin = (r) => r.kind === 'import' && r.owner === site && r.account === rule.account && r.type === type &&
+        const isTwin = (r) =>
+            r.kind === 'import' &&
+            r.owner === site &&
+            r.account === rule.account &&
+            r.type === type &&
             (type === 'stream' ? r.subject === rule.subject : overlap(r.to ?? r.subject, rule.to ?? rule.subject));
         if (!setup.rules.some(isTwin)) this.addChangeable(rule); // nats-server refuses those
     }
@@ -141,7 +200,8 @@ class Generator {
     addMapping(site) {
         const [subject, to] = this.renaming();
         const account = this.random.pick(this.accounts);
-        const isRival = (r) => r.kind === 'mapping' && r.owner === site && r.account === account && overlap(r.subject, subject);
+        const isRival = (r) =>
+            r.kind === 'mapping' && r.owner === site && r.account === account && overlap(r.subject, subject);
         // nats-server chooses at random between mappings that overlap.
         if (!this.setup.rules.some(isRival)) this.addChangeable({ kind: 'mapping', owner: site, account, subject, to });
     }
@@ -149,7 +209,12 @@ class Generator {
     addPermissions(owner) {
         const { random, setup } = this;
         random.repeat(1, 2, () => {
-            const rule = { kind: 'permission', owner, action: random.pick(['publish', 'subscribe']), effect: random.pick(['allow', 'deny']) };
+            const rule = {
+                kind: 'permission',
+                owner,
+                action: random.pick(['publish', 'subscribe']),
+                effect: random.pick(['allow', 'deny']),
+            };
             random.repeat(1, 2, () => this.addChangeable({ ...rule, subject: this.pattern() }));
             if (rule.effect === 'allow' && random.chance(0.8)) setup.rules.push({ ...rule, subject: '_INBOX.>' });
         });
@@ -167,11 +232,15 @@ class Generator {
         if (size > 1 && random.chance(0.25)) this.addPermissions(site);
 
         // JetStream in a cluster would have to elect a leader, which takes seconds.
-        const hasPlaceForNatter = new Set(setup.servers.map((s) => s.site)).size > 1 + setup.rules.filter((r) => r.kind === 'jetstream').length;
+        const hasPlaceForNatter =
+            new Set(setup.servers.map((s) => s.site)).size >
+            1 + setup.rules.filter((r) => r.kind === 'jetstream').length;
         if (size === 1 && hasPlaceForNatter && random.chance(this.reservedShare ? 0.5 : 0.1))
             setup.rules.push({ kind: 'jetstream', owner: site, domain: random.pick([null, 'd', 'd', 'e']) });
         else if (this.reservedShare)
-            this.maybeAddOption(0.15, site, 'server', 'default_js_domain', { [random.pick(accounts)]: random.pick(['d', '']) });
+            this.maybeAddOption(0.15, site, 'server', 'default_js_domain', {
+                [random.pick(accounts)]: random.pick(['d', '']),
+            });
 
         this.maybeAddOption(0.1, site, 'server', 'max_payload', 1000);
         this.maybeAddOption(0.05, site, 'server', 'max_subscriptions', 50);
@@ -196,8 +265,16 @@ class Generator {
         for (const remote of setup.remotes) this.addRemoteRules(remote);
         for (const { name } of setup.clients) {
             if (random.chance(0.15)) this.addPermissions(name);
-            if (random.chance(0.03)) this.addChangeable({ kind: 'option', owner: name, block: 'permissions', key: 'allow_responses', value: true });
-            if (this.hasReload && random.chance(0.03)) setup.rules.push({ kind: 'lockout', owner: name, when: 'after' });
+            if (random.chance(0.03))
+                this.addChangeable({
+                    kind: 'option',
+                    owner: name,
+                    block: 'permissions',
+                    key: 'allow_responses',
+                    value: true,
+                });
+            if (this.hasReload && random.chance(0.03))
+                setup.rules.push({ kind: 'lockout', owner: name, when: 'after' });
         }
     }
 
@@ -221,7 +298,11 @@ class Generator {
     addMessage(size = 0) {
         const { random } = this;
         this.addStep('publish', {
-            client: this.anyClient(), subject: this.subject(), isRequest: random.chance(0.35), hasHeader: random.chance(0.1), size,
+            client: this.anyClient(),
+            subject: this.subject(),
+            isRequest: random.chance(0.35),
+            hasHeader: random.chance(0.1),
+            size,
         });
     }
 

@@ -18,7 +18,8 @@ const PAGE = path.join(__dirname, '../../docs/reference/differences.md');
 
 // --- questions about a set-up
 
-const rulesOf = (setup, kind, owner) => setup.rules.filter((rule) => rule.kind === kind && (!owner || rule.owner === owner));
+const rulesOf = (setup, kind, owner) =>
+    setup.rules.filter((rule) => rule.kind === kind && (!owner || rule.owner === owner));
 const hasOption = (setup, key, owner) => rulesOf(setup, 'option', owner).some((rule) => rule.key === key);
 const stepOf = (setup, difference) => setup.steps.find(({ id }) => id === difference.step);
 const siteOf = (setup, client) => serverOfClient(setup, client).site;
@@ -36,8 +37,25 @@ function interestOf(part) {
 // Returns the subjects that a remote's user may not 'publish' or 'subscribe' to.
 function deniedTo(setup, remote, action) {
     const key = action === 'publish' ? 'deny_exports' : 'deny_imports';
-    return setup.rules.filter((rule) => rule.owner === remote.name)
-        .flatMap((rule) => (rule.key === key && rule.value) || (rule.effect === 'deny' && rule.action === action ? rule.subject : []));
+    return setup.rules
+        .filter((rule) => rule.owner === remote.name)
+        .flatMap(
+            (rule) =>
+                (rule.key === key && rule.value) ||
+                (rule.effect === 'deny' && rule.action === action ? rule.subject : []),
+        );
+}
+
+// Tells whether the permissions of a remote or a cluster forbid an action for one of the subjects of a message.
+function mayForbid(setup, owner, action, step) {
+    const allowed = rulesOf(setup, 'permission', owner.name).filter(
+        (rule) => rule.action === action && rule.effect === 'allow',
+    );
+    return subjectsOf(setup, step).some(
+        (subject) =>
+            deniedTo(setup, owner, action).some((denied) => covers(denied, subject)) ||
+            (allowed.length > 0 && !allowed.some((rule) => covers(rule.subject, subject))),
+    );
 }
 
 // --- questions about a difference
@@ -60,8 +78,13 @@ const natterDeliversLess = (difference) => getsFurther(difference, difference.ex
 // Returns the mappings and service imports for a message, except those at the site where it is published.
 function renamingsAfar(setup, difference) {
     const step = stepOf(setup, difference);
-    return setup.rules.filter((rule) => step && (rule.kind === 'mapping' || rule.type === 'service') &&
-        rule.owner !== siteOf(setup, step.client) && mayMatch(setup, step, renamingOf(rule)[0]));
+    return setup.rules.filter(
+        (rule) =>
+            step &&
+            (rule.kind === 'mapping' || rule.type === 'service') &&
+            rule.owner !== siteOf(setup, step.client) &&
+            mayMatch(setup, step, renamingOf(rule)[0]),
+    );
 }
 
 // Returns the subscriptions of queue groups that a message may match.
@@ -71,7 +94,9 @@ const membersFor = (setup, difference) =>
 // Tells whether a leaf connection has closed in only one run, and had no natter-node in that run.
 function isClosedOnlyByNatsServers({ kind, name, actual }, setup) {
     const link = kind === 'failure' && named(linksOf(setup), name);
-    return link?.remote && (actual.length === 0 || ![link.from, link.to].some((end) => named(setup.servers, end).isNatter));
+    return (
+        link?.remote && (actual.length === 0 || ![link.from, link.to].some((end) => named(setup.servers, end).isNatter))
+    );
 }
 
 // --- the list
@@ -79,100 +104,261 @@ function isClosedOnlyByNatsServers({ kind, name, actual }, setup) {
 const KNOWN = [
     {
         line: '| subscribes to `foo.>`, and is allowed `foo.*` | may | may not |',
-        omits: (step, setup) => !step.kind && step.action === 'subscribe' && rulesOf(setup, 'permission', step.client)
-            .some((rule) => rule.action === 'subscribe' && rule.effect === 'allow' && seemsCovered(rule.subject, step.subject)),
-    }, {
+        omits: (step, setup) =>
+            !step.kind &&
+            step.action === 'subscribe' &&
+            rulesOf(setup, 'permission', step.client).some(
+                (rule) =>
+                    rule.action === 'subscribe' && rule.effect === 'allow' && seemsCovered(rule.subject, step.subject),
+            ),
+    },
+    {
         line: '| subscribes to `foo.>`, and is denied `foo.*` | may not | may, and receives only longer subjects |',
-        omits: (step, setup) => !step.kind && step.action === 'subscribe' && rulesOf(setup, 'permission', step.client)
-            .some((rule) => rule.action === 'subscribe' && rule.effect === 'deny' && seemsCovered(rule.subject, step.subject)),
-    }, {
+        omits: (step, setup) =>
+            !step.kind &&
+            step.action === 'subscribe' &&
+            rulesOf(setup, 'permission', step.client).some(
+                (rule) =>
+                    rule.action === 'subscribe' && rule.effect === 'deny' && seemsCovered(rule.subject, step.subject),
+            ),
+    },
+    {
         line: '| receives its own request | may publish to the reply subject | may not',
         omits: (step, setup) => step.isRequest && hasOption(setup, 'allow_responses', step.client),
-    }, {
+    },
+    {
         line: 'A client with `allow_responses` may also answer a request that it has received twice.',
-        omits: (step, setup) => !step.kind && step.action === 'subscribe' && hasOption(setup, 'allow_responses', step.client) &&
-            setup.steps.some((other) => other.action === 'subscribe' && other.client === step.client && other.id < step.id &&
-                overlap(other.subject, step.subject)),
-    }, {
+        omits: (step, setup) =>
+            !step.kind &&
+            step.action === 'subscribe' &&
+            hasOption(setup, 'allow_responses', step.client) &&
+            setup.steps.some(
+                (other) =>
+                    other.action === 'subscribe' &&
+                    other.client === step.client &&
+                    other.id < step.id &&
+                    overlap(other.subject, step.subject),
+            ),
+    },
+    {
         line: 'If a reload removes a user, its clients get `Authorization Violation` before the node closes them.',
-        explains: ({ kind, client, expected, actual }, setup) => kind === 'error' && rulesOf(setup, 'lockout', client).length > 0 &&
-            expected.length === 0 && String(actual) === "'Authorization Violation'",
-    }, {
+        explains: ({ kind, client, expected, actual }, setup) =>
+            kind === 'error' &&
+            rulesOf(setup, 'lockout', client).length > 0 &&
+            expected.length === 0 &&
+            String(actual) === "'Authorization Violation'",
+    },
+    {
         line: '`cluster.permissions` apply to each message. nats-server applies them to the patterns of subscriptions',
-        omits: (part, setup) => rulesOf(setup, 'permission').filter(({ owner }) => serversOf(setup, owner).length > 1)
-            .some(({ subject }) => interestOf(part).some((pattern) => overlap(subject, pattern) && !covers(subject, pattern))),
-    }, {
+        omits: (part, setup) =>
+            rulesOf(setup, 'permission')
+                .filter(({ owner }) => serversOf(setup, owner).length > 1)
+                .some(({ subject }) =>
+                    interestOf(part).some((pattern) => overlap(subject, pattern) && !covers(subject, pattern)),
+                ),
+    },
+    {
         line: 'A reload of `cluster.permissions` closes no route.',
-        explains: ({ kind, name, actual }, setup) => kind === 'link' && name.startsWith('route') && actual.length === 0 &&
+        explains: ({ kind, name, actual }, setup) =>
+            kind === 'link' &&
+            name.startsWith('route') &&
+            actual.length === 0 &&
             rulesOf(setup, 'permission').some(({ owner, when }) => when && serversOf(setup, owner).length > 1),
-    }, {
-        line: 'If a reload changes the permissions of a leaf node\'s user, the hub closes the connection',
+    },
+    {
+        line: "If a reload changes the permissions of a leaf node's user, the hub closes the connection",
         omits: (rule, setup) => rule.kind === 'permission' && rule.when && named(setup.remotes, rule.owner),
-    }, {
+    },
+    {
         line: 'A subject that is denied in one direction still crosses in the other.',
-        explains: (difference, setup) => natterDeliversMore(difference) && setup.remotes.some((remote) => {
-            const step = stepOf(setup, difference);
-            const isDenied = (action) => deniedTo(setup, remote, action).some((pattern) => mayMatch(setup, step, pattern));
-            return isDenied(isBelow(setup, siteOf(setup, step.client), remote.site) ? 'subscribe' : 'publish');
-        }),
-    }, {
+        explains: (difference, setup) =>
+            natterDeliversMore(difference) &&
+            setup.remotes.some((remote) => {
+                const step = stepOf(setup, difference);
+                const isDenied = (action) =>
+                    deniedTo(setup, remote, action).some((pattern) => mayMatch(setup, step, pattern));
+                return isDenied(isBelow(setup, siteOf(setup, step.client), remote.site) ? 'subscribe' : 'publish');
+            }),
+    },
+    {
         line: 'A mapping on the other side neither gives a queue group a second copy of a message, nor sends the message back.',
-        explains: (difference, setup) => natterDeliversLess(difference) &&
-            renamingsAfar(setup, difference).some(({ kind, owner }) => kind === 'mapping' &&
-                (membersFor(setup, difference).some(({ client }) => siteOf(setup, client) !== owner) ||
-                    (difference.queue && difference.actual.length > 0))),
-    }, {
+        explains: (difference, setup) =>
+            natterDeliversLess(difference) &&
+            renamingsAfar(setup, difference).some(
+                ({ kind, owner }) =>
+                    kind === 'mapping' &&
+                    (membersFor(setup, difference).some(({ client }) => siteOf(setup, client) !== owner) ||
+                        (difference.queue && difference.actual.length > 0)),
+            ),
+    },
+    {
         line: 'If a mapping or a service import renames a message of the other side, all queue groups of the new subject receive it.',
-        explains: (difference, setup) => difference.queue && natterDeliversMore(difference) && difference.actual.length === 1 &&
-            renamingsAfar(setup, difference).length > 0 && membersFor(setup, difference).some(({ queue }) => queue !== difference.queue),
-    }, {
-        line: 'A response from a hub also reaches subscribers of its subject in the hub\'s other account.',
-        explains: (difference, setup) => difference.kind === 'answer' && difference.sid !== INBOX_SID && natterDeliversMore(difference) &&
-            rulesOf(setup, 'import').some((rule) => rule.type === 'service' && mayMatch(setup, stepOf(setup, difference), renamingOf(rule)[0]) &&
-                setup.remotes.filter(({ site }) => site === rule.owner).length > 1),
-    }, {
+        explains: (difference, setup) =>
+            difference.queue &&
+            natterDeliversMore(difference) &&
+            difference.actual.length === 1 &&
+            renamingsAfar(setup, difference).length > 0 &&
+            membersFor(setup, difference).some(({ queue }) => queue !== difference.queue),
+    },
+    {
+        line: "A response from a hub also reaches subscribers of its subject in the hub's other account.",
+        explains: (difference, setup) =>
+            difference.kind === 'answer' &&
+            difference.sid !== INBOX_SID &&
+            natterDeliversMore(difference) &&
+            rulesOf(setup, 'import').some(
+                (rule) =>
+                    rule.type === 'service' &&
+                    mayMatch(setup, stepOf(setup, difference), renamingOf(rule)[0]) &&
+                    setup.remotes.filter(({ site }) => site === rule.owner).length > 1,
+            ),
+    },
+    {
         line: 'After a reload, the other side forgets the mappings and service imports that were removed.',
-        explains: (difference, setup) => difference.expected.length === 0 && String(difference.actual) === 'no responders' &&
+        explains: (difference, setup) =>
+            difference.expected.length === 0 &&
+            String(difference.actual) === 'no responders' &&
             renamingsAfar(setup, difference).some(({ when }) => when === 'before'),
-    }, {
+    },
+    {
+        line: "The answers to a server's service imports (`_R_.>`) cross a leaf connection even if `allow` does not list them.",
+        explains: (difference, setup) =>
+            difference.kind === 'answer' &&
+            natterDeliversMore(difference) &&
+            rulesOf(setup, 'permission').some(
+                ({ owner, effect }) => effect === 'allow' && named(setup.remotes, owner),
+            ) &&
+            rulesOf(setup, 'import').some(
+                (rule) => rule.type === 'service' && mayMatch(setup, stepOf(setup, difference), renamingOf(rule)[0]),
+            ),
+    },
+    {
+        line: 'If two stream imports give a message two names, it crosses a leaf connection under both.',
+        explains: (difference, setup) =>
+            natterDeliversMore(difference) &&
+            setup.remotes.some((remote) =>
+                [
+                    [remote.site, remote.account],
+                    [remote.hub, remote.hubAccount],
+                ].some(
+                    ([site, account]) =>
+                        rulesOf(setup, 'import', site).filter(
+                            (rule) =>
+                                rule.type === 'stream' &&
+                                rule.account === account &&
+                                mayMatch(setup, stepOf(setup, difference), rule.subject),
+                        ).length > 1,
+                ),
+            ),
+    },
+    {
+        line: 'If `foo.*` is denied, interest in `foo.>` still crosses a leaf connection.',
+        omits: (part, setup) =>
+            setup.remotes
+                .flatMap((remote) => ['publish', 'subscribe'].flatMap((action) => deniedTo(setup, remote, action)))
+                .some((denied) => interestOf(part).some((pattern) => seemsCovered(denied, pattern))),
+    },
+    {
+        line: 'A message goes to a queue member that it may reach.',
+        explains: (difference, setup) =>
+            difference.queue &&
+            difference.expected.length === 0 &&
+            difference.actual.length === 1 &&
+            new Set(
+                setup.steps
+                    .filter(({ queue }) => queue === difference.queue)
+                    .map(({ client }) => siteOf(setup, client)),
+            ).size > 1 &&
+            setup.remotes.some((remote) =>
+                ['publish', 'subscribe'].some((action) => mayForbid(setup, remote, action, stepOf(setup, difference))),
+            ),
+    },
+    {
+        line: 'Leaf nodes also learn of subscriptions on other nodes that `cluster.permissions` do not export to.',
+        explains: (difference, setup) =>
+            String(difference.expected) === 'no responders' &&
+            difference.actual.length === 0 &&
+            setup.remotes.some(
+                ({ hub }) =>
+                    rulesOf(setup, 'permission', hub).some(({ action }) => action === 'subscribe') &&
+                    hub !== siteOf(setup, difference.client) &&
+                    mayForbid(setup, { name: hub }, 'subscribe', stepOf(setup, difference)),
+            ),
+    },
+    {
         line: 'A reload can remove the last of the global `mappings`.',
-        omits: (rule, setup) => rule.kind === 'mapping' && rule.account === '$G' &&
+        omits: (rule, setup) =>
+            rule.kind === 'mapping' &&
+            rule.account === '$G' &&
             rulesOf(setup, 'mapping', rule.owner).every(({ when }) => when === 'before'),
-    }, {
+    },
+    {
         line: 'A reload of `cluster.permissions` also applies to the subscriptions of leaf nodes.',
-        omits: (rule, setup) => rule.kind === 'permission' && rule.when && setup.remotes.some(({ hub }) => hub === rule.owner),
-    }, {
+        omits: (rule, setup) =>
+            rule.kind === 'permission' && rule.when && setup.remotes.some(({ hub }) => hub === rule.owner),
+    },
+    {
         line: 'A reload applies new stream imports to the subscriptions of leaf nodes and hubs.',
-        omits: (rule, setup) => rule.type === 'stream' && rule.when && setup.remotes.some(({ site, account, hub, hubAccount }) =>
-            (site === rule.owner && account === rule.account) || (hub === rule.owner && hubAccount === rule.account)),
-    }, {
+        omits: (rule, setup) =>
+            rule.type === 'stream' &&
+            rule.when &&
+            setup.remotes.some(
+                ({ site, account, hub, hubAccount }) =>
+                    (site === rule.owner && account === rule.account) ||
+                    (hub === rule.owner && hubAccount === rule.account),
+            ),
+    },
+    {
         line: 'Permissions keep their direction with `hub: true`.',
-        omits: (rule, setup) => rule.key === 'hub' && setup.rules.some(({ owner, kind, key }) =>
-            owner === rule.owner && (kind === 'permission' || key.startsWith('deny_'))),
-    }, {
+        omits: (rule, setup) =>
+            rule.key === 'hub' &&
+            setup.rules.some(
+                ({ owner, kind, key }) => owner === rule.owner && (kind === 'permission' || key.startsWith('deny_')),
+            ),
+    },
+    {
         line: 'A message that is too large for one side of a leaf connection is dropped',
-        explains: (difference, setup) => isClosedOnlyByNatsServers(difference, setup) &&
+        explains: (difference, setup) =>
+            isClosedOnlyByNatsServers(difference, setup) &&
             setup.steps.some(({ id, size }) => id === difference.round && size > 0),
-    }, {
-        line: 'A subscription to one of JetStream\'s subjects never closes a leaf connection.',
-        explains: (difference, setup) => isClosedOnlyByNatsServers(difference, setup) &&
+    },
+    {
+        line: "A subscription to one of JetStream's subjects never closes a leaf connection.",
+        explains: (difference, setup) =>
+            isClosedOnlyByNatsServers(difference, setup) &&
             (hasOption(setup, 'default_js_domain') || rulesOf(setup, 'jetstream').some(({ domain }) => domain)) &&
-            setup.steps.some(({ action, subject }) => action === 'subscribe' && /^\$(JS|KV|OBJ)\.[^*>]*$/.test(subject)),
-    }, {
+            setup.steps.some(
+                ({ action, subject }) => action === 'subscribe' && /^\$(JS|KV|OBJ)\.[^*>]*$/.test(subject),
+            ),
+    },
+    {
         line: '`default_js_domain` also works after a reload, and next to the global `mappings`.',
-        omits: (rule, setup) => rule.key === 'default_js_domain' && Object.values(rule.value).includes('d') &&
+        omits: (rule, setup) =>
+            rule.key === 'default_js_domain' &&
+            Object.values(rule.value).includes('d') &&
             (setup.steps.some(({ action }) => action === 'reload') ||
                 rulesOf(setup, 'mapping', rule.owner).some(({ account }) => account === '$G')),
-    }, {
+    },
+    {
         line: '`acc` in the header `Nats-Request-Info` keeps the name that the account has where the service is imported.',
-        explains: ({ expected, actual }, setup) => setup.remotes.some(({ account, hubAccount }) => account !== hubAccount) &&
+        explains: ({ expected, actual }, setup) =>
+            setup.remotes.some(({ account, hubAccount }) => account !== hubAccount) &&
             String(expected).replace(/Info: \w/g, '') === String(actual).replace(/Info: \w/g, ''),
-    }, {
+    },
+    {
         line: 'A request to an imported service also reaches the accounts that import its subject as a stream',
-        omits: (step, setup) => step.action === 'publish' && !step.kind && rulesOf(setup, 'import').some((service) =>
-            service.type === 'service' && mayMatch(setup, step, renamingOf(service)[0]) &&
-            rulesOf(setup, 'import', service.owner).some(({ type, from, subject }) =>
-                type === 'stream' && from === service.from && mayMatch(setup, step, subject))),
+        omits: (step, setup) =>
+            step.action === 'publish' &&
+            !step.kind &&
+            rulesOf(setup, 'import').some(
+                (service) =>
+                    service.type === 'service' &&
+                    mayMatch(setup, step, renamingOf(service)[0]) &&
+                    rulesOf(setup, 'import', service.owner).some(
+                        ({ type, from, subject }) =>
+                            type === 'stream' && from === service.from && mayMatch(setup, step, subject),
+                    ),
+            ),
     },
 ];
 
@@ -181,7 +367,21 @@ function withoutKnownCauses(setup) {
     return pruned({ ...setup, rules: setup.rules.filter(isKept), steps: setup.steps.filter(isKept) });
 }
 
-const isKnown = (difference, setup) => KNOWN.some((entry) => entry.explains?.(difference, setup));
+// Returns those differences that an entry explains. If a client receives a request in only one run, it also gets an
+// error for its answer in only that run.
+function knownAmong(differences, setup) {
+    const known = differences.filter((difference) => KNOWN.some((entry) => entry.explains?.(difference, setup)));
+    const others = (errors) => String(errors.filter((error) => !/Publish to "(_INBOX|_R_)/.test(error)));
+    return [
+        ...known,
+        ...differences.filter(
+            ({ kind, client, round, expected, actual }) =>
+                kind === 'error' &&
+                others(expected) === others(actual) &&
+                known.some((cause) => cause.kind === 'message' && cause.client === client && cause.round === round),
+        ),
+    ];
+}
 
 // Returns the lines of the entries that the page does not have.
 function undocumented(page = fs.readFileSync(PAGE, 'utf8')) {
@@ -189,4 +389,4 @@ function undocumented(page = fs.readFileSync(PAGE, 'utf8')) {
     return KNOWN.map((entry) => entry.line).filter((line) => !text.includes(line));
 }
 
-module.exports = { withoutKnownCauses, isKnown, undocumented };
+module.exports = { withoutKnownCauses, knownAmong, undocumented };

@@ -31,23 +31,29 @@ function describeCase(setup, differences) {
     const file = (server, time) => `cat >${server.name}.conf <<'END'\n${configText(setup, server, time, places)}END`;
     const start = ({ name, isNatter, shards }) =>
         `${isNatter ? `natter-node --shards ${shards}` : 'nats-server'} -c ${name}.conf & ${name}=$!; sleep 1`;
-    const send = (client, text) => `printf '${text.replaceAll('\r\n', '\\r\\n').replace(/ {9,}/, (s) => `%${s.length}s`)}' >&$${client}`;
+    const send = (client, text) =>
+        `printf '${text.replaceAll('\r\n', '\\r\\n').replace(/ {9,}/, (s) => `%${s.length}s`)}' >&$${client}`;
     const connect = (client) => [
         `exec {${client.name}}<>/dev/tcp/127.0.0.1/${portOf(client.server, 'clients')}`,
         `sed -u 's/^/${client.name}: /' <&$${client.name} & ${client.name}_reader=$!`,
         send(client.name, greeting(setup, client)),
     ];
 
-    const subscriptionsBefore = (end) => setup.steps.filter(({ action, client, id }) =>
-        action.endsWith('subscribe') && client === end.client && id < end.id);
+    const subscriptionsBefore = (end) =>
+        setup.steps.filter(
+            ({ action, client, id }) => action.endsWith('subscribe') && client === end.client && id < end.id,
+        );
     const commandsOf = (step) => {
         if (step.action === 'reload')
             return setup.servers.flatMap((server) => [file(server, 'after'), `kill -HUP $${server.name}`]);
         if (step.action === 'cut')
-            return [`ss --kill "$(ss -Htnp | awk '/pid='$${step.server}',/ && /:[67]3[0-9][0-9] / { printf "%s( src %s dst %s )", n++ ? " or " : "", $4, $5 }')"; sleep 3`];
+            return [
+                `ss --kill '( dport >= :6301 and dport < :7400 )'; sleep 3 # only those of ${step.server} were cut`,
+            ];
         if (step.action !== 'reconnect') return [send(step.client, textOfStep(step))];
         return [
-            `kill $${step.client}_reader; exec {${step.client}}>&-`, ...connect(named(setup.clients, step.client)),
+            `kill $${step.client}_reader; exec {${step.client}}>&-`,
+            ...connect(named(setup.clients, step.client)),
             ...subscriptionsBefore(step).flatMap(commandsOf),
         ];
     };
@@ -56,7 +62,9 @@ function describeCase(setup, differences) {
         ...setup.servers.flatMap((server) => [file(server, 'before'), start(server)]),
         ...setup.clients.flatMap(connect),
         ...setup.steps.flatMap((step) => [...commandsOf(step), `sleep 0.2 # after step ${step.id}`]),
-        ...(differences.some(({ kind }) => kind === 'answer') ? ['# Plain subscribers publish an answer to each reply subject.'] : []),
+        ...(differences.some(({ kind }) => kind === 'answer')
+            ? ['# Plain subscribers publish an answer to each reply subject.']
+            : []),
         'kill $(jobs -p)',
         ...differences.map((difference) => `# ${describeDifference(difference)}`),
     ].join('\n');

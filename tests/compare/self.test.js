@@ -43,16 +43,33 @@ test('a server that ignores its mappings is found, and shrunk to one mapping and
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-compare-'));
     t.after(() => fs.rmSync(folder, { recursive: true }));
     const programs = { natter: path.join(folder, 'faulty'), reference: NODE };
-    fs.writeFileSync(programs.natter, `#!/bin/sh\nsed -i -e '/^mappings.*}$/d' -e '/^mappings/,/^}/d' "$2"\nexec "${NODE}" "$@"\n`, { mode: 0o755 });
+    fs.writeFileSync(
+        programs.natter,
+        `#!/bin/sh\nsed -i -e '/^mappings.*}$/d' -e '/^mappings/,/^}/d' "$2"\nexec "${NODE}" "$@"\n`,
+        { mode: 0o755 },
+    );
 
-    const setup = firstSetup((candidate) => candidate.accounts.length === 1 && candidate.servers.length === 1 &&
-        candidate.rules.filter(({ kind, subject, to }) => kind === 'mapping' && subject.endsWith('>') && subject !== to).length > 0 &&
-        !has(candidate, 'permission') && !candidate.steps.some(({ action }) => action === 'reload'));
+    const setup = firstSetup(
+        (candidate) =>
+            candidate.accounts.length === 1 &&
+            candidate.servers.length === 1 &&
+            candidate.rules.filter(
+                ({ kind, subject, to }) => kind === 'mapping' && subject.endsWith('>') && subject !== to,
+            ).length > 0 &&
+            !has(candidate, 'permission') &&
+            !candidate.steps.some(({ action }) => action === 'reload'),
+    );
     const result = await compare(setup, programs, 1);
     assert.notDeepEqual(result.faults, []);
 
     const small = await shrinkFault(result, programs);
-    assert.deepEqual(small.setup.rules.map(({ kind }) => kind), ['mapping']);
+    assert.deepEqual(
+        small.setup.rules.map(({ kind }) => kind),
+        ['mapping'],
+    );
     assert.ok(small.setup.steps.length <= 2 && small.setup.clients.length <= 2);
-    assert.match(describeCase(small.setup, small.faults), /^mappings: [^]*^natter-node [^]*PUB [^]*^# .* with natter /m);
+    assert.match(
+        describeCase(small.setup, small.faults),
+        /^mappings: [^]*^natter-node [^]*PUB [^]*^# .* with natter /m,
+    );
 });

@@ -23,18 +23,24 @@ class Server {
 
         // With one thread, nats-server finishes its internal work, such as an answer of JetStream, before it reads on.
         const env = { ...process.env, GOMAXPROCS: '1' };
-        this.child = spawn(program, ['-c', this.file, ...flags], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] });
+        this.child = spawn(program, ['-c', this.file, ...flags], {
+            cwd: folder,
+            env,
+            stdio: ['ignore', 'ignore', 'pipe'],
+        });
         running.add(this.child);
         this.child.stderr.on('data', (text) => {
             this.log += text;
             this.onChange();
         });
-        this.ended = new Promise((resolve) => this.child.on('close', () => {
-            running.delete(this.child);
-            this.hasEnded = true;
-            this.onChange();
-            resolve();
-        }));
+        this.ended = new Promise((resolve) =>
+            this.child.on('close', () => {
+                running.delete(this.child);
+                this.hasEnded = true;
+                this.onChange();
+                resolve();
+            }),
+        );
     }
 
     // Returns the match, or null if the process ends first.

@@ -40,17 +40,22 @@ function pruned(setup) {
     const sites = setup.servers.map((server) => server.site);
     const remotes = setup.remotes.filter((remote) => sites.includes(remote.site) && sites.includes(remote.hub));
     const clients = setup.clients.filter((client) => named(setup.servers, client.server));
-    const rules = setup.rules.filter(({ owner }) => sites.includes(owner) || named(remotes, owner) || named(clients, owner));
-    const steps = setup.steps.filter((step) =>
-        (!step.client || named(clients, step.client)) && (!step.server || named(setup.servers, step.server)) &&
-        (!step.sid || setup.steps.some(({ id }) => id === step.sid)));
+    const rules = setup.rules.filter(
+        ({ owner }) => sites.includes(owner) || named(remotes, owner) || named(clients, owner),
+    );
+    const steps = setup.steps.filter(
+        (step) =>
+            (!step.client || named(clients, step.client)) &&
+            (!step.server || named(setup.servers, step.server)) &&
+            (!step.sid || setup.steps.some(({ id }) => id === step.sid)),
+    );
     return { ...setup, remotes, clients, rules, steps };
 }
 
 // Returns the patterns [from, to] between which a mapping or an import passes messages.
 function renamingOf({ type, subject, to, prefix }) {
     if (type === 'service') return [to ?? subject, subject];
-    return [subject, prefix ? `${prefix}.${subject}` : to ?? subject];
+    return [subject, prefix ? `${prefix}.${subject}` : (to ?? subject)];
 }
 
 // Returns all subjects that the message of a step may have on its way, in any account and at any site.

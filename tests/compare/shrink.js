@@ -17,7 +17,7 @@ async function shrink(start, hasFault) {
     let setup = start;
     const attempt = async (list, parts) => {
         const candidate = pruned({ ...setup, [list]: parts });
-        if (!candidate.servers.some((server) => server.isNatter) || !await hasFault(candidate)) return false;
+        if (!candidate.servers.some((server) => server.isNatter) || !(await hasFault(candidate))) return false;
         setup = candidate;
         return true;
     };
@@ -25,7 +25,10 @@ async function shrink(start, hasFault) {
     const removeFrom = async (list) => {
         for (let size = setup[list].length; size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
             for (let end = setup[list].length; end > 0; end = Math.min(end - size, setup[list].length))
-                await attempt(list, setup[list].filter((_, i) => i < end - size || i >= end));
+                await attempt(
+                    list,
+                    setup[list].filter((_, i) => i < end - size || i >= end),
+                );
         }
     };
 
@@ -33,21 +36,26 @@ async function shrink(start, hasFault) {
         const [[key, value]] = Object.entries(change);
         for (let i = 0; i < setup[list].length; i++) {
             if (key in setup[list][i] && setup[list][i][key] !== value)
-                await attempt(list, setup[list].map((part, j) => (j === i ? { ...part, ...change } : part)));
+                await attempt(
+                    list,
+                    setup[list].map((part, j) => (j === i ? { ...part, ...change } : part)),
+                );
         }
     };
 
     for (let before; before !== setup;) {
         before = setup;
         for (const list of ['servers', 'clients', 'steps', 'rules', 'remotes']) await removeFrom(list);
-        for (const [list, changes] of Object.entries(SIMPLER)) for (const change of changes) await simplify(list, change);
+        for (const [list, changes] of Object.entries(SIMPLER))
+            for (const change of changes) await simplify(list, change);
     }
     return setup;
 }
 
 // Takes a result of compare() that has faults, and returns the result of a small set-up with the same kind of fault.
 async function shrinkFault(result, programs) {
-    const signOf = ({ kind, queue, expected, actual }) => `${kind} ${!queue} ${Math.sign(expected.length - actual.length)}`;
+    const signOf = ({ kind, queue, expected, actual }) =>
+        `${kind} ${!queue} ${Math.sign(expected.length - actual.length)}`;
     const sign = signOf(result.faults[0]);
     let smallest = result;
     const showsFault = async (setup) => {

@@ -26,7 +26,8 @@ function rename(subject, from, to) {
     const [tokens, pattern] = [subject.split('.'), from.split('.')];
     const wildcards = tokens.filter((_, i) => pattern[i] === '*');
     let next = 0;
-    return to.replace(/\$(\d)|\*/g, (_, n) => wildcards[n ? n - 1 : next++])
+    return to
+        .replace(/\$(\d)|\*/g, (_, n) => wildcards[n ? n - 1 : next++])
         .replace('>', () => tokens.slice(pattern.length - 1).join('.'));
 }
 

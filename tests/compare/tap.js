@@ -26,7 +26,9 @@ class Tap {
     expectHandshake() {
         this.state = 'waiting';
         this.attempts = 0;
-        this.handshake = new Promise((resolve) => { this.endHandshake = resolve; });
+        this.handshake = new Promise((resolve) => {
+            this.endHandshake = resolve;
+        });
     }
 
     accept(socket) {
@@ -36,15 +38,28 @@ class Tap {
         // The handshake is over after these lines of the dialling and of the listening server.
         const awaited = this.link.remote ? [['CONNECT'], ['INFO', 'INFO']] : [['CONNECT', 'INFO'], ['INFO']];
         const names = [this.link.from, this.link.to];
-        const ends = [socket, net.connect(this.targetPort, '127.0.0.1')].map((end, i) => new Connection(end, (line, _, text) => {
-            ends[1 - i].forward(line, text);
-            if (line !== 'PING' && line !== 'PONG') this.onTraffic(`${names[i]} > ${names[1 - i]}: ${line}`);
-            if (line.split(' ', 1)[0] === awaited[i][0] && awaited[i].shift() && awaited.flat().length === 0) this.enter('open');
-        }, () => {
-            ends[1 - i].close();
-            if (this.ends !== ends || this.state === 'cut' || ends[1 - i].isClosed) return;
-            if (this.state === 'open' || ++this.attempts === HANDSHAKES_MAX) this.enter('closed');
-        }));
+        const ends = [socket, net.connect(this.targetPort, '127.0.0.1')].map(
+            (end, i) =>
+                new Connection(
+                    end,
+                    (line, _, text) => {
+                        ends[1 - i].forward(line, text);
+                        if (line !== 'PING' && line !== 'PONG')
+                            this.onTraffic(`${names[i]} > ${names[1 - i]}: ${line}`);
+                        if (
+                            line.split(' ', 1)[0] === awaited[i][0] &&
+                            awaited[i].shift() &&
+                            awaited.flat().length === 0
+                        )
+                            this.enter('open');
+                    },
+                    () => {
+                        ends[1 - i].close();
+                        if (this.ends !== ends || this.state === 'cut' || ends[1 - i].isClosed) return;
+                        if (this.state === 'open' || ++this.attempts === HANDSHAKES_MAX) this.enter('closed');
+                    },
+                ),
+        );
         this.ends = ends;
     }
 
