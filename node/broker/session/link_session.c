@@ -19,8 +19,8 @@ static const struct link_kind *kind_of(const struct link *link)
  * the broker stores their lengths in 16 bits. */
 static bool has_long_word(const struct event *m)
 {
-    return m->subject.len > CONTROL_LINE_BYTES_MAX || m->reply.len > CONTROL_LINE_BYTES_MAX ||
-           m->queue.len > CONTROL_LINE_BYTES_MAX;
+    _Static_assert(CONTROL_LINE_BYTES_MAX == UINT16_MAX, "a longer word has a higher bit");
+    return (m->subject.len | m->reply.len | m->queue.len) > CONTROL_LINE_BYTES_MAX;
 }
 
 static enum status ignore_long_word(struct link *link, const struct route_event *e)
