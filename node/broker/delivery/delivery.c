@@ -566,47 +566,73 @@ static void note_reroutes(struct source *from)
         from->kind = from->kind == SOURCE_ROUTE ? SOURCE_ROUTE_REROUTED : SOURCE_LEAF_REROUTED;
 }
 
+/* Describes a message from another server, and begins a batch for it. False if there is nothing left to do for the
+ * message. Not inlined, to keep delivery_publish_routed() small. */
+__attribute__((noinline)) static bool begin_routed(struct peer *peer, struct account *account,
+                                                   enum source_kind kind,
+                                                   const struct route_event *event,
+                                                   struct block *holder)
+{
+    const struct event *m = &event->message;
+    struct source from = {.peer = peer,
+                          .account = account,
+                          .kind = (uint8_t)kind,
+                          .queues = event->queues,
+                          .origin = event->origin,
+                          .stored_subject = jetstream_stored_subject(m->reply)};
+    const struct mappings *mappings = NULL;
+
+    if (peer->type == PEER_ROUTE && from.queues.len > 0)
+        from.left_accounts = service_import_take_left_accounts(&from.queues);
+    note_reroutes(&from);
+    if (peer->type == PEER_LEAF) {
+        from.origin = link_of(peer)->source.cluster;
+        if (from.reroutes == 0) /* otherwise the first server has applied them */
+            mappings = atomic_load(&account->mappings);
+    }
+    if (m->kind == EVENT_TRACED) {
+        publish_traced(&from, mappings, m);
+        return false;
+    }
+    return (mappings == NULL || !publish_mapped(&from, mappings, m, holder)) &&
+           begin_routed_batch(&from, m, holder);
+}
+
+/* Whether the names of queue groups and left accounts in a message are those of the current batch. */
+static inline bool names_the_same(const struct source *source, struct bytes queues)
+{
+    struct bytes left_accounts = bytes_of("", 0);
+
+    if (queues.len > 0 && source->peer->type == PEER_ROUTE)
+        left_accounts = service_import_take_left_accounts(&queues);
+    return bytes_equal(source->queues, queues) && bytes_equal(source->left_accounts, left_accounts);
+}
+
+/* Whether a message belongs to the current batch, which comes from the same link if there is one. */
+static inline bool continues_routed(const struct delivery *d, const struct account *account,
+                                    enum source_kind kind, const struct route_event *event)
+{
+    const struct event *m = &event->message;
+    const struct source *source = &d->source;
+
+    return m->tail.len > 0 && delivery_has_batch_for(d, m->subject) && source->account == account &&
+           source->kind == kind &&
+           (source->peer->type == PEER_LEAF ? atomic_load(&account->mappings) == NULL
+                                            : bytes_equal(source->origin, event->origin)) &&
+           names_the_same(source, event->queues) &&
+           bytes_equal(source->stored_subject, jetstream_stored_subject(m->reply));
+}
+
 void delivery_publish_routed(struct peer *peer, struct account *account, enum source_kind kind,
                              const struct route_event *event, struct block *holder)
 {
     const struct event *m = &event->message;
-    struct bytes queues = event->queues;
-    struct bytes left_accounts = queues.len == 0 || peer->type != PEER_ROUTE
-                                     ? bytes_of("", 0)
-                                     : service_import_take_left_accounts(&queues);
-    struct bytes stored_subject = jetstream_stored_subject(m->reply);
-    struct bytes origin =
-        peer->type == PEER_LEAF ? leaf_cluster_name(leaf_of(peer)) : event->origin;
-    const struct mappings *mappings =
-        peer->type == PEER_LEAF ? atomic_load(&account->mappings) : NULL;
     struct delivery *d = peer->shard->delivery;
 
-    if (m->tail.len == 0 || mappings != NULL || !delivery_has_batch_for(d, m->subject) ||
-        d->source.account != account || d->source.kind != kind ||
-        !bytes_equal(d->source.queues, queues) ||
-        !bytes_equal(d->source.left_accounts, left_accounts) ||
-        !bytes_equal(d->source.stored_subject, stored_subject) ||
-        !bytes_equal(d->source.origin, origin)) {
-        struct source from = {.peer = peer,
-                              .account = account,
-                              .kind = (uint8_t)kind,
-                              .queues = queues,
-                              .stored_subject = stored_subject,
-                              .origin = origin,
-                              .left_accounts = left_accounts};
-
-        note_reroutes(&from);
-        if (from.reroutes > 0)
-            mappings = NULL; /* the first server has applied them */
-        if (m->kind == EVENT_TRACED) {
-            publish_traced(&from, mappings, m);
-            return;
-        }
-        if ((mappings != NULL && publish_mapped(&from, mappings, m, holder)) ||
-            !begin_routed_batch(&from, m, holder))
-            return;
-    }
-    if (d->current.plan->is_empty && queues.len == 0) {
+    if (!continues_routed(d, account, kind, event) &&
+        !begin_routed(peer, account, kind, event, holder))
+        return;
+    if (d->current.plan->is_empty && d->source.queues.len == 0) {
         if (d->current.plan->is_held_back)
             count_held_back(d->shard, account, m->subject);
         return;
