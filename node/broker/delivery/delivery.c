@@ -228,6 +228,14 @@ static void note_account(struct shard *shard, const struct account *account)
         flows_note(&shard->ready, FLOW_ACCOUNTS + account->index, shard->now_ns);
 }
 
+/* A leaf connection has computed it already. */
+static inline uint64_t origin_id_of(const struct source *from)
+{
+    if (from->origin.len > 0 && from->peer != NULL && from->peer->type == PEER_LEAF)
+        return leaf_of(from->peer)->origin;
+    return interest_origin(from->origin);
+}
+
 /* Delivers the current batch and starts one for <subject>. False when out of memory: the first message is lost.
  * Inlined: clients that use many subjects begin one with each message. */
 __attribute__((always_inline)) static inline bool begin_batch(struct shard *shard,
@@ -245,7 +253,7 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
         d->source.client_ref =
             (struct client_ref){.cid = from->peer->cid, .shard = shard->index, .copy = copy};
     d->current.rule = *source_rule_of(from);
-    d->current.origin_id = interest_origin(from->origin);
+    d->current.origin_id = origin_id_of(from);
     d->batch.holder = holder;
     d->current.plan = plan_find(shard, d->source.account, subject, d->source.left_accounts);
     if (d->current.plan == NULL) {
