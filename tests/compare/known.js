@@ -158,6 +158,10 @@ const KNOWN = [
                 ),
     },
     {
+        line: 'A reload of `cluster.permissions` applies to all routes.',
+        omits: (rule, setup) => rule.kind === 'permission' && rule.when && serversOf(setup, rule.owner).length > 2,
+    },
+    {
         line: 'A reload of `cluster.permissions` closes no route.',
         explains: ({ kind, name, actual }, setup) =>
             kind === 'link' &&
@@ -214,11 +218,35 @@ const KNOWN = [
             ),
     },
     {
-        line: 'After a reload, the other side forgets the mappings and service imports that were removed.',
+        line: 'Other servers forget the mappings, imports and subscriptions that a reload removes.',
         explains: (difference, setup) =>
             difference.expected.length === 0 &&
             String(difference.actual) === 'no responders' &&
-            renamingsAfar(setup, difference).some(({ when }) => when === 'before'),
+            setup.steps.some(({ id, action }) => action === 'reload' && id < difference.step) &&
+            setup.rules.some((rule) =>
+                rule.kind === 'permission'
+                    ? rule.when && rule.action === 'subscribe' && named(setup.clients, rule.owner)
+                    : rule.when === 'before' &&
+                      interestOf(rule).some((pattern) => mayMatch(setup, stepOf(setup, difference), pattern)),
+            ),
+    },
+    {
+        line: 'A leaf node announces the mappings that a reload adds.',
+        explains: (difference, setup) =>
+            natterDeliversMore(difference) &&
+            renamingsAfar(setup, difference).some(
+                ({ kind, when, owner }) =>
+                    kind === 'mapping' && when === 'after' && setup.remotes.some(({ site }) => site === owner),
+            ),
+    },
+    {
+        line: 'A node between two servers with the same JetStream domain keeps its leaf connections.',
+        explains: (difference, setup) =>
+            isClosedOnlyByNatsServers(difference, setup) &&
+            difference.round === 0 &&
+            rulesOf(setup, 'jetstream').some(
+                ({ domain }, i, all) => domain && all.findIndex((rule) => rule.domain === domain) < i,
+            ),
     },
     {
         line: "The answers to a server's service imports (`_R_.>`) cross a leaf connection even if `allow` does not list them.",
