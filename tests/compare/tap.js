@@ -35,32 +35,43 @@ class Tap {
         if (this.state !== 'waiting') return socket.destroy();
         for (const end of this.ends) end.socket.destroy();
 
-        // The handshake is over after these lines of the dialling and of the listening server.
-        const awaited = this.link.remote ? [['CONNECT'], ['INFO', 'INFO']] : [['CONNECT', 'INFO'], ['INFO']];
-        const names = [this.link.from, this.link.to];
-        const ends = [socket, net.connect(this.targetPort, '127.0.0.1')].map(
-            (end, i) =>
-                new Connection(
-                    end,
-                    (line, _, text) => {
-                        ends[1 - i].forward(line, text);
-                        if (line !== 'PING' && line !== 'PONG')
-                            this.onTraffic(`${names[i]} > ${names[1 - i]}: ${line}`);
-                        if (
-                            line.split(' ', 1)[0] === awaited[i][0] &&
-                            awaited[i].shift() &&
-                            awaited.flat().length === 0
-                        )
-                            this.enter('open');
-                    },
-                    () => {
-                        ends[1 - i].close();
-                        if (this.ends !== ends || this.state === 'cut' || ends[1 - i].isClosed) return;
-                        if (this.state === 'open' || ++this.attempts === HANDSHAKES_MAX) this.enter('closed');
-                    },
-                ),
-        );
+        // The servers may get PINGs after these lines of the dialling and of the listening server.
+        this.awaited = this.link.remote ? [['CONNECT'], ['INFO', 'INFO']] : [['CONNECT', 'INFO'], ['INFO']];
+        const connect = (end, i) =>
+            new Connection(
+                end,
+                (line, _, text) => this.ends === ends && this.pass(i, line, text),
+                () => this.ends === ends && this.onClose(i),
+            );
+        const ends = [socket, net.connect(this.targetPort, '127.0.0.1')].map(connect);
         this.ends = ends;
+    }
+
+    // Passes on an operation of the dialling server (0), or of the listening one (1).
+    pass(from, line, text) {
+        const names = [this.link.from, this.link.to];
+        const operation = line.split(' ', 1)[0];
+        this.ends[1 - from].forward(line, text);
+        if (operation !== 'PING' && operation !== 'PONG')
+            this.onTraffic(`${names[from]} > ${names[1 - from]}: ${line}`);
+        if (operation === '-ERR' && !/Stale|Timeout/.test(line)) this.attempts = HANDSHAKES_MAX;
+        if (operation !== this.awaited[from][0]) return;
+        this.awaited[from].shift();
+        if (this.awaited.flat().length === 0) this.confirm(this.ends);
+    }
+
+    // The handshake is over when both servers have answered a PING.
+    async confirm(ends) {
+        await Promise.all(ends.map((end) => end.ping()));
+        if (this.state === 'waiting' && ends.every((end) => !end.isClosed)) this.enter('open');
+    }
+
+    onClose(side) {
+        const other = this.ends[1 - side];
+        if (other.isClosed) return;
+        other.close();
+        if (this.state === 'open' || (this.state === 'waiting' && ++this.attempts >= HANDSHAKES_MAX))
+            this.enter('closed');
     }
 
     enter(state) {
