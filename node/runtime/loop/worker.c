@@ -358,6 +358,8 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
     worker->shard.options = setup->options;
     worker->shard.now_ns = clock_now_ns();
     malloc_trim(0); /* the first call initialises the allocator; do it before other threads exist */
+    /* Otherwise the allocator merges small freed pieces all at once: 0.4 s for 500,000 subscriptions. */
+    mallopt(M_MXFAST, 0);
     worker->scratch = malloc(WORKER_SCRATCH_BYTES);
     worker->loop = worker->scratch == NULL ? NULL : ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
     if (worker->loop == NULL) {
