@@ -27,6 +27,7 @@ struct leaf_connect {
     char *domain;                        /* of JetStream; NULL: not sent */
     bool is_hub;                         /* the server that connects is the hub */
     bool isolate;                        /* it must not learn the interest of other leaf nodes */
+    bool value_versions;                 /* as in INFO */
 };
 
 /* Subjects in each list that the other side sends. Each message is compared with all of them. */
@@ -67,6 +68,7 @@ struct leaf_connect_fields {
     const char *signature; /* of the hub's nonce */
     bool is_hub;
     bool isolate;
+    bool value_versions;
     const char *denied; /* subjects that the hub must not send: a blank follows each; NULL: none */
 };
 

@@ -229,7 +229,7 @@ static enum status read_value_sync(const struct line_operation *operation,
     return args.len > 0 ? STATUS_OK : STATUS_BAD_ARGUMENTS;
 }
 
-static enum status read_json(const struct line_operation *operation,
+static enum status read_text(const struct line_operation *operation,
                              const struct parser_limits *limits, struct bytes args,
                              struct bytes *body, void *out)
 {
@@ -260,8 +260,8 @@ static const struct line_operation operations[] = {
     {"RS-", LINE_ACCOUNT, ROUTE_NO_INTEREST, 0, read_interest},
     {"PING", LINE_IGNORED, ROUTE_PING, 0, NULL},
     {"PONG", LINE_IGNORED, ROUTE_PONG, 0, NULL},
-    {"INFO", LINE_ARGUMENTS_AT_ONCE, ROUTE_INFO, 0, read_json},
-    {"CONNECT", LINE_ARGUMENTS_AT_ONCE, ROUTE_CONNECT, 0, read_json},
+    {"INFO", LINE_ARGUMENTS_AT_ONCE, ROUTE_INFO, 0, read_text},
+    {"CONNECT", LINE_ARGUMENTS_AT_ONCE, ROUTE_CONNECT, 0, read_text},
     {"-ERR", LINE_ARGUMENTS, ROUTE_ERROR, 0, read_error},
     {"+OK", LINE_IGNORED, ROUTE_IGNORED, 0, NULL},
     {"A+", LINE_ARGUMENTS, ROUTE_IGNORED, 0, NULL},
@@ -269,6 +269,7 @@ static const struct line_operation operations[] = {
     {"LMSG", LINE_ARGUMENTS, ROUTE_MESSAGE, 2, read_origin_lmsg},
     {"LS+", LINE_ACCOUNT, ROUTE_INTEREST, 0, read_origin_interest},
     {"LS-", LINE_ARGUMENTS, ROUTE_NO_INTEREST, 0, read_no_origin_interest},
+    {"LVER", LINE_ARGUMENTS, ROUTE_VERSION, 0, read_text},
     {"LVAL", LINE_ACCOUNT, ROUTE_VALUE, 2, read_value},
     {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
 };
@@ -282,10 +283,13 @@ static const struct line_operation leaf_operations[] = {
     {"LS-", LINE_ARGUMENTS, ROUTE_NO_INTEREST, 0, read_interest},
     {"PING", LINE_IGNORED, ROUTE_PING, 0, NULL},
     {"PONG", LINE_IGNORED, ROUTE_PONG, 0, NULL},
-    {"INFO", LINE_ARGUMENTS_AT_ONCE, ROUTE_INFO, 0, read_json},
-    {"CONNECT", LINE_ARGUMENTS_AT_ONCE, ROUTE_CONNECT, 0, read_json},
+    {"INFO", LINE_ARGUMENTS_AT_ONCE, ROUTE_INFO, 0, read_text},
+    {"CONNECT", LINE_ARGUMENTS_AT_ONCE, ROUTE_CONNECT, 0, read_text},
     {"-ERR", LINE_ARGUMENTS, ROUTE_ERROR, 0, read_error},
     {"+OK", LINE_IGNORED, ROUTE_IGNORED, 0, NULL},
+    {"LVER", LINE_ARGUMENTS, ROUTE_VERSION, 0, read_text},
+    {"LVAL", LINE_ACCOUNT, ROUTE_VALUE, 2, read_value},
+    {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
 };
 
 static const struct line_dialect leaf_dialect = {leaf_operations, sizeof leaf_operations /

@@ -58,7 +58,7 @@ static const struct field fields[] = {
     FIELD(lookupd, FLAG, false),
     FIELD(unready, FLAG, false),
     FIELD(cluster_adopted, FLAG, false),
-    FIELD(last_values, FLAG, false),
+    FIELD(value_versions, FLAG, false),
     FIELD(import_allow, URLS, false),
     FIELD(import_deny, URLS, false),
     FIELD(nodes_digest, TEXT, false),

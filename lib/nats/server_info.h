@@ -95,7 +95,7 @@ struct server_info {
     bool lookupd;              /* natter only: it is a lookup daemon, which receives no messages */
     bool unready;         /* natter only: the node takes no clients yet, even if it names URLs */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
-    bool last_values;     /* natter only: the node knows LVSYNC and LVAL */
+    bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */
     /* natter only: subjects that the node accepts messages to, as in cluster.permissions.import. Only the first word of
      * each counts. Without any: all subjects. */
     struct server_urls import_allow;

@@ -33,9 +33,9 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
     assert(is_message ? message->kind == EVENT_PUBLISH || message->kind == EVENT_TRACED
                       : message->kind == EVENT_IGNORED || (is_value && message->has_headers));
     assert((event->account.len > 0) ==
-           (next == route_parser_next &&
-            (is_interest || is_message || is_value || event->kind == ROUTE_VALUE_SYNC ||
-             event->kind == ROUTE_THROTTLE)));
+           (is_value || event->kind == ROUTE_VALUE_SYNC ||
+            (next == route_parser_next &&
+             (is_interest || is_message || event->kind == ROUTE_THROTTLE))));
     assert(event->throttle_ms == 0 || event->kind == ROUTE_THROTTLE);
     assert((message->subject.len > 0) == (is_interest || is_message || is_value));
     assert(message->queue.len == 0 || is_interest);

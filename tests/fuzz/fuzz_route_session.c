@@ -121,7 +121,7 @@ static void run_step(struct bytes text)
             fake_route_introduces_itself(nodes[0]);
     } else if (what == 'V') {
         connect_node(0);
-        nodes[0]->more = ",\"last_values\":true";
+        nodes[0]->more = ",\"value_versions\":true";
         fake_route_introduces_itself(nodes[0]);
         configure("last_value: \"foo.>\"");
     } else if (what == 'D') {

@@ -22,6 +22,7 @@
 #define SIM_HOSTS_MAX 512
 #define SIM_IP_MAX 32
 #define SIM_NAME_MAX 32
+#define SIM_WALL_NS UINT64_C(1796079326123000000) /* wall clock when virtual time begins */
 
 struct sim;
 struct sim_end;
@@ -56,6 +57,7 @@ struct sim_host {
     uint32_t moves;       /* how often its address has changed */
     uint16_t port;        /* listens here; 0: nowhere */
     uint64_t clock_ahead_ns;
+    int64_t wall_error_ns; /* of its wall clock, from its next start on */
     char name[SIM_NAME_MAX];
     char ip[SIM_IP_MAX];
 };

@@ -10,10 +10,9 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define WALL_NS UINT64_C(1796079326123000000) /* wall clock when virtual time begins */
-#define LATE_NS_MAX (100 * SIM_MS_NS)         /* timers of the registry fire up to this late */
-#define TURNS_BETWEEN_CHECKS 1024             /* for clusters with is_unchecked */
-#define BYTEWISE_MAX 400                      /* longer input is not read byte by byte: too slow */
+#define LATE_NS_MAX (100 * SIM_MS_NS) /* timers of the registry fire up to this late */
+#define TURNS_BETWEEN_CHECKS 1024     /* for clusters with is_unchecked */
+#define BYTEWISE_MAX 400              /* longer input is not read byte by byte: too slow */
 
 /* One connection's session, and its unread input. */
 struct sim_lookupd_conn {
@@ -89,7 +88,7 @@ static void tick_registry(struct sim_lookupd *lookupd)
 
 static uint64_t wall_of(const struct sim_lookupd *lookupd)
 {
-    return WALL_NS + sim_host_now(&lookupd->host);
+    return SIM_WALL_NS + sim_host_now(&lookupd->host);
 }
 
 /* The id must come from the seed, not from the system's random numbers. */

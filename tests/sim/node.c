@@ -131,6 +131,8 @@ static void start_node(struct sim_host *host)
     if (node->options.auth != NULL)
         is_done = is_done && accounts_configure(&node->broker.accounts, node->options.auth);
     assert(is_done);
+    node->broker.wall_offset_ns =
+        SIM_WALL_NS + (uint64_t)node->host.wall_error_ns - node->host.clock_ahead_ns;
     node->broker.ports[PORT_NATS] = SIM_CLIENT_PORT;
     ways_init(&node->ways, node->shards, node->shard_count);
     for (unsigned i = 0; i < node->shard_count; i++)

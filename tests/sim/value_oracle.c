@@ -24,8 +24,7 @@ struct published {
 
 struct value_publisher {
     struct sim_client *client;
-    uint32_t incarnation; /* of its node */
-    uint32_t kept_from;   /* its node has kept this message and the later ones */
+    uint32_t kept_from; /* its node has kept this message and the later ones */
 };
 
 struct value_subject {
@@ -38,9 +37,10 @@ struct value_subject {
 struct value_subscriber {
     struct sim_client *client; /* NULL: none */
     bool is_calm;
-    bool has_live;
+    bool may_miss;                         /* its node has been without the option */
     uint32_t by_publisher[PUBLISHERS_MAX]; /* the latest message */
     uint32_t by_subject[SUBJECTS_MAX];     /* the last one that it has received */
+    bool is_deleted[SUBJECTS_MAX];         /* by a stored deletion since then */
     uint32_t by_shared[SHARED_COUNT][PUBLISHERS_MAX];
 };
 
@@ -49,13 +49,13 @@ struct value_node {
     uint32_t incarnation;
     uint64_t number;
     uint32_t values[SUBJECTS_MAX];
-    uint64_t route_cids[SUBJECTS_MAX]; /* to the publisher's node, when the value came */
 };
 
 static struct value_oracle {
     struct sim *sim;
     struct published *messages;
     uint32_t count;
+    bool has_leaf_nodes;
     uint32_t calm_from; /* the first message of this calm time; 0: it is not calm */
     uint64_t received;
     unsigned publisher_count;
@@ -99,8 +99,7 @@ struct sim_client *value_oracle_publisher(struct sim_node *node, unsigned accoun
     }
     if (oracle.publisher_count == PUBLISHERS_MAX)
         return NULL;
-    *p = (struct value_publisher){.client = sim_client_new(oracle.sim, node->host.index),
-                                  .incarnation = node->host.incarnation};
+    *p = (struct value_publisher){.client = sim_client_new(oracle.sim, node->host.index)};
     sim_client_join(p->client, account, false);
     oracle.publisher_count++;
     for (unsigned i = 0; i < VALUE_OWN_SUBJECTS; i++)
@@ -174,6 +173,11 @@ void value_oracle_forget(const struct sim_node *node)
         if (oracle.publishers[i].client->socket.node == node)
             oracle.publishers[i].kept_from = oracle.count + 1;
     }
+    for (unsigned i = 0; i < SUBSCRIBERS_MAX; i++) {
+        struct value_subscriber *s = &oracle.subscribers[i];
+
+        s->may_miss |= s->client != NULL && s->client->socket.node == node;
+    }
     memset(oracle.nodes[node->host.index].values, 0, sizeof oracle.nodes[0].values);
 }
 
@@ -192,18 +196,26 @@ static void check_calm(const struct value_subscriber *s, uint32_t number, bool i
                  s->by_publisher[m->publisher]);
 }
 
-static void on_message(struct sim_client *c, const struct sim_received *received)
+/* A stored deletion has lost its headers, and with them its number. */
+static void note_stored_deletion(struct value_subscriber *s, struct bytes subject)
 {
-    struct value_subscriber *s = oracle.subscribers;
+    unsigned i = 0;
+
+    while (!bytes_equal_str(subject, oracle.subjects[i].name))
+        i++;
+    sim_log(&oracle.sim->trace, "c%u receives the deletion of %s", s->client->index,
+            oracle.subjects[i].name);
+    s->is_deleted[i] = true;
+}
+
+static void check_message(struct value_subscriber *s, const struct sim_received *received,
+                          bool is_stored)
+{
+    const struct sim_client *c = s->client;
     uint32_t number = number_in(received->headers, received->payload);
     const struct published *m = &oracle.messages[number];
-    bool is_stored = memmem(received->headers.data, received->headers.len, "Last-Value-Age", 14);
     uint32_t *last;
 
-    while (s < oracle.subscribers + SUBSCRIBERS_MAX && s->client != c)
-        s++;
-    if (s == oracle.subscribers + SUBSCRIBERS_MAX)
-        return;
     oracle.received++;
     sim_log(&oracle.sim->trace, "c%u receives %u %s", c->index, number,
             is_stored ? "stored" : "live");
@@ -212,18 +224,30 @@ static void on_message(struct sim_client *c, const struct sim_received *received
     if (!bytes_equal_str(received->subject, oracle.subjects[m->subject].name) ||
         oracle.subjects[m->subject].account != c->account)
         sim_fail("c%u receives %u with another subject or account", c->index, number);
-    if (is_stored && (s->has_live || m->is_deletion))
-        sim_fail("c%u receives the stored message %u after a live one, or it is a deletion",
-                 c->index, number);
     if (number <= *last || (!is_stored && number <= s->by_publisher[m->publisher]))
         sim_fail("c%u receives %u after %u of the same publisher", c->index, number,
                  s->by_publisher[m->publisher]);
     if (s->is_calm)
         check_calm(s, number, is_stored);
-    s->has_live |= !is_stored;
     *last = s->by_subject[m->subject] = number;
-    if (number > s->by_publisher[m->publisher])
+    s->is_deleted[m->subject] = m->is_deletion;
+    if (number > s->by_publisher[m->publisher] && !(is_stored && oracle.has_leaf_nodes))
         s->by_publisher[m->publisher] = number;
+}
+
+static void on_message(struct sim_client *c, const struct sim_received *received)
+{
+    struct value_subscriber *s = oracle.subscribers;
+    bool is_stored = memmem(received->headers.data, received->headers.len, "Last-Value-Age", 14);
+
+    while (s < oracle.subscribers + SUBSCRIBERS_MAX && s->client != c)
+        s++;
+    if (s == oracle.subscribers + SUBSCRIBERS_MAX)
+        return;
+    if (is_stored && received->payload.len == 0)
+        note_stored_deletion(s, received->subject);
+    else
+        check_message(s, received, is_stored);
 }
 
 void value_oracle_subscribe(struct sim_node *node, unsigned account)
@@ -286,18 +310,10 @@ static uint32_t value_on(const struct sim_node *node, const struct value_subject
     return number;
 }
 
-static bool still_runs(const struct value_publisher *p)
+/* Whether the message has got its version from its publisher's node. */
+static bool has_version(uint32_t number)
 {
-    return p->client->socket.node->host.incarnation == p->incarnation;
-}
-
-/* 0: none. */
-static uint64_t route_to_publisher(const struct sim_node *node, uint32_t number)
-{
-    const struct value_publisher *p = &oracle.publishers[oracle.messages[number].publisher];
-    const struct route *route = sim_node_route(node, p->client->socket.node);
-
-    return route != NULL && still_runs(p) && number >= p->kept_from ? route->peer.cid : 0;
+    return number >= oracle.publishers[oracle.messages[number].publisher].kept_from;
 }
 
 /* A subscription could begin at any time. So this finds wrong orders that the few subscribers would miss. */
@@ -317,12 +333,10 @@ static void after_turn(struct sim_node *node)
 
         if (number == 0 || number == before)
             continue;
-        if (number < before && seen->route_cids[i] != 0 &&
-            seen->route_cids[i] == route_to_publisher(node, before))
+        if (number < before && has_version(number))
             sim_fail("the value of %s on %s goes back from %u to %u", oracle.subjects[i].name,
                      node->host.name, before, number);
         seen->values[i] = number;
-        seen->route_cids[i] = route_to_publisher(node, number);
     }
 }
 
@@ -333,8 +347,26 @@ static bool must_be_last(const struct value_subject *subject)
     return !subject->allows_any && !p->client->is_gone && subject->last >= p->kept_from;
 }
 
+static const char *subscriber_flaw(const struct value_subscriber *s)
+{
+    if (s->client == NULL || s->client->is_gone || s->may_miss)
+        return NULL;
+    for (unsigned i = SHARED_COUNT; i < oracle.subject_count; i++) {
+        const struct value_subject *subject = &oracle.subjects[i];
+        uint32_t seen = s->is_deleted[i] ? 0 : s->by_subject[i];
+
+        if (subject->account == s->client->account && subject->last != 0 && must_be_last(subject) &&
+            seen != (oracle.messages[subject->last].is_deletion ? 0 : subject->last))
+            return sim_flaw("c%u has %u as the value of %s, expected %u", s->client->index, seen,
+                            subject->name, subject->last);
+    }
+    return NULL;
+}
+
 const char *value_oracle_flaw(struct sim *sim)
 {
+    const char *flaw = NULL;
+
     for (const struct value_subject *subject = oracle.subjects;
          subject < oracle.subjects + oracle.subject_count; subject++) {
         bool is_known = subject->last == 0 || must_be_last(subject);
@@ -352,7 +384,9 @@ const char *value_oracle_flaw(struct sim *sim)
             is_known = true;
         }
     }
-    return NULL;
+    for (unsigned i = 0; i < SUBSCRIBERS_MAX && flaw == NULL; i++)
+        flaw = subscriber_flaw(&oracle.subscribers[i]);
+    return flaw;
 }
 
 void value_oracle_count(uint64_t *published, uint64_t *received)
@@ -361,10 +395,10 @@ void value_oracle_count(uint64_t *published, uint64_t *received)
     *received += oracle.received;
 }
 
-void value_oracle_init(struct sim *sim)
+void value_oracle_init(struct sim *sim, bool has_leaf_nodes)
 {
     assert(sim->node_count <= VALUE_NODES_MAX);
-    oracle = (struct value_oracle){.sim = sim};
+    oracle = (struct value_oracle){.sim = sim, .has_leaf_nodes = has_leaf_nodes};
     for (unsigned i = 0; i < SHARED_COUNT; i++)
         add_subject(i / VALUE_SHARED_SUBJECTS);
     sim->after_turn = after_turn;

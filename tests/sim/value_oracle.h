@@ -1,10 +1,11 @@
 /* value_oracle: checks the last values of a simulated cluster, and what subscriptions receive of them.
  *
  * Each publisher has subjects of its own. A few others are shared. The oracle always checks that
- * - a subscription receives stored messages before live ones, in its account, and no deletion among them
+ * - a subscription receives only messages of its account
  * - it receives the messages of one publisher to one subject in order, and none twice
- * - a live message is later than all messages of its publisher that the subscription has received, also stored ones
- * - a node's value never goes back to an earlier message while the node has a route to the publisher's node.
+ * - a live message is later than all messages of its publisher that the subscription has received. In one cluster, that
+ *   includes the stored ones
+ * - a node's value never goes back to an earlier message if the publisher's node has the option.
  *
  * A subscription that begins in a calm time must also receive the stored messages of a publisher in order across
  * subjects, if they were published in that time. After the first message to a subject it misses none, and it ends with
@@ -28,7 +29,8 @@ struct sim_node;
 #define VALUE_OWN_SUBJECTS 4 /* of each publisher */
 #define VALUE_SHARED_SUBJECTS 3
 
-void value_oracle_init(struct sim *sim);
+/* <has_leaf_nodes>: the nodes form several clusters. */
+void value_oracle_init(struct sim *sim, bool has_leaf_nodes);
 void value_oracle_fini(void);
 
 /* Returns the node's publisher in the account, and connects it if needed. NULL: it cannot publish now. */
@@ -52,7 +54,7 @@ void value_oracle_begin_calm(void);
 void value_oracle_end_calm(void);
 
 /* All nodes that have the option have the same values. If the last publisher's node has kept its message, that is the
- * value. */
+ * value. If the subject has no other publisher, it is also the last one that each subscriber has received. */
 const char *value_oracle_flaw(struct sim *sim);
 
 /* Adds the numbers of published and received messages. */

@@ -2,6 +2,7 @@
 
 #include "lib/base/conf.h"
 #include "node/auth/auth.h"
+#include "node/broker/session/value_exchange.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/pick.h"
 #include "tests/sim/sim.h"
@@ -16,6 +17,7 @@
 #define ROUTE_CLOSES_SECONDS 13.0
 
 #define PHASES 4
+#define WALL_ERROR_MAX_NS (120 * SIM_SECOND_NS)
 
 /* The users of users.h. Without them, a reload would move all clients to the global account. */
 #define CONFIGURATION(option)                                                                      \
@@ -32,6 +34,7 @@ struct run {
     struct configuration with;
     struct configuration without;
     struct sim_node *plain; /* never has the option; NULL: none */
+    bool has_wrong_clocks;
     struct workload_report *report;
 };
 
@@ -53,6 +56,17 @@ static struct configuration read_configuration(const char *text)
 
 /* --- clients and nodes ------------------------------------------------------------------------ */
 
+static bool is_tree(const struct sim *sim)
+{
+    return sim->options.joining == JOIN_LOOKUPD;
+}
+
+/* Leaf nodes connect only the first account. */
+static unsigned pick_account(struct sim *sim)
+{
+    return is_tree(sim) ? 0 : sim_below(sim, VALUE_ACCOUNTS);
+}
+
 static size_t pick_size(struct sim *sim, size_t max)
 {
     return sim_happens(sim, 6) ? 0 : sim_between(sim, 1, max);
@@ -60,26 +74,29 @@ static size_t pick_size(struct sim *sim, size_t max)
 
 static void publish_at(struct sim *sim, struct sim_node *node, unsigned count, size_t size_max)
 {
-    struct sim_client *c = value_oracle_publisher(node, sim_below(sim, VALUE_ACCOUNTS));
+    struct sim_client *c = value_oracle_publisher(node, pick_account(sim));
 
     for (; c != NULL && count > 0; count--)
         value_oracle_publish(c, sim_below(sim, VALUE_OWN_SUBJECTS), pick_size(sim, size_max));
 }
 
-static void publish_shared_at(struct sim *sim, struct sim_node *node, unsigned account,
+/* With wrong clocks, a message that its node did not know may win. */
+static void publish_shared_at(struct run *run, struct sim_node *node, unsigned account,
                               unsigned subject)
 {
     struct sim_client *c = value_oracle_publisher(node, account);
 
     if (c != NULL)
-        value_oracle_publish_shared(c, subject, pick_size(sim, 100));
+        value_oracle_publish_shared(c, subject, pick_size(run->sim, 100));
+    if (run->has_wrong_clocks)
+        value_oracle_allow_any(account, subject);
 }
 
 static void use_cluster(struct sim *sim, size_t size_max)
 {
     publish_at(sim, sim_pick_node(sim, HOST_UP), 1 + sim_below(sim, 3), size_max);
     if (sim_happens(sim, 3))
-        value_oracle_subscribe(sim_pick_node(sim, HOST_UP), sim_below(sim, VALUE_ACCOUNTS));
+        value_oracle_subscribe(sim_pick_node(sim, HOST_UP), pick_account(sim));
 }
 
 /* The node forgets its values, and fetches them again. */
@@ -109,10 +126,15 @@ static bool nodes_agree(struct sim *sim)
 static bool is_at_rest(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->node_count; i++) {
-        if (sim_node_runs(&sim->nodes[i]) && last_value_sync_is_busy(&sim->nodes[i].cluster))
-            return false;
+        struct sim_node *node = &sim->nodes[i];
+
+        for (struct peer *p = sim_node_runs(node) ? node->shards[0]->peers : NULL; p != NULL;
+             p = p->next) {
+            if (link_of(p) != NULL && !value_exchange_is_at_rest(link_of(p)))
+                return false;
+        }
     }
-    return sim_is_quiet(sim) && sim_mesh_is_full(sim);
+    return sim_is_quiet(sim) && (is_tree(sim) || sim_mesh_is_full(sim));
 }
 
 /* Nodes must also stop comparing. */
@@ -121,7 +143,9 @@ static void wait_until_agreed(struct run *run)
     struct sim *sim = run->sim;
     double took;
 
-    if (sim_run_until(sim, sim_mesh_is_full, HEAL_SECONDS) < 0)
+    if (is_tree(sim))
+        sim_run_seconds(sim, 2 * ROUTE_CLOSES_SECONDS);
+    else if (sim_run_until(sim, sim_mesh_is_full, HEAL_SECONDS) < 0)
         sim_fail("after %.1f s: %s", HEAL_SECONDS, sim_mesh_flaw(sim));
     if (sim_run_until(sim, sim_is_quiet, QUIET_SECONDS) < 0)
         sim_fail("messages are still in flight after %.1f s", QUIET_SECONDS);
@@ -151,7 +175,7 @@ static void run_faults(struct run *run)
     for (unsigned i = 0; i < count; i++) {
         faults_begin_one(sim);
         if (i < VALUE_SHARED_SUBJECTS)
-            publish_shared_at(sim, sim_pick_node(sim, HOST_UP), sim_below(sim, VALUE_ACCOUNTS), i);
+            publish_shared_at(run, sim_pick_node(sim, HOST_UP), sim_below(sim, VALUE_ACCOUNTS), i);
         for (unsigned k = 0; k < 6; k++) {
             use_cluster(sim, sim_happens(sim, 4) ? 30000 : 100);
             sim_run(sim,
@@ -181,11 +205,11 @@ static void run_partition(struct run *run)
         use_cluster(sim, 20000);
     for (unsigned i = 0; i < 6; i++) {
         sim_run_seconds(sim, 0.5);
-        publish_shared_at(sim, sim_pick_node(sim, HOST_UP), account,
+        publish_shared_at(run, sim_pick_node(sim, HOST_UP), account,
                           1 + sim_below(sim, VALUE_SHARED_SUBJECTS - 1));
     }
     for (unsigned i = 0; i < sim->node_count; i++)
-        publish_shared_at(sim, &sim->nodes[i], account, 0);
+        publish_shared_at(run, &sim->nodes[i], account, 0);
     value_oracle_allow_any(account, 0);
     sim_run_seconds(sim, 1);
     if (sim_happens(sim, 2))
@@ -255,6 +279,76 @@ static void run_crash(struct run *run)
     sim_heal(sim);
 }
 
+/* The others have newer values when the node reads the messages in its sockets. */
+static void run_pause(struct run *run)
+{
+    struct sim *sim = run->sim;
+    struct sim_node *node = sim_pick_node(sim, HOST_UP);
+
+    value_oracle_subscribe(node, pick_account(sim));
+    sim_run_seconds(sim, 1);
+    sim_node_pause(node);
+    for (unsigned i = 0; i < 26; i++) {
+        use_cluster(sim, 100);
+        sim_run_seconds(sim, ROUTE_CLOSES_SECONDS / 24);
+    }
+    sim_node_resume(node);
+}
+
+static void use_for_a_while(struct sim *sim, uint64_t pause_ns)
+{
+    for (unsigned i = 0; i < 25; i++) {
+        use_cluster(sim, sim_happens(sim, 3) ? 20000 : 100);
+        sim_run(sim, sim_between(sim, 0, pause_ns));
+    }
+}
+
+/* Only the connection between a leaf node and its hub drops messages: max_pending also limits clients. */
+static void fill_leaf_connection(struct sim *sim, struct sim_node *leaf)
+{
+    struct sim_node *hub = leaf->leaf.hubs[0].node;
+    bool is_upward = sim_happens(sim, 2);
+    struct sim_node *from = is_upward ? leaf : hub;
+    int64_t max_pending = from->options.max_pending;
+
+    sim->network.bytes_a_second[from->host.index][(is_upward ? hub : leaf)->host.index] = 100000;
+    from->options.max_pending = 150000;
+    for (unsigned i = 0; i < 40; i++) {
+        publish_at(sim, from, 1, 30000);
+        sim_run(sim, 20 * SIM_MS_NS);
+    }
+    from->options.max_pending = max_pending;
+    faults_restore_lines(sim);
+}
+
+static void run_tree_faults(struct run *run)
+{
+    struct sim *sim = run->sim;
+    struct sim_node *node = sim_pick_node(sim, HOST_UP);
+    sim_hosts side = 1 + sim_below(sim, (1u << sim->node_count) - 2);
+    unsigned fault = sim_below(sim, 5);
+
+    use_for_a_while(sim, 10 * SIM_MS_NS);
+    if (fault == 0) {
+        run_pause(run);
+    } else if (fault == 1) {
+        fill_leaf_connection(sim, &sim->nodes[2 + sim_below(sim, sim->node_count - 2)]);
+        return;
+    } else if (fault == 2) {
+        (sim_happens(sim, 2) ? sim_node_stop : sim_node_crash)(node);
+        use_for_a_while(sim, SIM_SECOND_NS);
+        sim_node_start(node);
+    } else {
+        sim_partition(sim, side, ~side);
+        use_for_a_while(sim, 1200 * SIM_MS_NS);
+        if (sim_happens(sim, 2))
+            slow_all_lines(sim);
+        sim_heal(sim);
+    }
+    use_for_a_while(sim, 200 * SIM_MS_NS);
+    faults_restore_lines(sim);
+}
+
 static void run_calm(struct run *run)
 {
     struct sim *sim = run->sim;
@@ -299,32 +393,65 @@ static struct sim *sim_new_from_seed(const struct workload *workload)
     options.lookupds = random_below(&random, 4) == 0;
     options.latency_ns = random_below(&random, 4) == 0 ? 20 * SIM_MS_NS : 0;
     options.window = random_below(&random, 2) == 0 ? 8 << 10 : 0;
+    if (workload->seed % 3 == 0) {
+        options.nodes = VALUE_NODES_MAX;
+        options.lookupds = 0;
+        options.joining = JOIN_LOOKUPD; /* so no node knows another one yet */
+    }
     return sim_new(&options);
+}
+
+static void plan_tree(struct sim *sim)
+{
+    static const char *const clusters[] = {"top", "top", "middle", "middle", "e", "f"};
+
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        struct sim_node *node = &sim->nodes[i];
+
+        node->options.cluster_name = (char *)(uintptr_t)clusters[i];
+        if (i >= 2)
+            sim_leaf_begin(node, &sim->nodes[i - 2]);
+        if (i == 1 || i == 3) {
+            node->seeds[0] =
+                (struct seed_url){.host = sim->nodes[i - 1].host.name, .port = SIM_ROUTE_PORT};
+            node->options.seeds.count = 1;
+        }
+    }
 }
 
 void value_workload_run(const struct workload *workload, struct workload_report *report)
 {
-    static void (*const phases[])(struct run *run) = {run_faults, run_partition, run_backlog,
-                                                      run_burst,  run_crash,     run_calm};
+    static void (*const phases[])(struct run *run) = {
+        run_faults, run_partition, run_backlog, run_burst, run_crash, run_pause, run_calm};
     struct sim *sim = sim_new_from_seed(workload);
     struct run run = {.sim = sim,
                       .with = read_configuration(CONFIGURATION("last_value: \"v.>\"\n")),
                       .without = read_configuration(CONFIGURATION("")),
-                      .plain =
-                          sim_happens(sim, 3) ? &sim->nodes[sim_below(sim, sim->node_count)] : NULL,
+                      .plain = !is_tree(sim) && sim_happens(sim, 3)
+                                   ? &sim->nodes[sim_below(sim, sim->node_count)]
+                                   : NULL,
+                      .has_wrong_clocks = sim_happens(sim, 2),
                       .report = report};
 
     *report = (struct workload_report){.nodes = sim->node_count};
-    value_oracle_init(sim);
+    value_oracle_init(sim, is_tree(sim));
+    if (is_tree(sim))
+        plan_tree(sim);
     for (struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
         node->options.auth = node == run.plain ? run.without.auth : run.with.auth;
         node->shard_count = 1 + sim_below(sim, 3);
+        if (run.has_wrong_clocks)
+            node->host.wall_error_ns =
+                (int64_t)sim_between(sim, 0, 2 * WALL_ERROR_MAX_NS) - (int64_t)WALL_ERROR_MAX_NS;
     }
     faults_start_all_lookupds(sim);
     for (unsigned i = 0; i < PHASES; i++) {
         faults_start_all_nodes(sim);
         wait_until_agreed(&run);
-        phases[sim_below(sim, sizeof phases / sizeof phases[0])](&run);
+        if (is_tree(sim))
+            run_tree_faults(&run);
+        else
+            phases[sim_below(sim, sizeof phases / sizeof phases[0])](&run);
         wait_until_agreed(&run);
     }
     report->virtual_seconds = (double)sim->now_ns / 1e9;

@@ -1,7 +1,8 @@
 /* value_workload: one run of the simulation with last values, determined by its seed. value_oracle.h checks it.
  *
- * 3 to 6 nodes with different clocks keep the values of two accounts. Sometimes one of them lacks the option, like a
- * nats-server. Clients publish, delete and subscribe all the time. Each run has four phases, chosen at random. After
+ * 3 to 6 nodes keep the values of two accounts. In half of the runs their wall clocks are wrong by up to two minutes.
+ * Sometimes one of them lacks the option, like a nats-server.
+ * Clients publish, delete and subscribe all the time. Each run has four phases, chosen at random. After
  * each, all nodes must soon have the same values.
  *
  *     faults     as in workload.h
@@ -11,7 +12,17 @@
  *                node crashes.
  *     burst      A reload adds the option on one node while another one receives many messages.
  *     crash      A node crashes, and its last messages have reached only some of the others.
+ *     pause      A node is paused until its routes have closed, and then reads old messages.
  *     calm       Nothing is broken, and a node joins. No message may be missing.
+ *
+ * Every third run has a tree of leaf nodes instead, and one account. Its connections are cut, slow and full, and its
+ * nodes restart, crash and pause:
+ *
+ *     top      A === B
+ *              |     |
+ *     middle   C === D
+ *              |     |
+ *     bottom   E     F
  *
  * Threads  One. */
 #ifndef NATTER_TESTS_SIM_VALUE_WORKLOAD_H

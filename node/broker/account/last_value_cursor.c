@@ -7,9 +7,6 @@
 /* Up to this many values, visiting all of them is as quick as sorting some. */
 #define FEW_VALUES 256
 
-/* See last_values_open_all(). A small store gets this many changes more. */
-#define LATE_CHANGES_MIN 1024
-
 enum cursor_method {
     READ_ONE,    /* a literal pattern */
     READ_BY_AGE, /* visits all values */
@@ -42,7 +39,7 @@ struct last_value_cursor {
     uint64_t number_max;
     struct age_key opened; /* the time and the last change */
     struct age_key after;  /* everything up to here has been read */
-    uint64_t late_left;    /* READ_ALL: how many more changes since <opened> it reads */
+    uint64_t entry_count;  /* of the store, when it was opened */
     struct batch *batch;   /* READ_OLDEST and READ_BY_NAME */
     size_t prefix_len;     /* of the pattern, before the first wildcard */
     size_t pattern_len;
@@ -72,7 +69,7 @@ static size_t prefix_len_of(struct bytes pattern)
     return pattern.len;
 }
 
-/* Its method is READ_BY_AGE, or READ_NOTHING. <late_left> is the number of entries. */
+/* Its method is READ_BY_AGE, or READ_NOTHING. */
 static struct last_value_cursor *new_cursor(struct account *account, struct bytes pattern,
                                             uint64_t number_max)
 {
@@ -93,7 +90,7 @@ static struct last_value_cursor *new_cursor(struct account *account, struct byte
     cursor->method = READ_BY_AGE;
     last_values_lock(store->all, 0);
     cursor->opened = (struct age_key){store->all->now_ns, store->all->number};
-    cursor->late_left = table_count(&store->by_hash);
+    cursor->entry_count = table_count(&store->by_hash);
     last_values_unlock(store->all);
     return cursor;
 }
@@ -108,7 +105,7 @@ struct last_value_cursor *last_values_open(struct account *account, struct bytes
     if (cursor->prefix_len == pattern.len) {
         cursor->method = READ_ONE;
     } else if (number_max == UINT64_MAX ||
-               (cursor->prefix_len > 0 && cursor->late_left > FEW_VALUES)) {
+               (cursor->prefix_len > 0 && cursor->entry_count > FEW_VALUES)) {
         cursor->method = number_max == UINT64_MAX ? READ_BY_NAME : READ_OLDEST;
         cursor->batch = calloc(1, sizeof *cursor->batch);
         if (cursor->batch == NULL) {
@@ -124,10 +121,8 @@ struct last_value_cursor *last_values_open_all(struct account *account, uint64_t
 {
     struct last_value_cursor *cursor = new_cursor(account, bytes_of_str(">"), number_max);
 
-    if (cursor != NULL && cursor->method != READ_NOTHING) {
+    if (cursor != NULL && cursor->method != READ_NOTHING)
         cursor->method = READ_ALL;
-        cursor->late_left += LATE_CHANGES_MIN;
-    }
     return cursor;
 }
 
@@ -153,7 +148,7 @@ static bool may_go_on(const struct reading *r)
 
 static bool is_wanted(const struct last_value_cursor *cursor, const struct stored_value *v)
 {
-    return v->put_number <= cursor->number_max &&
+    return (cursor->method == READ_ALL ? v->key.change : v->put_number) <= cursor->number_max &&
            (v->payload_len > 0 || cursor->method == READ_ALL) &&
            subject_matches(bytes_of(cursor->pattern, cursor->pattern_len), stored_subject(v)) &&
            stored_is_valid(cursor->store, v);
@@ -173,8 +168,7 @@ static void visit_entry(struct reading *r, const struct stored_value *v)
 /* Whether <v> and all younger entries have changed since the cursor was opened, so that it need not read them. */
 static bool is_past_end(const struct last_value_cursor *cursor, const struct stored_value *v)
 {
-    return v->key.time_ns > cursor->opened.time_ns && v->key.time_ns > cursor->store->merged_ns &&
-           (cursor->method != READ_ALL || cursor->late_left == 0);
+    return v->key.time_ns > cursor->opened.time_ns && v->key.time_ns > cursor->store->merged_ns;
 }
 
 static void read_by_age(struct reading *r)
@@ -199,8 +193,6 @@ static void read_by_age(struct reading *r)
         }
         if (!may_go_on(r))
             return;
-        if (v->key.change > cursor->opened.change && cursor->late_left > 0)
-            cursor->late_left--;
         cursor->after = v->key;
         visit_entry(r, v);
         next[older] = stored_by_age(tree_walk_next(&walks[older]));

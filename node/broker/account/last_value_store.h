@@ -30,15 +30,18 @@ struct stored_value {
     struct tree_node by_age; /* first */
     struct age_key key;
     struct tree_node by_subject;
-    uint64_t put_number;   /* of the subject's last message; 0: it has only been merged */
+    uint64_t put_number;   /* of the subject's last message; 0: subscriptions have got none */
     uint64_t first_change; /* that created the subject's entry */
-    uint64_t author;
+    struct value_version version;
     uint32_t payload_len; /* 0: a deletion */
     uint32_t header_len;
     uint16_t subject_len;
-    uint16_t spare; /* bytes after the payload */
-    uint8_t rule;   /* index; not valid while the store is reviewed */
-    char text[];    /* subject, payload */
+    uint16_t spare;        /* bytes after the payload */
+    uint8_t rule;          /* index; not valid while the store is reviewed */
+    bool is_live : 1;      /* it has arrived as a message */
+    bool is_merged : 1;    /* see struct last_value */
+    unsigned defences : 3; /* see LAST_VALUE_DEFENDED */
+    char text[];           /* subject, payload */
 };
 
 /* A place in the order of subjects. */
@@ -75,8 +78,10 @@ struct last_value_store {
     struct tree_node *deletions;
     int64_t merged_ns; /* the latest time of a merged entry */
     struct last_value_stats stats;
-    struct table authors;  /* struct last_value_author; a few may be empty */
-    uint32_t author_count; /* that are not */
+    uint32_t digests[LAST_VALUE_BUCKETS];
+    bool has_new_patterns; /* since last_values_note_reload() */
+    _Atomic uint64_t reloaded_number;
+    int64_t reloaded_ns; /* when a reload last changed the patterns */
 
     bool
         is_reviewed; /* the rules have changed, and entries after <reviewed> have not been checked */

@@ -1,5 +1,6 @@
 #include "node/broker/account/last_values.h"
 
+#include "lib/base/buffer.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/nats/subject.h"
@@ -12,6 +13,9 @@
 static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for its rule");
 
 #define NO_RULE (-1)
+
+/* Two nodes may both be sure of their values, if a server has dropped a message. Then they stop after this many. */
+#define DEFENCES_MAX 4
 
 /* For each entry: its slot in the table, and what malloc() adds. */
 #define OVERHEAD_BYTES 40
@@ -45,55 +49,33 @@ void last_values_unlock(struct last_values *all)
     account_lock_write_end(all->lock);
 }
 
-/* --- authors --------------------------------------------------------------------------------- */
+/* --- digests --------------------------------------------------------------------------------- */
 
-/* Up to this many authors stay when they are empty, so that messages from alternating servers allocate nothing. */
-#define AUTHORS_KEPT 64
-
-static bool is_author(const void *item, const void *key)
+static uint32_t bucket_of(struct value_version version, struct bytes subject)
 {
-    return ((const struct last_value_author *)item)->author == *(const uint64_t *)key;
+    return (value_version_is_guessed(version) ? bytes_digest(subject, 0) : version.time_ns >> 30) %
+           LAST_VALUE_BUCKETS;
 }
 
-static struct last_value_author *find_author(const struct last_value_store *store, uint64_t author)
+uint32_t last_value_bucket(const struct last_value *value)
 {
-    return table_find(&store->authors, (uint32_t)author, is_author, &author);
+    return bucket_of(value->version, value->subject);
 }
 
-/* Counts one more entry. Returns NULL when out of memory. */
-static struct last_value_author *hold_author(struct last_value_store *store, uint64_t author)
+/* Routes to some servers remove the headers, so only bodies are compared. */
+static struct bytes body_of(const struct stored_value *v)
 {
-    struct last_value_author *held = find_author(store, author);
-
-    if (held == NULL) {
-        held = calloc(1, sizeof *held);
-        if (held == NULL || !table_add(&store->authors, (uint32_t)author, held)) {
-            free(held);
-            return NULL;
-        }
-        held->author = author;
-    }
-    store->author_count += held->count++ == 0;
-    return held;
+    return bytes_of(v->text + v->subject_len + v->header_len, v->payload_len - v->header_len);
 }
 
-static void release_author(struct last_value_store *store, struct last_value_author *held)
+/* Adds the entry to its digest, or takes it out again. */
+static void toggle_digest(uint32_t digests[LAST_VALUE_BUCKETS], const struct stored_value *v)
 {
-    if (--held->count > 0)
-        return;
-    store->author_count--;
-    if (table_count(&store->authors) > store->author_count + AUTHORS_KEPT) {
-        table_remove(&store->authors, (uint32_t)held->author, held);
-        free(held);
-    }
-}
+    uint64_t seed = value_version_is_guessed(v->version) ? bytes_digest(body_of(v), 0)
+                                                         : v->version.time_ns ^ v->version.author;
 
-/* Without the headers: routes to some servers remove them. */
-static uint64_t digest_of(const struct stored_value *v)
-{
-    return bytes_digest(
-        bytes_of(v->text + v->subject_len + v->header_len, v->payload_len - v->header_len),
-        bytes_digest(stored_subject(v), 0));
+    digests[bucket_of(v->version, stored_subject(v))] ^= (uint32_t)bytes_digest(
+        bytes_of((const char *)&seed, sizeof seed), bytes_digest(stored_subject(v), 0));
 }
 
 /* --- entries --------------------------------------------------------------------------------- */
@@ -169,9 +151,9 @@ struct last_value stored_describe(const struct last_value_store *store,
                                .payload = bytes_of(v->text + v->subject_len, v->payload_len),
                                .header_len = v->header_len,
                                .age_ns = age_of(store, v),
-                               .author = v->author,
-                               .time_ns = v->key.time_ns,
-                               .is_live = v->put_number == v->key.change};
+                               .version = v->version,
+                               .change = v->key.change,
+                               .is_merged = v->is_merged};
 }
 
 static uint64_t bytes_for(size_t text_len)
@@ -198,18 +180,15 @@ static void count_bytes(struct last_value_store *store, uint64_t added, uint64_t
 
 static void add_by_age(struct last_value_store *store, struct stored_value *v)
 {
+    toggle_digest(store->digests, v);
     tree_add(v->payload_len == 0 ? &store->deletions : &store->values, &v->by_age,
              stored_compare_age, &v->key);
     ++*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
 }
 
-/* Also takes it out of its author. */
 static void remove_by_age(struct last_value_store *store, const struct stored_value *v)
 {
-    struct last_value_author *author = find_author(store, v->author);
-
-    author->digest -= digest_of(v);
-    release_author(store, author);
+    toggle_digest(store->digests, v);
     tree_remove(v->payload_len == 0 ? &store->deletions : &store->values, stored_compare_age,
                 &v->key);
     --*(v->payload_len == 0 ? &store->stats.deletions : &store->stats.values);
@@ -319,7 +298,9 @@ struct change {
     const struct last_value *value;
     struct stored_value *old; /* NULL: the subject has no entry */
     struct age_key key;
+    struct value_version version;
     uint64_t put_number;
+    bool is_merged;
     int rule;
 };
 
@@ -388,35 +369,29 @@ static void refuse_change(struct last_value_store *store, const struct change *c
 static bool apply_change(struct last_value_store *store, const struct change *c)
 {
     size_t payload_len = last_value_is_deletion(c->value) ? 0 : c->value->payload.len;
-    struct last_value_author *author = hold_author(store, c->value->author);
     struct stored_value *v = c->old;
     const char *why = NULL;
 
-    if (author == NULL) {
-        refuse_change(store, c, "out_of_memory");
-        return false;
-    }
     if (v != NULL && fits_into(v, payload_len)) {
         remove_by_age(store, v);
         v->spare = (uint16_t)((size_t)v->payload_len + v->spare - payload_len);
         v->payload_len = (uint32_t)payload_len;
     } else if ((v = allocate_entry(store, c, payload_len, &why)) == NULL) {
-        release_author(store, author);
         refuse_change(store, c, why);
         evict_some(store);
         return false;
     }
     v->key = c->key;
     v->put_number = c->put_number;
-    v->author = c->value->author;
+    v->version = c->version;
+    v->is_merged = c->is_merged;
+    v->is_live = !c->is_merged;
+    v->defences = 0;
     v->rule = (uint8_t)c->rule;
     v->header_len = payload_len == 0 ? 0 : c->value->header_len;
     if (payload_len > 0)
         memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
     add_by_age(store, v);
-    author->digest += digest_of(v);
-    if (c->put_number == c->key.change)
-        author->put_ns = (uint64_t)c->key.time_ns;
     return !evict_some(store) || stored_find(store, c->value->subject) != NULL;
 }
 
@@ -429,61 +404,114 @@ static bool begin_change(const struct last_value_store *store, struct change *c)
     return c->rule != NO_RULE;
 }
 
-bool last_values_put(struct account *account, const struct last_value *value, uint64_t now_ns,
-                     uint64_t *number)
+/* Returns the entry that a new value has to beat, or NULL. */
+static struct stored_value *rival_of(const struct last_value_store *store, const struct change *c,
+                                     uint64_t wall_ns)
+{
+    return c->old != NULL && stored_is_valid(store, c->old) &&
+                   value_version_is_credible(c->old->version, wall_ns)
+               ? c->old
+               : NULL;
+}
+
+static bool put(struct last_value_store *store, struct change *c, struct last_value_change *change)
+{
+    const struct stored_value *rival = rival_of(store, c, change->wall_ns);
+
+    if (rival != NULL && change->raise > 0 &&
+        change->version.time_ns < rival->version.time_ns + change->raise)
+        change->version.time_ns = rival->version.time_ns + change->raise;
+    if (rival != NULL && !value_version_is_higher(change->version, rival->version)) {
+        change->was_overtaken = rival->is_merged && rival->version.author == change->version.author;
+        return true;
+    }
+    c->version = change->version;
+    return apply_change(store, c) || last_value_is_deletion(c->value);
+}
+
+bool last_values_put(struct account *account, const struct last_value *value,
+                     struct last_value_change *change)
 {
     struct last_values *all = account->all_last_values;
     struct last_value_store *store = atomic_load(&account->last_values);
     struct change c = {.value = value};
     bool is_stored = false;
 
-    last_values_lock(all, now_ns);
-    *number = c.put_number = ++all->number;
+    last_values_lock(all, change->now_ns);
+    change->number = c.put_number = ++all->number;
+    change->version = value->version;
+    change->was_overtaken = false;
     c.key = (struct age_key){all->now_ns, all->number};
     if (store != NULL && begin_change(store, &c))
-        is_stored = apply_change(store, &c) || last_value_is_deletion(value);
+        is_stored = put(store, &c, change);
     else if (c.old != NULL)
         remove_entry(store, c.old);
     last_values_unlock(all);
     return is_stored;
 }
 
-static enum last_value_merge merge(struct last_value_store *store, const struct last_value *value,
-                                   uint64_t now_ns, last_value_wins_fn *wins, void *arg)
+/* A message that reaches a node late gets a guessed version that is too high. False if <v> is not certain to be the
+ * later one. */
+static bool defend(struct last_value_store *store, struct stored_value *v,
+                   struct value_version offered, uint64_t connected_ns)
 {
-    struct change c = {.value = value};
+    if (v->version.author != offered.author || !v->is_live || v->defences == DEFENCES_MAX ||
+        (uint64_t)v->key.time_ns < connected_ns)
+        return false;
+    remove_by_age(store, v);
+    v->version.time_ns = offered.time_ns + 1;
+    v->key.change = ++store->all->number;
+    v->is_merged = true;
+    v->defences++;
+    add_by_age(store, v);
+    return true;
+}
+
+static enum last_value_merge merge(struct last_value_store *store, const struct last_value *value,
+                                   struct last_value_change *change)
+{
+    struct change c = {.value = value, .version = value->version, .is_merged = true};
+    bool is_guessed = value_version_is_guessed(value->version);
+    struct stored_value *rival;
+    bool is_news;
 
     if (!begin_change(store, &c) ||
         value->age_ns >= max_age_of(store, c.rule, last_value_is_deletion(value)))
         return LAST_VALUE_IGNORED;
-    c.key.time_ns = (int64_t)now_ns - (int64_t)value->age_ns;
-    if (c.old != NULL) {
-        struct last_value present = stored_describe(store, c.old);
-        struct last_value offered = *value;
-
-        offered.time_ns = c.key.time_ns;
-        if (stored_is_valid(store, c.old) && !wins(arg, &offered, &present))
-            return LAST_VALUE_KEPT;
-        c.put_number = c.old->put_number;
-        if (c.key.time_ns < c.old->key.time_ns)
-            c.key.time_ns = c.old->key.time_ns;
-    }
-    c.key.change = ++store->all->number;
+    c.key.time_ns = (int64_t)change->now_ns - (int64_t)value->age_ns;
+    rival = rival_of(store, &c, change->wall_ns);
+    is_news = rival == NULL
+                  ? !last_value_is_deletion(value)
+                  : !bytes_equal(body_of(rival), bytes_after(value->payload, value->header_len));
+    if (rival != NULL &&
+        (!value_version_is_higher(value->version, rival->version) || (is_guessed && !is_news)))
+        return LAST_VALUE_KEPT;
+    if (rival != NULL && is_guessed && defend(store, rival, value->version, change->connected_ns))
+        return LAST_VALUE_DEFENDED;
+    is_news = is_news && !is_guessed;
+    change->number = c.key.change = ++store->all->number;
+    c.put_number = is_news ? c.key.change : c.old == NULL ? 0 : c.old->put_number;
+    if (rival == NULL && (store->has_new_patterns || c.key.time_ns <= store->reloaded_ns))
+        change->number |= LAST_VALUE_BEFORE_RELOAD;
+    if (c.old != NULL && c.key.time_ns < c.old->key.time_ns)
+        c.key.time_ns = c.old->key.time_ns;
     if (c.key.time_ns > store->merged_ns)
         store->merged_ns = c.key.time_ns;
-    return apply_change(store, &c) ? LAST_VALUE_MERGED : LAST_VALUE_FAILED;
+    if (!apply_change(store, &c))
+        return LAST_VALUE_FAILED;
+    return is_news ? LAST_VALUE_NEWS : LAST_VALUE_MERGED;
 }
 
 enum last_value_merge last_values_merge(struct account *account, const struct last_value *value,
-                                        uint64_t now_ns, last_value_wins_fn *wins, void *arg)
+                                        struct last_value_change *change)
 {
     struct last_value_store *store = atomic_load(&account->last_values);
     enum last_value_merge result;
 
     if (store == NULL)
         return LAST_VALUE_IGNORED;
-    last_values_lock(store->all, now_ns);
-    result = merge(store, value, now_ns, wins, arg);
+    last_values_lock(store->all, change->now_ns);
+    result = merge(store, value, change);
     last_values_unlock(store->all);
     return result;
 }
@@ -509,38 +537,32 @@ uint64_t last_values_option_digest(const struct account *account)
     return store == NULL ? 0 : atomic_load(&store->option_digest);
 }
 
-bool last_values_find_author(const struct account *account, uint64_t author,
-                             struct last_value_author *out)
+uint64_t last_values_reloaded(const struct account *account)
 {
     const struct last_value_store *store = atomic_load(&account->last_values);
-    const struct last_value_author *found;
 
-    if (store == NULL)
-        return false;
-    last_values_lock(store->all, 0);
-    found = find_author(store, author);
-    *out = found != NULL ? *found : (struct last_value_author){0};
-    last_values_unlock(store->all);
-    return out->count > 0;
+    return store == NULL ? 0 : atomic_load(&store->reloaded_number);
 }
 
-uint32_t last_values_list_authors(const struct account *account, struct last_value_author *out,
-                                  uint32_t max)
+void last_values_copy_digests(const struct account *account, uint32_t out[LAST_VALUE_BUCKETS])
 {
     const struct last_value_store *store = atomic_load(&account->last_values);
-    const struct last_value_author *author;
-    uint32_t count = 0;
 
-    if (store == NULL)
-        return 0;
     last_values_lock(store->all, 0);
-    for (uint32_t at = 0; count < max && (author = table_next(&store->authors, &at)) != NULL;) {
-        if (author->count > 0)
-            out[count++] = *author;
-    }
-    count = store->author_count;
+    memcpy(out, store->digests, sizeof store->digests);
     last_values_unlock(store->all);
-    return count;
+}
+
+void last_values_write_patterns(const struct account *account, struct buffer *out)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    last_values_lock(store->all, 0);
+    for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
+        buffer_put_str(out, " ");
+        buffer_put(out, subscription_pattern(store->rules[i].sub));
+    }
+    last_values_unlock(store->all);
 }
 
 bool last_values_overlap(const struct account *account, struct bytes pattern)
@@ -812,6 +834,11 @@ static bool replace_rules(struct last_value_store *store, const struct last_valu
         if (!store->is_reviewed || rules[i].since == UINT64_MAX)
             rules[i].since = store->is_reviewed ? store->all->number : 0;
     }
+    if (atomic_load(&store->account->connections) > 0 &&
+        digest != atomic_load(&store->option_digest)) {
+        store->has_new_patterns = true;
+        atomic_store(&store->reloaded_number, ++store->all->number);
+    }
     store->rules = rules;
     atomic_store(&store->rule_count, option->rule_count);
     atomic_store(&store->option_digest, digest);
@@ -832,7 +859,7 @@ static struct last_value_store *new_store(struct account *account)
         return NULL;
     store->all = all;
     store->account = account;
-    store->merged_ns = INT64_MIN;
+    store->merged_ns = store->reloaded_ns = INT64_MIN;
     last_values_lock(all, 0);
     store->next = all->first;
     all->first = store;
@@ -865,6 +892,19 @@ bool last_values_configure(struct account *account, const struct last_value_opti
     return is_done;
 }
 
+void last_values_note_reload(struct account *account, uint64_t now_ns)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+
+    if (store == NULL)
+        return;
+    last_values_lock(store->all, now_ns);
+    if (store->has_new_patterns)
+        store->reloaded_ns = (int64_t)now_ns;
+    store->has_new_patterns = false;
+    last_values_unlock(store->all);
+}
+
 void last_values_set_subscribed(struct account *account, bool is_subscribed)
 {
     struct last_value_store *store = atomic_load(&account->last_values);
@@ -884,9 +924,6 @@ void last_values_fini(struct account *account)
 
     if (store == NULL)
         return;
-    for (uint32_t at = 0; (v = table_next(&store->authors, &at)) != NULL;)
-        free(v);
-    table_fini(&store->authors);
     free_rules(account, store->rules, atomic_load(&store->rule_count));
     for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
         free(v);
@@ -920,23 +957,14 @@ static uint64_t check_by_age(const struct last_value_store *store, bool are_dele
     return bytes;
 }
 
-static void check_authors(const struct last_value_store *store)
+static void check_digests(const struct last_value_store *store)
 {
-    const struct last_value_author *author;
+    uint32_t digests[LAST_VALUE_BUCKETS] = {0};
     const struct stored_value *v;
-    uint64_t digest = 0;
-    uint64_t count = 0;
-    uint32_t author_count = 0;
 
     for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
-        digest += digest_of(v) * (v->author | 1);
-    for (uint32_t at = 0; (author = table_next(&store->authors, &at)) != NULL;) {
-        digest -= author->digest * (author->author | 1);
-        count += author->count;
-        author_count += author->count > 0;
-    }
-    assert(digest == 0 && count == table_count(&store->by_hash));
-    assert(author_count == store->author_count);
+        toggle_digest(digests, v);
+    assert(memcmp(digests, store->digests, sizeof digests) == 0);
 }
 
 void last_values_check(const struct account *account)
@@ -957,5 +985,5 @@ void last_values_check(const struct account *account)
     }
     assert(count == table_count(&store->by_hash));
     assert(count == store->stats.values + store->stats.deletions);
-    check_authors(store);
+    check_digests(store);
 }

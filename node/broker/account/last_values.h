@@ -2,11 +2,11 @@
  *
  * The node subscribes to these subjects itself, so that other servers send their messages. Delivery stores them with
  * last_values_put(). A message with an empty body deletes the value. The store remembers that for an hour, so that
- * another node cannot bring the value back.
+ * another node cannot bring the value back. Of two values, the one with the higher version stays (value_version.h).
  *
  * Threads    Any, unless noted. The stores of all accounts share one lock, which each function takes for itself.
  *            Callbacks run under it, and must not call this module.
- * Memory     About 125 bytes for each value, besides subject and payload. Replacing a value by one of similar size
+ * Memory     About 135 bytes for each value, besides subject and payload. Replacing a value by one of similar size
  *            allocates nothing.
  * Limits     Number and bytes for each account (last_value_option.h), and half of the node's memory for all accounts
  *            together, where the largest store gives way. Deletions count, too. At a limit the store evicts its
@@ -15,6 +15,7 @@
 #define NATTER_NODE_BROKER_ACCOUNT_LAST_VALUES_H
 
 #include "lib/base/bytes.h"
+#include "node/broker/account/value_version.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -24,6 +25,7 @@
 
 struct account;
 struct account_lock;
+struct buffer;
 struct last_value_cursor;
 struct last_value_option;
 struct last_value_store;
@@ -35,11 +37,11 @@ struct last_value {
     struct bytes payload; /* headers, then the body. An empty body deletes the value */
     uint32_t header_len;  /* 0: no headers */
     uint64_t age_ns;      /* since it was published */
-    uint64_t author; /* digest of the id of the server where it entered the cluster; 0: this node */
+    struct value_version version;
 
     /* set by the store */
-    int64_t time_ns; /* when it was published, by this node's clock */
-    bool is_live;    /* it was put, not merged */
+    uint64_t change; /* the number of the change that stored it */
+    bool is_merged;  /* by last_values_merge() */
 };
 
 static inline bool last_value_is_deletion(const struct last_value *value)
@@ -80,12 +82,31 @@ bool last_values_are_kept(const struct account *account);
 /* Whether a subject that matches <pattern> can have a value. Takes no lock for accounts without the option. */
 bool last_values_overlap(const struct account *account, struct bytes pattern);
 
-/* Stores a message that was just published, or deletes the value. Sets *number to the number of this change, also if it
- * fails. Numbers begin at 1, grow, and count the changes of all accounts of the node. False if the option does not name
- * the subject, or if the message cannot be stored, which is counted and logged. The subject then has no value, never an
- * older one. */
-bool last_values_put(struct account *account, const struct last_value *value, uint64_t now_ns,
-                     uint64_t *number);
+/* Set in the number of a value that is older than a reload that has changed the patterns. Subscriptions from before that
+ * reload may have received its message, so it is only for those whose number is at least last_values_reloaded(). */
+#define LAST_VALUE_BEFORE_RELOAD (UINT64_C(1) << 63)
+
+/* The number of the last such reload while the account had clients; 0: none. Takes no lock. */
+uint64_t last_values_reloaded(const struct account *account);
+
+/* The circumstances and results of last_values_put() and last_values_merge(). */
+struct last_value_change {
+    uint64_t now_ns;
+    uint64_t wall_ns; /* a present value whose version is not credible at this time always loses */
+    uint32_t raise;   /* put: the version gets at least this much more time than the present one */
+    uint64_t connected_ns; /* merge: all messages of the value's author have arrived since then */
+
+    /* Results. Numbers begin at 1, grow, and count the changes of all accounts of the node. */
+    uint64_t number;
+    struct value_version version; /* put: after <raise> */
+    bool was_overtaken; /* put: this message or a later one of its author was merged before */
+};
+
+/* Stores a message that was just published, or deletes the value, unless the present one has a higher version. Sets the
+ * results, also if it fails. False if the option does not name the subject, or if the message cannot be stored, which
+ * is counted and logged. The subject then has no value, never an older one. */
+bool last_values_put(struct account *account, const struct last_value *value,
+                     struct last_value_change *change);
 
 /* The number of the last change on this node, read under the lock. Any account will do. */
 uint64_t last_values_number(const struct account *account);
@@ -124,45 +145,42 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
 
 /* --- for other nodes ------------------------------------------------------------------------- */
 
-/* Returns a cursor for all values and deletions, whose payload is empty, the oldest first. A subject that changes
- * meanwhile is read at its new place, so possibly twice. If changes come faster than they are read, the reading ends
- * after as many of them as there were values. <number_max> is as for last_values_open(). */
+/* Returns a cursor for all values and deletions, whose payload is empty, the oldest first. Leaves out the subjects that
+ * have a change with a number above <number_max>. */
 struct last_value_cursor *last_values_open_all(struct account *account, uint64_t number_max);
 
-/* The values and deletions that have one author. */
-struct last_value_author {
-    uint64_t author;
-    uint64_t digest; /* of subjects and bodies, in any order; the same on every node */
-    uint64_t count;
-    uint64_t put_ns; /* of its last message; 0: they have only been merged */
-};
+/* Nodes compare their values in buckets. The bucket depends on the second of the version, so the messages that are on
+ * their way change only a few digests. Guessed versions differ between nodes, so subject and body count instead. */
+#define LAST_VALUE_BUCKETS 256
+uint32_t last_value_bucket(const struct last_value *value);
 
-/* False if nothing has this author. */
-bool last_values_find_author(const struct account *account, uint64_t author,
-                             struct last_value_author *out);
+/* The account must have had the option. */
+void last_values_copy_digests(const struct account *account, uint32_t out[LAST_VALUE_BUCKETS]);
 
-/* Copies up to <max> authors, and returns how many there are. */
-uint32_t last_values_list_authors(const struct account *account, struct last_value_author *out,
-                                  uint32_t max);
-
-/* Whether the value <offered> by another node replaces the <present> one, which may be a deletion. */
-typedef bool last_value_wins_fn(void *arg, const struct last_value *offered,
-                                const struct last_value *present);
+/* Appends the patterns of the option, each after a blank. The account must have had the option. */
+void last_values_write_patterns(const struct account *account, struct buffer *out);
 
 enum last_value_merge {
-    LAST_VALUE_MERGED,
-    LAST_VALUE_KEPT,    /* wins() returned false */
+    LAST_VALUE_NEWS,   /* merged, and the caller must deliver it to the existing subscriptions */
+    LAST_VALUE_MERGED, /* they may have received it, or an equal message */
+    LAST_VALUE_KEPT,   /* the present value wins */
+    /* Both versions are guessed, and the present value is certainly the last message of their author. It has now got a
+     * higher version, and counts as merged. */
+    LAST_VALUE_DEFENDED,
     LAST_VALUE_IGNORED, /* the option does not name the subject here, or the value is too old */
     LAST_VALUE_FAILED   /* as when last_values_put() cannot store a message */
 };
 
 /* Stores a value or a deletion of another node at its place by age, but never before the one that it replaces. Values
- * may come in any order. Calls wins() only if the subject has a value or a deletion.
+ * may come in any order.
  *
- * An open cursor reads the new value if its place is still ahead. So it misses no subject that had a value, and keeps
- * the order of age. If it has read the older value already, it may read the newer one, too. */
+ * Open cursors treat LAST_VALUE_NEWS like a message. After LAST_VALUE_MERGED they read the new value if its place is
+ * still ahead. So they miss no subject that had a value, but may read it twice. */
 enum last_value_merge last_values_merge(struct account *account, const struct last_value *value,
-                                        uint64_t now_ns, last_value_wins_fn *wins, void *arg);
+                                        struct last_value_change *change);
+
+/* Call it after each reload: see LAST_VALUE_BEFORE_RELOAD. */
+void last_values_note_reload(struct account *account, uint64_t now_ns);
 
 /* The same on all nodes whose option has the same patterns; 0 only without the option. Takes no lock. */
 uint64_t last_values_option_digest(const struct account *account);

@@ -163,7 +163,8 @@ static void begin_in_account(struct beginning *b, struct account *account, struc
                              uint64_t import_id)
 {
     struct client *c = b->client;
-    bool has_other_shards = c->peer.shard->shard_messages.count > 1;
+    bool needs_number =
+        c->peer.shard->shard_messages.count > 1 || last_values_reloaded(account) != 0;
     struct replay model = {.sub = b->sub, .account = account, .import_id = import_id};
 
     if (b->has_failed || !last_values_overlap(account, pattern))
@@ -175,7 +176,7 @@ static void begin_in_account(struct beginning *b, struct account *account, struc
     b->has_number = true;
     model.number_max = b->number;
     b->has_failed = !add_replay(c, &model, pattern, bytes_of("", 0)) ||
-                    !waiting_hold(c, b->sub, has_other_shards ? b->number : 0);
+                    !waiting_hold(c, b->sub, needs_number ? b->number : 0);
 }
 
 static bool begin_for_import(const struct stream_import *imported, void *arg)

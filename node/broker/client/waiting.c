@@ -662,7 +662,8 @@ bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number)
     if (state == NULL)
         return false;
     state->holds++;
-    state->number = number;
+    if (number != 0)
+        state->number = number;
     if (number > c->peer.shard->replayed_number)
         c->peer.shard->replayed_number = number;
     return true;

@@ -3,6 +3,7 @@
 #include "lib/base/log.h"
 #include "lib/base/secret.h"
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 
@@ -273,7 +274,7 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
     }
     if (admission->is_ready && !was_ready) {
         admission->waits_for_values =
-            admission->waits_for_nodes && last_value_sync_is_busy(cluster);
+            admission->waits_for_nodes && cluster->home->broker->value_exchanges.fetching > 0;
         admission->is_ready = !admission->waits_for_values;
     }
     if (admission->is_ready && !was_ready)

@@ -102,5 +102,4 @@ void cluster_check(const struct cluster *cluster)
     assert(lookupd_count == cluster->lookupd_count);
     assert(cluster->introducer == NULL || cluster_has_node(cluster->introducer));
     dial_targets_check(&cluster->dial_targets);
-    last_value_sync_check(cluster);
 }

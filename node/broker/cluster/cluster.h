@@ -64,8 +64,7 @@ struct cluster {
     size_t gone_urls[PORT_KINDS]; /* URLs that clients know, but new ones do not: see gossip.c */
     uint64_t next_gossip_ns;
     struct node_sync node_sync;
-    struct last_value_sync last_value_sync;
-    struct last_value_send last_value_send;
+    bool has_new_permissions;  /* the last reload has changed cluster.permissions */
     size_t interest_lines_max; /* ROUTE_INTEREST_LINES_MAX; tests use less */
 };
 

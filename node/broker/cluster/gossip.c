@@ -107,7 +107,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .unready = !is_ready,
         .lnoc = true,
         .lnocu = true,
-        .last_values = true,
+        .value_versions = true,
         .export = export,
     };
     char url_text[ROUTE_URL_SIZE];

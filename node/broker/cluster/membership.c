@@ -169,7 +169,6 @@ void membership_fini(struct cluster *cluster)
     if (cluster->home == NULL)
         return;
     timers_cancel(&cluster->home->timers, &cluster->deadline.timer);
-    last_value_sync_fini(cluster);
     dial_targets_fini(&cluster->dial_targets);
     cluster->home->broker->cluster = NULL;
 }
@@ -228,11 +227,9 @@ static void request_refused_interest(struct cluster *cluster)
 
 void membership_options_changed(struct cluster *cluster, uint64_t now_ns)
 {
-    bool has_new_permissions = permissions_have_changed(cluster);
-
-    if (has_new_permissions)
+    cluster->has_new_permissions = permissions_have_changed(cluster);
+    if (cluster->has_new_permissions)
         interest_sync_permissions(cluster);
-    last_value_sync_options_changed(cluster, has_new_permissions);
     cluster->client_urls_are_old = true;
     mark_seeds(cluster);
     if (!dial_targets_set_options(&cluster->dial_targets, options_of(cluster), now_ns))
@@ -597,7 +594,6 @@ enum status membership_register(struct cluster *cluster, struct route *route)
     if (route->info_number != cluster->info_number)
         gossip_send_info(cluster, route); /* it has changed during the handshake */
     interest_sync_all(cluster, route);
-    last_value_sync_route_opened(route);
     if (!route->is_duplicate)
         gossip_announce_node(cluster, route);
     cluster->client_urls_are_old |= gossip_clients_need(cluster, route);
@@ -616,7 +612,6 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     cluster_unindex_route(cluster, route);
     gossip_update_introducer(cluster, route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
-    last_value_sync_route_closed(route);
     log_event(LOG_INFO, route->is_lookupd ? "lookupd.left" : "cluster.left",
               "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",
               route_name(route), id, route->peer.ip, route->peer.port,

@@ -105,6 +105,7 @@ bool route_make_room(struct route *route, const struct outbox *outbox, size_t by
 
         shard->last_loss = last_loss; /* these are older messages, not the one being delivered */
         route->link.dropped += count;
+        route->link.values.has_dropped = true;
         p->confirmed_msgs += count; /* they will not be written */
         p->pinged_msgs += count;
         outbox_clear(&dropped, &shard->slices);

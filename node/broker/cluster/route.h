@@ -19,7 +19,6 @@
 #include "lib/base/table.h"
 #include "lib/nats/server_info.h"
 #include "node/broker/account/local_interest.h"
-#include "node/broker/cluster/last_value_sync.h"
 #include "node/broker/cluster/route_queue.h"
 #include "node/broker/link/link_interest.h"
 
@@ -82,8 +81,6 @@ struct route {
     uint32_t info_number; /* cluster->info_number when it received this node's INFO */
     uint64_t registered_ns;
     enum interest_form interest_form; /* while interest_sync.c sends something */
-    struct route_last_values last_values;
-    struct value_transfers value_transfers;
 };
 
 static inline struct route *route_of(struct peer *p)

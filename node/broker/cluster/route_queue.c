@@ -17,7 +17,6 @@ struct account_queue {
     struct pending_interest interest; /* sent before the messages */
     struct outbox messages;
     size_t before_pong; /* bytes at its front: see struct route_queue */
-    size_t before_mark; /* the same for route_queue_set_mark() */
     /* lines of interest that these messages need before them; SIZE_MAX: all interest */
     size_t lines_before_pong;
     unsigned length; /* index into by_length */
@@ -137,21 +136,6 @@ bool route_queue_has_interest(const struct route_queue *queue, const struct acco
     return waiting != NULL && !pending_interest_is_empty(&waiting->interest);
 }
 
-void route_queue_set_mark(struct route_queue *queue, const struct account *account)
-{
-    struct account_queue *waiting = find_queue(queue, account);
-
-    if (waiting != NULL)
-        waiting->before_mark = waiting->messages.pending;
-}
-
-bool route_queue_has_mark(const struct route_queue *queue, const struct account *account)
-{
-    const struct account_queue *waiting = find_queue(queue, account);
-
-    return waiting != NULL && waiting->before_mark > 0;
-}
-
 /* --- interest --------------------------------------------------------------------------------- */
 
 bool route_queue_takes_lines(const struct route_queue *queue, const struct peer *peer,
@@ -228,7 +212,6 @@ static void take_messages(struct route_queue *queue, struct account_queue *waiti
     queue->pending -= moved;
     queue->before_pong -= before_pong;
     waiting->before_pong -= before_pong;
-    waiting->before_mark -= moved < waiting->before_mark ? moved : waiting->before_mark;
     update_length(queue, waiting);
 }
 

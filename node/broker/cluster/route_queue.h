@@ -64,10 +64,6 @@ struct outbox *route_queue_outbox(struct route_queue *queue, struct peer *peer,
 /* Whether the other node has yet to learn changes of the account's interest. */
 bool route_queue_has_interest(const struct route_queue *queue, const struct account *account);
 
-/* Marks the messages of an account that wait now; whether any of them still waits. */
-void route_queue_set_mark(struct route_queue *queue, const struct account *account);
-bool route_queue_has_mark(const struct route_queue *queue, const struct account *account);
-
 /* Call this when a whole message, or several, have been appended to <outbox>. */
 void route_queue_added(struct route_queue *queue, const struct peer *peer, struct outbox *outbox,
                        size_t bytes);

@@ -1,9 +1,11 @@
 #include "node/broker/delivery/delivery.h"
 
 #include "lib/base/clock.h"
+#include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
 #include "node/broker/account/account.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/replay.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/no_responders.h"
@@ -710,6 +712,48 @@ void delivery_publish_own(struct shard *shard, struct account *account, const st
     d->results.least_pending = least_pending;
 }
 
+void delivery_publish_stored(struct shard *shard, struct account *account,
+                             const struct last_value *value, uint64_t number)
+{
+    struct source from = {.account = account, .kind = SOURCE_STORED};
+    struct delivery *d = shard->delivery;
+    char age[BYTES_U64_MAX];
+    const struct headers_field fields[] = {
+        {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, value->age_ns / CLOCK_NS_A_MS))},
+        {NULL, {0}}};
+    struct bytes headers = bytes_of(value->payload.data, value->header_len);
+    struct bytes body = bytes_after(value->payload, value->header_len);
+    struct event event = {.kind = EVENT_PUBLISH, .subject = value->subject, .has_headers = true};
+    char *text;
+
+    if (!begin_batch(shard, &from, value->subject, NULL) ||
+        (d->current.plan->group_count == 0 && d->current.plan->plain_shards == 0)) {
+        d->current.plan = NULL;
+        return;
+    }
+    text = malloc(headers_prepend_room(headers, fields) + body.len);
+    if (text == NULL) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
+    } else {
+        event.header_len = (uint32_t)(headers_prepend(headers, fields, text) - text);
+        memcpy(text + event.header_len, body.data, body.len);
+        event.payload = bytes_of(text, event.header_len + body.len);
+        d->current.number = number;
+        publish_normalized(shard, &event);
+    }
+    d->current.plan = NULL;
+    free(text);
+}
+
+/* An answer to a fence that has no cid is for the exchange of last values. */
+static void note_value_fence_answer(struct shard *shard)
+{
+    struct value_exchanges *all = &shard->broker->value_exchanges;
+
+    if (all->answers_due > 0 && --all->answers_due == 0 && all->oldest != NULL)
+        value_exchanges_continue(all, &shard->timers, shard->now_ns + 1);
+}
+
 /* --- messages from other shards --------------------------------------------------------------- */
 
 /* Delivers a message from another shard that also reaches other accounts. Only service replies
@@ -830,8 +874,8 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     case SHARD_MESSAGES_FENCED:
         if (p != NULL)
             peer_note_fence_answer(p);
-        else if (record.source.client_ref.cid == 0 && shard->broker->cluster != NULL)
-            last_value_send_fence_answered(shard->broker->cluster);
+        else if (record.source.client_ref.cid == 0)
+            note_value_fence_answer(shard);
         break;
     case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */
         break;

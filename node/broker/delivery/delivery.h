@@ -34,6 +34,7 @@
 
 struct account;
 struct block;
+struct last_value;
 struct subject_mapping;
 struct service_replies;
 
@@ -219,6 +220,11 @@ bool delivery_publish_alone(struct client *from, const struct event *event, stru
 
 /* Delivers a message of the node itself. It does not slow down any publisher, and is no request to another account. */
 void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event);
+
+/* Delivers a value that last_values_merge() has stored with this <number> to the plain subscriptions of this node's
+ * clients, marked as stored. */
+void delivery_publish_stored(struct shard *shard, struct account *account,
+                             const struct last_value *value, uint64_t number);
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */

@@ -58,7 +58,31 @@ static const struct account *waiting_account(const struct shard *shard, const st
 static void drop_for_link(struct shard *shard, struct link *link, enum loss reason, uint32_t count)
 {
     link->dropped += count;
+    link->values.has_dropped |=
+        reason != LOSS_TOO_LARGE && shard->delivery->source.version.time_ns != 0;
     delivery_lose(shard, reason, count, &link->peer);
+}
+
+/* Appends "LVER subject-digest time author count", and adds its length to *bytes. False when out of memory. */
+__attribute__((noinline)) static bool append_version(struct shard *shard, struct outbox *outbox,
+                                                     const struct selection *what, size_t *bytes)
+{
+    const struct value_version *version = &shard->delivery->source.version;
+    char line[sizeof "LVER    \r\n" + (size_t)4 * BYTES_U64_MAX] = "LVER ";
+    size_t len = sizeof "LVER " - 1;
+
+    len += bytes_put_u64(line + len,
+                         value_subject_digest(plan_subject(shard->delivery->current.plan)));
+    line[len++] = ' ';
+    len += bytes_put_u64(line + len, version->time_ns + (what->next == NULL ? 0 : what->at));
+    line[len++] = ' ';
+    len += bytes_put_u64(line + len, version->author);
+    line[len++] = ' ';
+    len += bytes_put_u64(line + len, what->count);
+    line[len++] = '\r';
+    line[len++] = '\n';
+    *bytes += len;
+    return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
 }
 
 /* Appends the rendered messages, which have <bytes>, or drops them if the link is full. On a route, accounts take
@@ -78,6 +102,12 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     if (!(must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes))) {
         drop_for_link(shard, link, route == NULL ? LOSS_LEAFNODE_FULL : LOSS_ROUTE_FULL,
                       what->count);
+        return;
+    }
+    if (shard->delivery->source.version.time_ns != 0 && link->values.has_versions &&
+        !append_version(shard, outbox, what, &bytes)) {
+        peer_close(to, STATUS_OUT_OF_MEMORY);
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
         return;
     }
     deliver_pieces(shard, to, outbox, what);

@@ -7,7 +7,6 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/waiting.h"
-#include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/forward.h"
 #include "node/broker/delivery/plan.h"
@@ -162,34 +161,46 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
 
 /* --- last values, and messages that may wait -------------------------------------------------- */
 
-/* Keeps the last message of the batch that may be stored. The batch has just entered this node. */
-static void store_batch(struct shard *shard)
+/* Keeps the last value of a batch that has just entered this node. Returns false if no plain subscription of a client
+ * may get the batch. */
+static bool store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
-    const struct route *route = d->source.peer == NULL ? NULL : route_of(d->source.peer);
-    struct last_value value = {
-        .subject = plan_subject(d->current.plan),
-        .author = route == NULL ? 0 : bytes_digest(bytes_of_str(route->info.server_id), 0)};
 
     d->current.number = 0;
-    if (!tracing_note_node(shard) || !storable_find(shard, &value))
-        return;
-    last_values_put(d->source.account, &value, shard->now_ns, &d->current.number);
+    if (tracing_note_node(shard) && !storable_store_batch(shard)) {
+        if (d->current.plan->group_count > 0 || d->current.plan->plain_shards != 0)
+            delivery_lose(shard, LOSS_REPLACED, d->batch.count, NULL);
+        d->current.rule.plain &= (uint8_t)~TO_SHARDS;
+        return false;
+    }
     /* A client on another shard may have subscribed since the plan was found, and read the store before this
      * message. */
-    if (!plan_is_current(d->current.plan)) {
+    if (d->current.number != 0 && !plan_is_current(d->current.plan)) {
         d->current.plan->plain_shards |=
             atomic_load(&shard->broker->used_shards) & ~(UINT64_C(1) << shard->index);
     }
+    return true;
 }
 
-/* Whether the batch comes from another shard, and may have been stored before a subscription here began. */
+/* Whether a batch from another shard or an exchange may have been stored before a subscription here began. */
 static bool may_be_replayed(const struct shard *shard)
 {
     const struct delivery *d = shard->delivery;
 
     return !d->current.rule.is_stored && d->current.number != 0 &&
-           d->current.number <= shard->replayed_number;
+           (d->current.number <= shard->replayed_number ||
+            d->current.number >= LAST_VALUE_BEFORE_RELOAD);
+}
+
+/* Whether <sub> gets such a batch from the store, or may have received it before a reload. */
+static bool has_batch_already(const struct delivery *d, const struct subscription *sub)
+{
+    const struct client *c = client_of(sub->peer);
+
+    return waiting_came_before(c, sub, d->current.number & ~LAST_VALUE_BEFORE_RELOAD) ||
+           (d->current.number >= LAST_VALUE_BEFORE_RELOAD &&
+            !waiting_came_before(c, sub, last_values_reloaded(d->source.account)));
 }
 
 /* Gives one subscriber the batch, now or later. <passing> are the messages that it gets if they need not wait. */
@@ -245,8 +256,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
          i = next_accepting_member(d, g, i + 1), reached++) {
         what.sub = d->current.plan->members[g->member_at + i];
         if (subscription_is_exhausted(what.sub) ||
-            (may_be_replayed(shard) &&
-             waiting_came_before(client_of(what.sub->peer), what.sub, d->current.number)))
+            (may_be_replayed(shard) && has_batch_already(d, what.sub)))
             continue;
         if (!tracing_is_only(shard))
             deliver_or_wait(shard, &what, &passing);
@@ -271,7 +281,10 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     *is_delivered = p->may_wait || may_be_replayed(shard);
     if (p->is_stored && d->current.rule.is_stored) {
         storable_clean_batch(shard);
-        store_batch(shard);
+        if (!store_batch(shard)) {
+            *is_delivered = true;
+            return reached;
+        }
     }
     if (!*is_delivered)
         return reached;

@@ -5,6 +5,8 @@
 #include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
+#include "node/broker/link/link.h"
+#include "node/broker/shard/broker.h"
 
 #include <stdlib.h>
 
@@ -121,19 +123,64 @@ static void clean_value(struct shard *shard, struct last_value *value)
     }
 }
 
-bool storable_find(struct shard *shard, struct last_value *value)
+bool storable_clean_value(struct shard *shard, struct last_value *value)
+{
+    if (is_inbox(value->subject))
+        return false;
+    if (value->header_len > 0)
+        clean_value(shard, value);
+    return true;
+}
+
+/* --- versions --------------------------------------------------------------------------------- */
+
+/* Returns the version of the first message of the batch. Sets *is_given if it has come with the message, and must stay
+ * as it is. A message from a leaf node enters the cluster only here, so this node can be its author. */
+static struct value_version first_version(struct shard *shard, uint64_t wall_ns, bool *is_given)
 {
     const struct delivery *d = shard->delivery;
+    struct link *link = d->source.peer == NULL ? NULL : link_of(d->source.peer);
+    struct link_values *values = link == NULL ? NULL : &link->values;
+    struct value_version version;
+
+    *is_given = false;
+    if (values != NULL && values->run_taken < values->run_count &&
+        values->run_version.time_ns != 0 &&
+        values->run_subject == value_subject_digest(plan_subject(d->current.plan))) {
+        version = values->run_version;
+        version.time_ns += values->run_taken;
+        values->run_taken += d->batch.count;
+        *is_given = !value_version_is_guessed(version);
+        return version;
+    }
+    version.time_ns = wall_ns + 1;
+    version.author = values != NULL && values->is_upstream ? values->author | VALUE_AUTHOR_GUESSED
+                                                           : value_author(shard->broker->server_id);
+    return version;
+}
+
+bool storable_store_batch(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    struct last_value_change change = {.now_ns = shard->now_ns, .wall_ns = broker_wall_ns(shard)};
+    bool is_given;
+    struct last_value value = {.subject = plan_subject(d->current.plan),
+                               .version = first_version(shard, change.wall_ns, &is_given)};
     uint32_t end = d->batch.count;
 
     while (end > 0 && d->batch.messages[end - 1].reply_len > 0)
         end--;
-    if (end == 0 || storable_is_answer(d->source.left_accounts) ||
-        is_inbox(plan_subject(d->current.plan)))
-        return false;
-    value->payload = payload_of(&d->batch.messages[end - 1]);
-    value->header_len = d->batch.messages[end - 1].header_len;
-    if (value->header_len > 0)
-        clean_value(shard, value);
-    return true;
+    if (end == 0 || storable_is_answer(d->source.left_accounts))
+        return true;
+    value.payload = payload_of(&d->batch.messages[end - 1]);
+    value.header_len = d->batch.messages[end - 1].header_len;
+    value.version.time_ns += end - 1;
+    if (!storable_clean_value(shard, &value))
+        return true;
+    change.raise = is_given ? 0 : end;
+    last_values_put(d->source.account, &value, &change);
+    d->current.number = change.number;
+    d->source.version = change.version;
+    d->source.version.time_ns -= end - 1;
+    return !change.was_overtaken || end < d->batch.count; /* requests must arrive */
 }

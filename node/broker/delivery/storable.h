@@ -39,9 +39,14 @@ struct bytes storable_take_mark(struct bytes *queues);
  * one. No message gets longer. Without memory for that, the messages stay as they are. */
 void storable_clean_batch(struct shard *shard);
 
-/* Finds the last message of the shard's batch that may be stored, and sets <payload> and <header_len> of *value. False
- * if there is none. The headers are well-formed, and lack those that replay.h adds: see headers_clean(). The payload is
- * valid until the shard's writer is used again. Without memory for that, the value has no headers. */
-bool storable_find(struct shard *shard, struct last_value *value);
+/* Makes the headers of *value well-formed, and removes those that replay.h adds: see headers_clean(). The payload is
+ * valid until the shard's writer is used again. Without memory for that, the value has no headers. False if its subject
+ * is an inbox. */
+bool storable_clean_value(struct shard *shard, struct last_value *value);
+
+/* Stores the last message of the shard's batch that may be stored. The batch must have just entered this node. Sets its
+ * number and version. Returns false if subscriptions must not get it: an exchange has brought it, or a later message
+ * of its author, already. */
+bool storable_store_batch(struct shard *shard);
 
 #endif

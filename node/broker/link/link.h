@@ -13,6 +13,7 @@
 #define NATTER_NODE_BROKER_LINK_LINK_H
 
 #include "node/broker/account/account.h"
+#include "node/broker/account/value_version.h"
 #include "node/broker/shard/peer.h"
 
 /* Maximum length of a line that we read: INFO with many URLs, messages with many queue groups. */
@@ -50,6 +51,31 @@ struct unauthenticated_links {
     struct link *first;
 };
 
+/* The last values on a link: see session/value_exchange.h. */
+struct link_values {
+    struct link *link;        /* NULL: it is not registered, or leads to a lookup daemon */
+    struct link_values *next; /* in struct value_exchanges */
+    struct link_values **back;
+    bool has_versions; /* the other side knows LVER, LVSYNC and LVAL */
+    bool is_upstream;  /* it is a node or a hub, so other nodes may get the same messages from it */
+    bool has_dropped;  /* messages that may have been values */
+    bool has_had_turn; /* values were sent after the last write */
+    bool is_awaited;   /* by the current fence */
+    uint32_t pongs_due; /* until the PING of a fence is answered */
+    uint64_t author;    /* value_author() of the other side */
+    uint64_t opened_ns;
+
+    /* The last LVER: the versions of the next messages. */
+    struct value_version run_version; /* of the first one; its time is 0 if it is not credible */
+    uint64_t run_subject;             /* value_subject_digest() */
+    uint64_t run_count;
+    uint64_t run_taken; /* messages that were stored */
+
+    struct table exchanges; /* by the index of the account */
+    uint32_t sending;       /* exchanges that have values to send */
+    uint32_t turn;          /* for table_next(): they take turns */
+};
+
 struct link {
     struct peer peer; /* first */
     /* The only account of a leaf connection, from link_register() until it is freed. NULL: a route, which has all. */
@@ -62,6 +88,8 @@ struct link {
     struct skipped_operation skipped;
     /* Lines of interest that were sent at once, and may exceed the limits of the outbox. 0 again once it was empty. */
     size_t interest_bytes;
+
+    struct link_values values;
 
     /* the other side's interest: see link_interest.h */
     struct interest_source source; /* what all of it has in common */

@@ -16,6 +16,7 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/link_session.h"
+#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -71,6 +72,7 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .client_id = leaf->peer.cid,
                                .nonce = leaf->login.nonce,
                                .info_on_connect = true,
+                               .value_versions = true,
                                .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
     char line[SERVER_INFO_LINE_MAX];
@@ -230,6 +232,7 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->is_natter = strstr(text_or_empty(connect->common.version), "natter") != NULL;
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
+    leaf->link.values.has_versions = connect->value_versions;
     leaf->told.is_isolated = connect->isolate;
     leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
@@ -241,6 +244,7 @@ static enum status accept_leaf(struct leaf *leaf)
         return st;
     send_info(leaf, true); /* before LS+ */
     leaf_events_begin(leaf);
+    value_exchange_open(&leaf->link, leaf->cluster);
     leaf_login_forget_connect(leaf);
     return STATUS_OK;
 }
@@ -331,6 +335,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
                                          .pass = leaf->url->password,
                                          .is_hub = leaf->remote->is_leaf,
                                          .isolate = leaf->remote->requests_isolation,
+                                         .value_versions = info->value_versions,
                                          .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
     size_t len;
@@ -357,6 +362,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     snprintf(leaf->name, sizeof leaf->name, "%s", text_or_empty(info->server_name));
     leaf->is_natter = strstr(text_or_empty(info->version), "natter") != NULL;
     leaf->proto = info->proto;
+    leaf->link.values.has_versions = info->value_versions;
     leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
@@ -387,8 +393,10 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
           leaf_rules_add(&rules, LEAF_INWARD,
                          &(struct leaf_permissions){.denied = leaf->remote->denied_imports})))
         st = STATUS_OUT_OF_MEMORY;
-    if (st == STATUS_OK)
+    if (st == STATUS_OK) {
         leaf_set_rules(leaf, &rules);
+        value_exchange_options_changed(&leaf->link, true);
+    }
     leaf_rules_fini(&rules);
     leaf_permissions_fini(&accepts);
     leaf_permissions_fini(&sends);
@@ -475,8 +483,10 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
         return st;
     st = handle_info(leaf, &info);
     server_info_fini(&info);
-    if (st == STATUS_OK && leaf->account != NULL && !is_known)
+    if (st == STATUS_OK && leaf->account != NULL && !is_known) {
         leaf_events_begin(leaf);
+        value_exchange_open(&leaf->link, leaf->cluster);
+    }
     return st;
 }
 
@@ -614,6 +624,13 @@ static void leaf_session_options_changed(struct peer *p)
         peer_close(p, st);
     else if (!leaf->link.is_dialled && p->limits.payload_max != payload_max)
         send_info(leaf, false); /* the leaf node drops larger messages itself */
+    value_exchange_options_changed(&leaf->link, false);
+}
+
+static void leaf_session_refill(struct peer *p, enum refill how)
+{
+    if (how == REFILL_SOME)
+        value_exchange_written(link_of(p));
 }
 
 static const char *leaf_session_name(const struct peer *p)
@@ -660,6 +677,7 @@ static void leaf_session_closed(struct peer *p)
                   leaf->name, p->ip, p->port, status_reason(p->status));
     if (leaf->dial != NULL)
         report_end(leaf);
+    value_exchange_close(&leaf->link);
     leaf_login_leave(leaf);
     leaf_unregister(leaf);
 }
@@ -676,6 +694,7 @@ static void leaf_session_free(struct peer *p)
     leaf_login_forget_connect(leaf);
     login_end(p);
     leaf_rules_fini(&leaf->rules);
+    value_exchange_fini(&leaf->link);
     link_fini(&leaf->link);
     free(leaf);
 }
@@ -684,8 +703,9 @@ static const struct link_kind leaf_kind = {
     .peer = {LINK_PEER_KIND, .type = PEER_LEAF, .name = "leafnode", .login = &leaf_login_rules,
              .need = leaf_session_need, .options_changed = leaf_session_options_changed,
              .ping_rules = leaf_session_ping_rules, .name_of = leaf_session_name,
-             .resumed = leaf_session_resumed, .closed = leaf_session_closed, .shed = leaf_shed,
-             .free = leaf_session_free, .check = leaf_check},
+             .refill = leaf_session_refill, .resumed = leaf_session_resumed,
+             .closed = leaf_session_closed, .shed = leaf_shed, .free = leaf_session_free,
+             .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,

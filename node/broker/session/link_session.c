@@ -3,6 +3,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/login/login.h"
 #include "node/broker/login/login_rate_limit.h"
+#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/protocol_log.h"
@@ -60,6 +61,12 @@ static enum status handle_control(struct link *link, const struct route_event *e
         p->active_ns = p->shard->now_ns;
         return kind->on_interest(link, e, e->kind == ROUTE_INTEREST ? weight : 0);
     }
+    if (e->kind == ROUTE_VERSION || e->kind == ROUTE_VALUE || e->kind == ROUTE_VALUE_SYNC) {
+        step_count(p->shard, 4 + e->message.payload.len / 1024);
+        return value_exchange_handle(link, e);
+    }
+    if (e->kind == ROUTE_PONG)
+        value_exchange_pong(link);
     if (e->kind == ROUTE_PING && (kind->delay_pong == NULL || !kind->delay_pong(link)))
         peer_send(p, bytes_of_str("PONG\r\n"));
     else if (e->kind == ROUTE_PONG)
@@ -126,7 +133,7 @@ static bool must_stop(struct link *link)
 /* False if the operation has to wait for a rate limit. It is then parsed again. */
 static bool begin_event(struct peer *p, const struct route_event *e)
 {
-    if (p->has_delaying_limit && e->kind == ROUTE_MESSAGE &&
+    if (p->has_delaying_limit && (e->kind == ROUTE_MESSAGE || e->kind == ROUTE_VALUE) &&
         !login_rate_limit_allows(p, e->message.payload.len))
         return false;
     if (protocol_log_is_on())

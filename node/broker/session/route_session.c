@@ -15,6 +15,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/session/link_session.h"
+#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/account_connections.h"
@@ -71,6 +72,10 @@ static enum status on_route_info(struct route *route, const struct route_event *
     route->info = info;
     st = membership_register(route->cluster, route);
     set_limits(route);
+    if (cluster_has_node(route)) {
+        route->link.values.has_versions = info.value_versions;
+        value_exchange_open(&route->link, route->info.server_id);
+    }
     return st;
 }
 
@@ -239,13 +244,6 @@ static enum status on_route_throttle(struct route *route, const struct route_eve
     return STATUS_OK;
 }
 
-static enum status on_route_values(struct route *route, const struct route_event *e)
-{
-    if (e->kind == ROUTE_VALUE_SYNC)
-        return last_value_sync_line(route, e);
-    return last_value_sync_value(route, e);
-}
-
 static enum status on_route_other(struct link *link, const struct route_event *e)
 {
     struct route *route = (struct route *)link;
@@ -259,12 +257,6 @@ static enum status on_route_other(struct link *link, const struct route_event *e
         return on_route_error(route, e);
     case ROUTE_THROTTLE:
         return on_route_throttle(route, e);
-    case ROUTE_VALUE:
-    case ROUTE_VALUE_SYNC:
-        return on_route_values(route, e);
-    case ROUTE_PONG:
-        last_value_sync_pong(route);
-        return STATUS_OK;
     default:
         return STATUS_OK;
     }
@@ -281,6 +273,7 @@ static void route_session_options_changed(struct peer *p)
 {
     route_of(p)->is_restricted = route_permissions_restrict(p->shard);
     set_limits(route_of(p));
+    value_exchange_options_changed(link_of(p), route_of(p)->cluster->has_new_permissions);
 }
 
 static const char *route_session_name(const struct peer *p)
@@ -294,7 +287,7 @@ static void route_session_refill(struct peer *p, enum refill how)
     size_t messages = p->outbox.pending + route->queue.pending;
 
     if (how == REFILL_SOME)
-        last_value_sync_written(route);
+        value_exchange_written(&route->link);
     route_queue_refill(&route->queue, p, how);
     if (how == REFILL_ALL && p->outbox.pending > messages)
         route->link.interest_bytes = p->outbox.pending - messages;
@@ -312,6 +305,7 @@ static void route_session_closed(struct peer *p)
 
     account_connections_forget(route);
     link_end_interest(&route->link);
+    value_exchange_close(&route->link);
     membership_route_closed(route->cluster, route);
 }
 
@@ -327,7 +321,7 @@ static void route_session_free(struct peer *p)
     usage_sum(&route->cluster->past, &traffic);
     LIST_REMOVE(route);
     route->cluster->route_count--;
-    last_value_sync_route_fini(route);
+    value_exchange_fini(&route->link);
     server_info_fini(&route->info);
     free(route->connections);
     link_fini(&route->link);

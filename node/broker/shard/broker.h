@@ -16,6 +16,7 @@
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/address_limits.h"
 #include "node/broker/options.h"
+#include "node/broker/shard/value_exchanges.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -71,6 +72,7 @@ struct broker {
     struct leafnodes *leafnodes; /* leafnode/leaf.h; NULL: none are configured */
     const char *leafnode_url; /* "host:port" that leaf nodes learn; NULL: none. Set at the start */
 
+    struct value_exchanges value_exchanges; /* used by the home shard only */
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */

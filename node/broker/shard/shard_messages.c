@@ -15,6 +15,7 @@ struct record_head {
     struct message_trace *trace;
     struct client_ref client_ref;
     uint64_t number;
+    struct value_version version;
     uint32_t count; /* messages */
     uint32_t link_count;
     uint32_t subject_len;
@@ -73,6 +74,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     out->count = head.count;
     out->source = (struct source){.account = head.account,
                                   .client_ref = head.client_ref,
+                                  .version = head.version,
                                   .kind = head.source_kind,
                                   .reroutes = head.reroutes};
     out->links = take_part(&at, head.link_count * sizeof(uint64_t));
@@ -224,15 +226,16 @@ static char *put_name(char *at, struct bytes name)
     return at + name.len;
 }
 
-/* Writes the head, links and names. Returns where the messages begin. */
+/* Writes the head, links and names for <count> messages from <first> on. Returns where the messages begin. */
 static char *put_names(char *at, const struct shard *shard, const struct shard_batch *batch,
-                       uint32_t count)
+                       uint32_t first, uint32_t count)
 {
     const struct source *source = &batch->source;
     struct record_head head = {.account = source->account,
                                .trace = shard->trace,
                                .client_ref = source->client_ref,
                                .number = batch->number,
+                               .version = source->version,
                                .count = count,
                                .link_count = batch->link_count,
                                .subject_len = (uint32_t)batch->subject.len,
@@ -246,6 +249,8 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .is_bulk = shard->is_bulk};
     char *end;
 
+    if (head.version.time_ns != 0)
+        head.version.time_ns += first;
     memcpy(at, &head, sizeof head);
     at = put_name(at + sizeof head,
                   bytes_of((const char *)batch->links, batch->link_count * sizeof *batch->links));
@@ -286,7 +291,7 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         }
         if (shard->trace != NULL)
             message_trace_ref(shard->trace);
-        to = put_names(room, shard, batch, count);
+        to = put_names(room, shard, batch, at, count);
         for (uint32_t i = 0; i < count; i++, at = next_message(batch, at))
             to = put_message(to, &batch->messages[at]);
         commit_record(shard, batch->to, len, waits);

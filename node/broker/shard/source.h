@@ -13,6 +13,7 @@
 #define NATTER_NODE_BROKER_SHARD_SOURCE_H
 
 #include "lib/base/bytes.h"
+#include "node/broker/account/value_version.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -33,6 +34,7 @@ enum source_kind {
     SOURCE_ROUTE_REROUTED,
     SOURCE_LEAF_REROUTED, /* also from a hub */
     SOURCE_REFUSED,       /* this node cannot or may not deliver it to its queue groups */
+    SOURCE_STORED, /* a last value that has come from another server: see session/value_exchange.h */
     /* Another shard has chosen this one. */
     SOURCE_SHARD,
     SOURCE_SHARD_QUEUE,
@@ -83,6 +85,8 @@ struct source {
     struct bytes left_accounts; /* that it has left by service imports: see service_import.h */
     /* the subject that clients see, in messages of a JetStream consumer (jetstream.h); empty: none */
     struct bytes stored_subject;
+    /* of the first message, once the batch is stored; each further one has a nanosecond more */
+    struct value_version version;
     uint8_t kind; /* enum source_kind */
     uint8_t
         reroutes; /* 0; 1 once a server has rerouted it; one more for each leaf connection since */

@@ -341,14 +341,14 @@ Test(endpoints, last_values_are_shown_for_the_node_and_their_account)
 {
     static const char *const subjects[] = {"a", "b", "c"};
     static const char *const paths[] = {"/varz", "/accountz?acc=$G", "/accstatz?unused=1"};
-    uint64_t number;
 
     configure("last_value: [ \"*\" ], authorization { limits { max_last_values: 2 } }");
     for (int i = 0; i < 3; i++) {
         struct last_value value = {.subject = bytes_of_str(subjects[i]),
                                    .payload = bytes_of_str("1")};
 
-        last_values_put(&fixture.broker.global, &value, fixture.now_ns, &number);
+        last_values_put(&fixture.broker.global, &value,
+                        &(struct last_value_change){.now_ns = fixture.now_ns});
     }
     expect_line("natter_last_values{account=\"$G\"} 2");
     expect_line("natter_last_values_evicted_total{account=\"$G\"} 1");

@@ -30,6 +30,7 @@ static void describe_event(struct story *story, const struct route_event *event)
         [ROUTE_THROTTLE] = "throttle",
         [ROUTE_VALUE] = "value",
         [ROUTE_VALUE_SYNC] = "sync",
+        [ROUTE_VERSION] = "version",
         [ROUTE_IGNORED] = "ignored",
     };
     const struct event *message = &event->message;
@@ -336,7 +337,10 @@ Test(route_parser, last_values_have_words_and_a_payload)
     expect_events("LVSYNC acc\r\n", "BAD_ARGUMENTS");
     expect_events("LVAL acc foo 0 2\r\nhi\r\n", "BAD_ARGUMENTS");
     expect_events("LVAL acc foo 7 5 3 2\r\nhi\r\n", "BAD_ARGUMENTS");
-    expect_leaf_events("LVSYNC acc END\r\n", "UNKNOWN_OPERATION");
+    expect_events("LVER 1 2 3 4\r\n", "version (1 2 3 4)");
+    expect_leaf_events("LVER 1 2 3 4\r\n", "version (1 2 3 4)");
+    expect_leaf_events("LVSYNC - END\r\n", "sync - (END)");
+    expect_leaf_events("LVAL - foo 7 6 5 0 2\r\nhi\r\n", "value - foo (7 6 5) [hi]");
 }
 
 Test(route_parser, unknown_operation_is_rejected_early)

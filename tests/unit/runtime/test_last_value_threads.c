@@ -18,11 +18,11 @@ static void *put_values(void *arg)
     for (int i = 0; i < 5 * SUBJECTS; i++) {
         char subject[20];
         struct last_value value = {.payload = bytes_of("a value", (size_t)i % 7 + 1)};
-        uint64_t number;
+        struct last_value_change change = {.now_ns = clock_now_ns(), .raise = 1};
 
         value.subject =
             bytes_of(subject, (size_t)snprintf(subject, sizeof subject, "p.%d", i % SUBJECTS));
-        last_values_put(&node.broker.global, &value, clock_now_ns(), &number);
+        last_values_put(&node.broker.global, &value, &change);
     }
     return arg;
 }

@@ -27,12 +27,24 @@ static void begin(const char *configuration)
     account = &fixture.broker.global;
 }
 
+/* The wall clock, which is far from 0. */
+static uint64_t wall_ns(void)
+{
+    return (UINT64_C(1) << 60) + fixture.now_ns;
+}
+
+static bool put_value(struct last_value value)
+{
+    struct last_value_change change = {.now_ns = fixture.now_ns, .wall_ns = wall_ns(), .raise = 1};
+
+    value.version.time_ns = wall_ns();
+    return last_values_put(account, &value, &change);
+}
+
 static bool put(const char *subject, const char *body)
 {
-    struct last_value value = {.subject = bytes_of_str(subject), .payload = bytes_of_str(body)};
-    uint64_t number;
-
-    return last_values_put(account, &value, fixture.now_ns, &number);
+    return put_value(
+        (struct last_value){.subject = bytes_of_str(subject), .payload = bytes_of_str(body)});
 }
 
 /* Returns "p.<i % groups>.<i>". */
@@ -50,21 +62,17 @@ static void put_many(int count, int groups)
         put(numbered(i, groups), "1");
 }
 
-static bool is_younger(void *arg, const struct last_value *offered,
-                       const struct last_value *present)
-{
-    (void)arg;
-    return offered->age_ns < present->age_ns;
-}
-
+/* The version is guessed, so no subscription gets the value. */
 static enum last_value_merge merge(const char *subject, const char *body, uint64_t seconds)
 {
-    struct last_value value = {.subject = bytes_of_str(subject),
-                               .payload = bytes_of_str(body),
-                               .age_ns = seconds * CLOCK_NS_A_SECOND,
-                               .author = 7};
+    struct last_value value = {
+        .subject = bytes_of_str(subject),
+        .payload = bytes_of_str(body),
+        .age_ns = seconds * CLOCK_NS_A_SECOND,
+        .version = {wall_ns() - seconds * CLOCK_NS_A_SECOND, 6 | VALUE_AUTHOR_GUESSED}};
+    struct last_value_change change = {.now_ns = fixture.now_ns, .wall_ns = wall_ns()};
 
-    return last_values_merge(account, &value, fixture.now_ns, is_younger, NULL);
+    return last_values_merge(account, &value, &change);
 }
 
 /* Appends "subject=payload " to <seen>. Goes on if <arg> is NULL. */
@@ -162,18 +170,17 @@ Test(last_values, value_has_its_headers_age_and_author_and_headers_alone_delete_
     struct last_value value = {.subject = bytes_of_str("p.a"),
                                .payload = bytes_of_str("NATS/1.0\r\n\r\nx"),
                                .header_len = 12,
-                               .author = 9};
+                               .version.author = 8};
     struct last_value found;
-    uint64_t number;
 
     begin(PRICES);
-    cr_expect(last_values_put(account, &value, fixture.now_ns, &number));
-    cr_expect_eq(number, 1);
+    cr_expect(put_value(value));
+    cr_expect_eq(last_values_number(account), 1);
     cr_assert(last_values_get(account, value.subject, fixture.now_ns + 5, copy_value, &found));
     cr_expect(found.payload.len == 13 && found.header_len == 12 && found.age_ns == 5 &&
-              found.author == 9);
+              found.version.author == 8);
     value.payload.len = 12;
-    cr_expect(last_values_put(account, &value, fixture.now_ns, &number));
+    cr_expect(put_value(value));
     cr_expect_not(last_values_get(account, value.subject, fixture.now_ns, copy_value, &found));
 }
 

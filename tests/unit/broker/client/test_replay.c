@@ -405,10 +405,11 @@ Test(replay, stored_headers_are_copied_without_reading_their_lines)
     struct last_value value = {.subject = bytes_of_str("p.a"),
                                .payload = bytes_of_str("NATS/1.0\r\nno header\r\n\r\n1"),
                                .header_len = 23};
-    uint64_t number;
 
     begin(PRICES);
-    cr_assert(last_values_put(feed->account, &value, fixture.shards[0]->now_ns, &number));
+    cr_assert(last_values_put(
+        feed->account, &value,
+        &(struct last_value_change){.now_ns = fixture.shards[0]->now_ns, .raise = 1}));
     say(reader, "SUB > 1\r\n");
     cr_expect_str_eq(heard(reader),
                      "HMSG p.a 1 47 48\r\nNATS/1.0\r\n" AGE "0\r\nno header\r\n\r\n1\r\n");

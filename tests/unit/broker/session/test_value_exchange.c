@@ -1,0 +1,663 @@
+/* Versions and the exchange of last values, line by line. tests/sim plays them between whole nodes. */
+#include "node/broker/session/value_exchange.h"
+
+#include "node/broker/account/last_values.h"
+#include "node/broker/session/turn.h"
+#include "node/broker/shard/broker.h"
+#include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#define PRICES "last_value: \"p.>\"\n"
+#define VERSIONS ",\"value_versions\":true"
+#define DEAD 8 /* an author without a route */
+#define SECOND 1000000000LL
+
+static void begin(unsigned shards, const char *configuration)
+{
+    cluster_open(shards);
+    configure(configuration);
+    fake_leafs_begin();
+}
+
+TestSuite(value_exchange, .fini = fixture_close);
+
+/* Returns the time of a version, relative to the node's wall clock. */
+static unsigned long long in(long long ns)
+{
+    return broker_wall_ns(fixture.shards[0]) + (unsigned long long)ns;
+}
+
+static unsigned long long author_of(const char *name)
+{
+    return value_author(text_of("id-%s", name));
+}
+
+static struct fake_route *new_node(const char *name)
+{
+    struct fake_route *n = fake_route_connects(name);
+
+    n->version = NATTER_VERSION;
+    n->more = VERSIONS;
+    fake_route_introduces_itself(n);
+    return n;
+}
+
+/* Lets the fences end: all routes answer their PINGs. Nobody reads the other lines. */
+static void settle(void)
+{
+    for (int i = 0; i < 8; i++) {
+        pass(0.001);
+        fixture_carry();
+        for (struct route *r = test_cluster.routes; r != NULL; r = r->next) {
+            while (r->peer.pongs_due > 0 && !r->peer.is_closing)
+                turn_input(&r->peer, bytes_of_str("PONG\r\n"), NULL, fixture.now_ns);
+        }
+    }
+}
+
+/* The node has asked for its values, and waits for them. */
+static struct fake_route *offering_node(const char *name)
+{
+    struct fake_route *n = new_node(name);
+
+    settle();
+    fake_route_say(n, "LVSYNC $G OFFER\r\n");
+    settle();
+    return n;
+}
+
+/* A node that has no values. */
+static struct fake_route *met_node(const char *name)
+{
+    struct fake_route *n = offering_node(name);
+
+    fake_route_say(n, "LVSYNC $G END\r\n");
+    fake_route_heard(n);
+    return n;
+}
+
+static const char *lval(const char *subject, unsigned long long time_ns, unsigned long long author,
+                        const char *body)
+{
+    return text_of("LVAL $G %s %llu %llu 0 0 %zu\r\n%s\r\n", subject, time_ns, author, strlen(body),
+                   body);
+}
+
+static const char *lver(const char *subject, unsigned long long time_ns, unsigned long long author,
+                        int count)
+{
+    return text_of("LVER %u %llu %llu %d\r\n", value_subject_digest(bytes_of_str(subject)), time_ns,
+                   author, count);
+}
+
+static void ask(struct fake_route *n)
+{
+    pass(0.2);
+    fake_route_say(n, "LVSYNC $G ASK\r\n");
+    settle();
+}
+
+static const char *fetch(struct fake_route *n, const char *patterns)
+{
+    ask(n);
+    fake_route_sayf(n, "LVSYNC $G WANT - %s\r\n", patterns);
+    return fake_route_heard(n);
+}
+
+static bool note_value(void *arg, const struct last_value *value)
+{
+    struct last_value *copy = arg;
+
+    *copy = *value;
+    copy->payload = bytes_of_str(text_of("%.*s", BYTES_ARG(value->payload)));
+    return true;
+}
+
+static struct last_value stored(const char *subject)
+{
+    struct last_value value = {.payload = bytes_of_str("")};
+
+    last_values_get(&fixture.broker.global, bytes_of_str(subject), fixture.now_ns, note_value,
+                    &value);
+    return value;
+}
+
+static const char *value_of(const char *subject)
+{
+    return stored(subject).payload.data;
+}
+
+static struct client *subscriber(unsigned shard, const char *sub)
+{
+    struct client *c = join(shard);
+
+    say(c, sub);
+    heard(c);
+    return c;
+}
+
+/* --- versions --------------------------------------------------------------------------------- */
+
+Test(value_exchange, other_servers_never_receive_these_lines)
+{
+    const char *const kinds[][2] = {{STOCK_VERSION, ""},
+                                    {NATTER_VERSION, ",\"last_values\":true"},
+                                    {NATTER_VERSION, ",\"lookupd\":true" VERSIONS}};
+    struct leaf *leaf;
+
+    begin(1, PRICES);
+    leaf = fake_leaf_joins("west");
+    fake_leaf_say(leaf, "LS+ p.>\r\nLVSYNC - ASK\r\n");
+    for (int i = 0; i < 3; i++) {
+        struct fake_route *n = fake_route_connects(text_of("%c", 'a' + i));
+
+        n->version = kinds[i][0];
+        n->more = kinds[i][1];
+        fake_route_introduces_itself(n);
+        fake_route_say(n, "RS+ $G p.>\r\n");
+        say(join(0), "PUB p.a 1\r\n1\r\n");
+        ask(n);
+        configure(text_of(PRICES "of_nodes { import { deny: x%d } }", i));
+        pass(1);
+        cr_expect_null(strstr(fake_route_heard(n), "LV"));
+    }
+    cr_expect_null(strstr(fake_leaf_heard(leaf), "LV"));
+}
+
+Test(value_exchange, only_messages_to_stored_subjects_have_versions_also_from_other_shards)
+{
+    struct fake_route *b;
+
+    begin(2, PRICES);
+    b = met_node("b");
+    fake_route_say(b, "RS+ $G >\r\n");
+    say(join(1), "PUB p.a 1\r\n1\r\nPUB p.a 1\r\n2\r\nPUB q 1\r\n3\r\n");
+    cr_expect_str_eq(fake_route_heard(b),
+                     text_of("%sRMSG $G p.a 1\r\n1\r\nRMSG $G p.a 1\r\n2\r\nRMSG $G q 1\r\n3\r\n",
+                             lver("p.a", in(1), author_of("m"), 2)));
+    cr_expect_eq(stored("p.a").version.time_ns, in(2));
+}
+
+Test(value_exchange, late_message_is_delivered_but_replaces_no_newer_value)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    say(join(0), "PUB p.a 3\r\nnew\r\n");
+    c = subscriber(0, "SUB p.a 1\r\n");
+    fake_route_sayf(b, "%sRMSG $G p.a 3\r\nold\r\n", lver("p.a", in(-12 * SECOND), DEAD, 1));
+    cr_expect_str_eq(heard(c), "MSG p.a 1 3\r\nold\r\n");
+    cr_expect_str_eq(value_of("p.a"), "new");
+}
+
+Test(value_exchange, messages_of_one_line_keep_their_versions_when_they_arrive_apart)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    fake_route_sayf(b, "%sRMSG $G p.a 1\r\n1\r\n", lver("p.a", in(-9), DEAD, 2));
+    fake_route_say(b, "RMSG $G p.a 1\r\n2\r\n");
+    cr_expect_str_eq(value_of("p.a"), "2");
+    cr_expect_eq(stored("p.a").version.time_ns, in(-8));
+    fake_route_sayf(b, "%sRMSG $G q 1\r\n1\r\nRMSG $G p.a 1\r\n3\r\n", lver("q", 1, DEAD, 1));
+    cr_expect_str_eq(value_of("p.a"), "3");
+}
+
+Test(value_exchange, message_wins_against_all_that_its_node_has_seen)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = offering_node("b");
+    fake_route_say(b, lval("p.a", in(200 * SECOND), DEAD, "fast clock"));
+    say(join(0), "PUB p.a 1\r\n1\r\nPUB p.b 1\r\n1\r\n");
+    cr_expect_str_eq(value_of("p.a"), "1");
+    cr_expect_gt(stored("p.a").version.time_ns, in(200 * SECOND));
+    cr_expect_lt(stored("p.b").version.time_ns, in(SECOND), "other subjects are not affected");
+}
+
+Test(value_exchange, version_far_in_the_future_is_replaced_by_a_guess)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = offering_node("b");
+    fake_route_say(b, lval("p.a", UINT64_MAX, DEAD, "1"));
+    fake_route_sayf(b, "%sRMSG $G p.b 1\r\n2\r\n", lver("p.b", in(301 * SECOND), DEAD, 1));
+    cr_expect_str_eq(value_of("p.a"), "1");
+    cr_expect_str_eq(value_of("p.b"), "2");
+    cr_expect_lt(stored("p.a").version.time_ns, in(SECOND));
+    cr_expect_lt(stored("p.b").version.time_ns, in(SECOND));
+}
+
+/* --- routes ----------------------------------------------------------------------------------- */
+
+Test(value_exchange, node_without_the_option_refuses_and_asks_after_a_reload)
+{
+    struct fake_route *b;
+
+    begin(1, "");
+    b = new_node("b");
+    settle();
+    cr_expect_null(strstr(fake_route_heard(b), "LV"));
+    fake_route_say(b, "LVSYNC $G ASK\r\nLVSYNC nobody ASK\r\n");
+    cr_expect_eq(count_of(fake_route_heard(b), " NONE\r\n"), 2);
+    configure(PRICES);
+    settle();
+    cr_expect_str_eq(strstr(fake_route_heard(b), "RS+ $G p"),
+                     "RS+ $G p.>\r\nPING\r\nLVSYNC $G ASK\r\n");
+}
+
+Test(value_exchange, wanted_values_and_deletions_are_sent_with_versions_and_ages)
+{
+    struct fake_route *b;
+    struct client *c;
+    const char *text;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    c = join(0);
+    say(c, "PUB p.a 1\r\n1\r\nPUB p.b 0\r\n\r\nPUB p.c.d 1\r\n1\r\n");
+    text = fetch(b, "q p.*");
+    cr_expect_str_eq(strstr(text, "LVAL"),
+                     text_of("LVAL $G p.a %llu %llu 208000000 0 1\r\n1\r\n"
+                             "LVAL $G p.b %llu %llu 208000000 0 0\r\n\r\nLVSYNC $G END\r\n",
+                             in(1), author_of("m"), in(1), author_of("m")));
+}
+
+Test(value_exchange, higher_version_wins)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    say(join(0), "PUB p.a 1\r\n1\r\nPUB p.b 1\r\n1\r\nPUB p.c 1\r\n1\r\n");
+    b = offering_node("b");
+    fake_route_say(b, lval("p.a", in(-SECOND), DEAD, "older"));
+    fake_route_say(b, lval("p.b", in(SECOND), DEAD, "newer"));
+    fake_route_say(b, lval("p.c", in(SECOND), DEAD, ""));
+    fake_route_say(b, lval("other", in(SECOND), DEAD, "x"));
+    cr_expect_str_eq(value_of("p.a"), "1");
+    cr_expect_str_eq(value_of("p.b"), "newer");
+    cr_expect_str_eq(value_of("p.c"), "");
+    cr_expect_str_eq(value_of("other"), "");
+}
+
+Test(value_exchange, route_permissions_hold_in_both_directions)
+{
+    struct fake_route *b;
+    const char *text;
+
+    begin(1, PRICES "of_nodes { import { deny: p.in }, export { deny: p.out } }");
+    say(join(0), "PUB p.out 1\r\n1\r\nPUB p.a 1\r\n1\r\n");
+    b = offering_node("b");
+    fake_route_say(b, lval("p.in", in(0), DEAD, "x"));
+    cr_expect_str_eq(value_of("p.in"), "");
+    text = fetch(b, ">");
+    cr_expect_eq(count_of(text, "LVAL $G p.a "), 1);
+    cr_expect_eq(count_of(text, "LVAL $G p.out"), 0);
+}
+
+Test(value_exchange, values_come_from_one_node_after_another_and_equal_ones_are_left_out)
+{
+    struct fake_route *b, *c;
+    const char *want;
+
+    begin(1, PRICES);
+    b = offering_node("b");
+    c = offering_node("c");
+    fake_route_say(b, lval("p.a", in(0), DEAD, "1"));
+    cr_expect_null(strstr(fake_route_heard(c), "WANT"));
+    fake_route_say(b, "LVSYNC $G END\r\n");
+    settle();
+    want = strstr(fake_route_heard(c), "LVSYNC $G WANT ");
+    cr_assert_not_null(want);
+    want = text_of("%s", want);
+    ask(c);
+    fake_route_say(c, want);
+    cr_expect_str_eq(strstr(fake_route_heard(c), "OFFER"), "OFFER\r\nLVSYNC $G END\r\n");
+    cr_expect_eq(count_of(fetch(c, ">"), "LVAL"), 1);
+}
+
+Test(value_exchange, node_wants_no_values_while_messages_may_be_on_their_way)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    fake_route_dials_in("c");
+    b = met_node("b");
+    fake_route_say(b, "LVSYNC $G OFFER\r\n");
+    pass(0.01);
+    fake_route_say(b, "PONG\r\n");
+    pass(0.01);
+    fake_route_say(b, lval("p.a", in(0), DEAD, "too early"));
+    cr_expect_null(strstr(fake_route_heard(b), "WANT"));
+    cr_expect_str_eq(value_of("p.a"), "");
+    settle();
+    cr_expect_not_null(strstr(fake_route_heard(b), "WANT"));
+}
+
+/* The nats-server has sent the message before it knew the interest of b. So b can get it only from this node. */
+Test(value_exchange, offer_has_the_message_of_a_nats_server_that_it_has_waited_for)
+{
+    struct fake_route *b, *stock;
+
+    begin(1, PRICES);
+    stock = fake_route_dials_in("c");
+    b = met_node("b");
+    fake_route_say(b, "LVSYNC $G ASK\r\n");
+    pass(0.01);
+    fake_route_say(stock, "RMSG $G p.a 1\r\n1\r\n");
+    settle();
+    fake_route_say(b, "LVSYNC $G WANT - >\r\n");
+    cr_expect_eq(count_of(fake_route_heard(b), "LVAL $G p.a "), 1);
+}
+
+Test(value_exchange, last_message_of_a_connected_nats_server_wins_against_a_late_copy)
+{
+    struct fake_route *b, *stock;
+
+    begin(1, PRICES);
+    stock = fake_route_dials_in("c");
+    b = offering_node("b");
+    fake_route_say(stock, "RMSG $G p.a 4\r\nlast\r\n");
+    fake_route_say(b, lval("p.a", in(SECOND), author_of("c") | VALUE_AUTHOR_GUESSED, "late"));
+    cr_expect_str_eq(value_of("p.a"), "last");
+    cr_expect_gt(stored("p.a").version.time_ns, in(SECOND));
+}
+
+Test(value_exchange, offer_waits_for_the_messages_of_other_shards)
+{
+    struct fake_route *b;
+    struct client *c;
+    const char *text;
+
+    begin(2, PRICES);
+    c = join(1);
+    b = met_node("b");
+    fake_route_say(b, "RS+ $G p.>\r\n");
+    fixture.rings[1][0].is_full = true;
+    say(c, "PUB p.a 1\r\n1\r\n");
+    ask(b);
+    cr_expect_eq(count_of(fake_route_heard(b), "OFFER"), 0);
+    fixture.rings[1][0].is_full = false;
+    fixture_carry();
+    settle();
+    text = strstr(fake_route_heard(b), "RMSG $G p.a");
+    cr_assert_not_null(text);
+    cr_expect_eq(count_of(text, "OFFER"), 1);
+}
+
+Test(value_exchange, many_values_follow_the_output_and_leave_room_for_messages)
+{
+    struct fake_route *b;
+    struct client *c;
+    const char *text;
+
+    begin(1, PRICES);
+    fixture.options.cluster_max_pending = 8000;
+    c = join(0);
+    for (int i = 0; i < 300; i++)
+        say_large(c, text_of("p.%d", i), 'x', 500);
+    b = met_node("b");
+    fake_route_say(b, "RS+ $G news\r\n");
+    ask(b);
+    fake_route_say(b, "LVSYNC $G WANT - >\r\n");
+    cr_expect_lt(b->route->peer.outbox.pending, 5000);
+    say_large(c, "news", 'n', 2000);
+    text = fake_route_heard(b);
+    cr_expect_eq(count_of(text, "LVAL "), 300);
+    cr_expect_gt(count_of(strstr(text, "RMSG $G news"), "LVAL "), 290);
+}
+
+Test(value_exchange, value_that_looks_like_a_message_is_not_counted_as_one)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, PRICES);
+    c = join(0);
+    say(c, "PUB p.a 15\r\nRMSG $SYS x 0\r\n\r\n");
+    b = met_node("b");
+    ask(b);
+    fake_route_say(b, "RS+ $G news\r\nLVSYNC $G WANT - >\r\n");
+    say(c, "PUB news 1\r\n1\r\n");
+    fake_route_leaves(b);
+    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_ROUTE_CLOSED], 1);
+}
+
+Test(value_exchange, new_node_is_ready_when_it_has_the_values)
+{
+    struct fake_route *b;
+
+    fixture_open(1);
+    cluster_options(&fixture.options);
+    name_seed(ip_of("b"), 6222);
+    cr_assert(cluster_begin());
+    configure(PRICES);
+    b = fake_route_is_reached("b");
+    b->more = VERSIONS;
+    fake_route_introduces_itself(b);
+    fake_route_say(b, "RS+ $G p.>\r\n");
+    settle();
+    fake_route_say(b, "LVSYNC $G OFFER\r\n");
+    settle();
+    pass(1);
+    cr_expect_not(test_cluster.admission.is_ready);
+    fake_route_say(b, "LVSYNC $G END\r\n");
+    pass(0.001);
+    cr_expect(test_cluster.admission.is_ready);
+}
+
+Test(value_exchange, invalid_lines_close_the_route)
+{
+    static const struct {
+        const char *text;
+        enum status status;
+    } rows[] = {{"LVER 1 x 3 4\r\n", STATUS_BAD_ARGUMENTS},
+                {"LVAL $G p.a 1 2 0 0\r\n\r\n", STATUS_BAD_ARGUMENTS},
+                {"LVSYNC $G WANT abc >\r\n", STATUS_BAD_ARGUMENTS},
+                {"LVSYNC $G WANT -\r\nLVSYNC $G WANT -\r\n", STATUS_PROTOCOL_ORDER},
+                {"LVSYNC $G OFFER\r\n", STATUS_PROTOCOL_ORDER}};
+
+    begin(1, PRICES);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct fake_route *n = offering_node(text_of("%c", 'a' + (int)i));
+
+        ask(n);
+        fake_route_say(n, rows[i].text);
+        cr_expect_eq(fake_route_status(n), rows[i].status, "%s", rows[i].text);
+    }
+    cr_expect_eq(fixture.broker.value_exchanges.fetching, 0);
+}
+
+Test(value_exchange, new_route_permissions_begin_the_exchange_again_in_both_directions)
+{
+    static struct options before;
+    struct fake_route *b;
+    const char *text;
+
+    begin(1, PRICES "of_nodes { export { deny: p.a } }");
+    b = met_node("b");
+    fetch(b, ">");
+    pass(0.2);
+    before = fixture.options; /* the node compares the new options with these */
+    test_cluster.dial_targets.options = &before;
+    configure(PRICES);
+    settle();
+    text = fake_route_heard(b);
+    cr_expect_eq(count_of(text, "LVSYNC $G ASK\r\n"), 1, "%s", text);
+    cr_expect_eq(count_of(text, "LVSYNC $G OFFER\r\n"), 1, "%s", text);
+}
+
+/* --- existing subscriptions ------------------------------------------------------------------- */
+
+Test(value_exchange, plain_subscriptions_on_all_shards_get_a_value_that_wins_once)
+{
+    struct client *clients[2], *member;
+    struct fake_route *b;
+
+    begin(2, PRICES);
+    for (unsigned i = 0; i < 2; i++)
+        clients[i] = subscriber(i, "SUB p.* 1\r\n");
+    member = subscriber(0, "SUB p.* workers 1\r\n");
+    b = offering_node("b");
+    fake_route_say(b, "RS+ $G p.>\r\n");
+    fake_route_heard(b);
+    heard(member);
+    fake_route_say(b, lval("p.a", in(2), DEAD, "2"));
+    fake_route_say(b, lval("p.a", in(2), DEAD, "2"));
+    fake_route_say(b, lval("p.a", in(1), DEAD, "1"));
+    fake_route_say(b, lval("p.b", in(1), DEAD | VALUE_AUTHOR_GUESSED, "of a nats-server"));
+    for (unsigned i = 0; i < 2; i++) {
+        const char *text = heard(clients[i]);
+
+        cr_expect_eq(count_of(text, "MSG "), 1, "%s", text);
+        cr_expect_eq(count_of(text, "NATS/1.0\r\nNats-Last-Value-Age: "), 1, "%s", text);
+        cr_expect_eq(count_of(text, "\r\n\r\n2\r\n"), 1, "%s", text);
+    }
+    cr_expect_str_eq(heard(member), "");
+    cr_expect_str_eq(fake_route_heard(b), "");
+}
+
+Test(value_exchange, live_message_never_follows_a_value_that_has_overtaken_it)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(2, PRICES);
+    c = subscriber(1, "SUB p.* 1\r\n");
+    b = offering_node("b");
+    fake_route_say(b, lval("p.a", in(2), DEAD, "2"));
+    heard(c);
+    for (int i = 1; i <= 3; i++)
+        fake_route_sayf(b, "%sRMSG $G p.a 1\r\n%d\r\n", lver("p.a", in(i), DEAD, 1), i);
+    cr_expect_str_eq(heard(c), "MSG p.a 1 1\r\n3\r\n");
+    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_REPLACED], 2);
+}
+
+Test(value_exchange, reload_that_adds_the_option_repeats_no_message)
+{
+    struct fake_route *b;
+    struct client *c, *later;
+
+    begin(1, "");
+    c = subscriber(0, "SUB p.* 1\r\n");
+    b = new_node("b");
+    configure(PRICES);
+    later = subscriber(0, "SUB p.* 1\r\n");
+    settle();
+    fake_route_say(b, "LVSYNC $G OFFER\r\n");
+    settle();
+    fake_route_sayf(b, "LVAL $G p.a %llu 8 %lld 0 1\r\n1\r\n", in(-SECOND), SECOND);
+    cr_expect_str_eq(value_of("p.a"), "1");
+    cr_expect_eq(count_of(heard(c), "MSG"), 0);
+    cr_expect_eq(count_of(heard(later), "MSG p.a "), 1);
+}
+
+Test(value_exchange, importing_account_gets_a_value_that_wins)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, "no_auth_user: w\naccounts { A { " PRICES "exports: [ { stream: \"p.>\" } ] }\n"
+             "W { users: [ { user: w, password: x } ],"
+             " imports: [ { stream: { account: A, subject: \"p.>\" }, prefix: a } ] } }");
+    c = subscriber(0, "SUB a.p.* 1\r\n");
+    b = new_node("b");
+    fake_route_say(b, "LVSYNC A OFFER\r\n");
+    settle();
+    fake_route_sayf(b, "LVAL A p.x %llu 8 0 0 1\r\n1\r\n", in(0));
+    cr_expect_eq(count_of(heard(c), "MSG a.p.x 1 "), 1);
+}
+
+/* --- leaf connections ------------------------------------------------------------------------- */
+
+/* It has asked and offered, and the node has answered both. */
+static struct leaf *offering_leaf(const char *name)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(leaf,
+                  text_of("CONNECT {\"name\":\"%s\",\"headers\":true" VERSIONS "}\r\n", name));
+    fake_leaf_say(leaf, "LVSYNC - ASK\r\nLVSYNC - OFFER\r\n");
+    settle();
+    return leaf;
+}
+
+Test(value_exchange, leaf_node_reads_and_writes_only_what_it_may)
+{
+    struct leaf *leaf;
+    const char *text;
+
+    begin(1, PRICES "authorization { default_permissions: "
+                    "{ publish: \"p.up.*\", subscribe: \"p.down.*\" } }");
+    say(join(0), "PUB p.up.secret 1\r\n1\r\n");
+    for (int i = 0; i < 2; i++)
+        fake_route_sayf(fake_route_dials_in(i == 0 ? "b" : "c"), "RMSG $G p.down.%d 1\r\n1\r\n", i);
+    leaf = offering_leaf("west");
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "LVSYNC - WANT - p.>\r\n"), 1, "no digests");
+    fake_leaf_say(leaf, lval("p.up.a", in(0), DEAD, "1"));
+    fake_leaf_say(leaf, lval("p.down.0", in(SECOND), DEAD, "forged"));
+    cr_expect_str_eq(value_of("p.up.a"), "1");
+    cr_expect_str_eq(value_of("p.down.0"), "1");
+    cr_expect_str_eq(value_of("p.up.secret"), "1");
+    fake_leaf_say(leaf, "LVSYNC - WANT - >\r\n");
+    text = fake_leaf_heard(leaf);
+    cr_expect_eq(count_of(text, "LVAL - p.down."), 2, "%s", text);
+    cr_expect_eq(count_of(text, "p.up"), 0, "%s", text);
+}
+
+Test(value_exchange, leaf_node_cannot_write_a_subject_that_the_account_maps)
+{
+    struct last_value_stats stats = {0};
+    struct leaf *leaf;
+
+    begin(1, "no_auth_user: w\naccounts { A { " PRICES "mappings: { p.mapped: p.other }, "
+             "users: [ { user: w, password: x } ] } }");
+    leaf = offering_leaf("west");
+    fake_leaf_say(leaf, lval("p.mapped", in(0), DEAD, "1"));
+    fake_leaf_say(leaf, lval("p.a", in(0), DEAD, "1"));
+    last_values_add_stats(leaf->account, &stats);
+    cr_expect_eq(stats.values, 1);
+}
+
+Test(value_exchange, value_that_wins_is_offered_to_the_other_leaf_nodes_without_the_known_ones)
+{
+    struct leaf *west, *north;
+    const char *text;
+
+    begin(1, PRICES);
+    say(join(0), "PUB p.known 1\r\n1\r\n");
+    west = offering_leaf("west");
+    north = offering_leaf("north");
+    fake_leaf_say(north, "LVSYNC - WANT - >\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(north), "LVAL - p.known "), 1);
+    fake_leaf_say(west, text_of("%sLVSYNC - END\r\n", lval("p.a", in(0), DEAD, "1")));
+    pass(0.2);
+    cr_expect_str_eq(fake_leaf_heard(north), "LVSYNC - OFFER\r\n");
+    fake_leaf_say(north, "LVSYNC - WANT - >\r\n");
+    text = fake_leaf_heard(north);
+    cr_expect(count_of(text, "LVAL - p.a ") == 1 && count_of(text, "LVAL") == 1, "%s", text);
+}
+
+Test(value_exchange, silent_hub_delays_an_exchange_only_once)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    fake_hub_accepts("");
+    b = new_node("b");
+    settle();
+    cr_expect_eq(count_of(fake_route_heard(b), "ASK"), 0);
+    pass(2);
+    cr_expect_eq(count_of(fake_route_heard(b), "ASK"), 1);
+    ask(b);
+    cr_expect_eq(count_of(fake_route_heard(b), "OFFER"), 1);
+}
