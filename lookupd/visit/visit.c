@@ -79,6 +79,7 @@ void visit_greet(struct visit *visit)
 static void take_info(struct visit *visit, struct bytes json, bool is_last)
 {
     json_t *info;
+    const char *failure = NULL;
     bool is_required, is_available;
 
     if (visit->phase != VISIT_NEW)
@@ -88,16 +89,17 @@ static void take_info(struct visit *visit, struct bytes json, bool is_last)
     is_required = json_is_true(json_object_get(info, "tls_required"));
     is_available = is_required || json_is_true(json_object_get(info, "tls_available"));
     if (!json_is_object(info))
-        visit_fail(visit, "NODE_UNREACHABLE", bytes_of_str("the node sent no valid INFO"));
+        failure = "the node sent no valid INFO";
     else if (!is_required && !visit->needs_tls)
         visit_greet(visit);
     else if (!is_available)
-        visit_fail(visit, "NODE_UNREACHABLE",
-                   bytes_of_str("the node offers no TLS, but this daemon expects it"));
+        failure = "the node offers no TLS, but this daemon expects it";
     else if (is_last)
         visit->phase = VISIT_ENCRYPTS;
     else
-        visit_fail(visit, "NODE_UNREACHABLE", bytes_of_str("unexpected text before TLS"));
+        failure = "unexpected text before TLS";
+    if (failure != NULL)
+        visit_fail(visit, "NODE_UNREACHABLE", bytes_of_str(failure));
     json_decref(info);
 }
 
