@@ -103,8 +103,9 @@ for (const [name, args] of Object.entries(ways)) {
 test('no command sends anything for a tls:// URL in NATS_URL', async () => {
     const server = await plainServer()
     const env = { NATS_URL: `tls://me:SECRET@${server.address}` }
-    for (const args of [['pub', 'a', 'x'], ['sub', 'a', '-n', '1'], ['req', 'a', 'x'], ['reply', 'a', 'x', '-n', '1']])
-        assert.equal((await run(args, { env })).status, 3)
+    for (const args of [['pub', 'a', 'x'], ['sub', 'a', '-n', '1'], ['req', 'a', 'x'], ['reply', 'a', 'x', '-n', '1'],
+        ['rtt'], ['bench', 'pub', 'a', '-n', '1'], ['server', 'list']])
+        assert.equal((await run(args, { env })).status, 3, args.join(' '))
     server.close()
     assert.equal(server.received(), '')
 })
