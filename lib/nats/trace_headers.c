@@ -55,7 +55,7 @@ struct trace_headers trace_headers_read(struct bytes block)
         /* headers_rewrite() would drop this line, or join the next one to it. */
         if (is_about_traces(line) && (has_ended || (!is_empty(block) && headers_is_folded(block))))
             found.is_ambiguous = true;
-        if (!split_whole_line(line, &name, &value))
+        if (line.len < sizeof "Nats-Trace-" || !split_whole_line(line, &name, &value))
             continue;
         if (bytes_equal_str(name, TRACE_HEADER_DEST) && found.dest.len == 0)
             found.dest = value;
