@@ -21,6 +21,12 @@ bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t wo
     return !was_throttled && work_budget_throttled_ns(budget, now_ns) > 0;
 }
 
+void work_budget_skip(struct work_budget *budget, uint64_t since_ns, uint64_t absent_ns)
+{
+    if (atomic_load(&budget->throttled_until_ns) > since_ns)
+        atomic_fetch_add(&budget->throttled_until_ns, absent_ns);
+}
+
 void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
                                     uint32_t throttle_ms)
 {

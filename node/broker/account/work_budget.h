@@ -40,6 +40,10 @@ struct work_budget {
 /* Charges heavy work that began at <now_ns>. Returns whether a pause begins with that. */
 bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t work_ns);
 
+/* The thread has not run for <absent_ns> since <since_ns>, in the midst of the account's work. Others have gained
+ * nothing from that time, so it does not shorten the pause. Call work_budget_charge() next. */
+void work_budget_skip(struct work_budget *budget, uint64_t since_ns, uint64_t absent_ns);
+
 /* Another node throttles the account for <throttle_ms>. Ignores more than WORK_PAUSE_MAX_MS. */
 void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
                                     uint32_t throttle_ms);

@@ -50,8 +50,11 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
         (!step->blocks_others && shard->now_ns >= atomic_load(&shard->broker->shared_until_ns)))
         return;
     absent_ns = take_sample(shard, now_ns);
-    if (spent_ns > ordinary_ns + absent_ns)
-        step_charge(shard, step->payer, spent_ns - absent_ns);
+    if (spent_ns <= ordinary_ns + absent_ns)
+        return;
+    work_budget_skip(&step->payer->work_budget, step_now_ns(shard), absent_ns);
+    step->last.ns += absent_ns;
+    step_charge(shard, step->payer, spent_ns - absent_ns);
 }
 
 void step_read_clock(struct shard *shard)

@@ -408,6 +408,18 @@ Test(measuring, nobody_pays_for_being_preempted)
     cr_expect_eq(heavy_ns_of("$G"), 0);
 }
 
+Test(measuring, pause_begins_when_the_preempted_work_has_ended)
+{
+    cluster_open(1);
+    b = fake_route_dials_in("b");
+    subscriber = join(0);
+    add_members();
+    fixture.absent_ns_a_reading = 20 * CLOCK_NS_A_MS;
+    fake_route_say(b, "RMSG $G a | workers 0\r\n\r\nRMSG $G b | workers 0\r\n\r\n");
+    cr_expect_eq(received(), 1);
+    cr_expect_lt(heavy_ns_of("$G"), 20 * CLOCK_NS_A_MS);
+}
+
 Test(measuring, many_ordinary_messages_are_not_heavy)
 {
     fixture_open(1);
