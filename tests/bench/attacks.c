@@ -304,6 +304,76 @@ static void announce_interest(const struct load_options *options)
         text_add(text, "SUB flood.%u %u\r\nUNSUB %u\r\n", i, i, i - 10000);
 }
 
+static void put_headers(struct buffer *connect, struct bytes info, const void *login)
+{
+    (void)info;
+    (void)login;
+    buffer_put_str(connect, ",\"headers\":true,\"no_responders\":true");
+}
+
+/* Opens a client at the near node that uses headers, and wants to know if a request has no responders. */
+static void open_with_headers(const struct load_options *options, struct peer *client)
+{
+    struct load_broker broker = options->broker;
+
+    broker.put_login = put_headers;
+    peer_open(client, "attacker", &broker);
+}
+
+/* Sends a message of a megabyte, which consists of headers: <first>, and then lines of one letter. */
+static void send_long_headers(struct peer *peer, const char *operation, const char *first)
+{
+    static char lines[3 * 340000];
+    size_t len = strlen("NATS/1.0\r\n\r\n") + strlen(first) + sizeof lines;
+
+    for (size_t at = 0; at < sizeof lines; at += 3)
+        memcpy(lines + at, "a\r\n", 3);
+    peer_sendf(peer, "%s %zu %zu\r\nNATS/1.0\r\n%s", operation, len, len, first);
+    peer_send(peer, lines, sizeof lines);
+    peer_sendf(peer, "\r\n\r\n");
+}
+
+#define TRACED_REQUEST "$SYS.REQ.ACCOUNT.PING.STATZ answers"
+#define TRACE_HEADER "Nats-Trace-Dest: traces\r\n"
+
+/* All nodes receive these requests, in the system account. */
+static void trace_long_headers(const struct load_options *options)
+{
+    struct peer publisher;
+
+    open_with_headers(options, &publisher);
+    read_forever(&publisher);
+    report_ready();
+    for (;;)
+        send_long_headers(&publisher, "HPUB " TRACED_REQUEST, TRACE_HEADER);
+}
+
+/* Sends requests that have no responders. The node looks for their inbox among all subscriptions to "in". */
+static void ask_with_crowded_inbox(const struct load_options *options, struct text *text)
+{
+    struct peer requester;
+
+    open_with_headers(options, &requester);
+    read_forever(&requester);
+    text->peer = &requester;
+    report_ready();
+    for (;;)
+        text_add(text, "PUB nobody in 0\r\n\r\n");
+}
+
+static void ask_nobody(const struct load_options *options)
+{
+    struct peer subscriber, publisher;
+    struct text *text = begin(options, &subscriber, &publisher);
+
+    text->peer = &publisher; /* at the requester's node */
+    for (unsigned i = 0; i < 100000; i++)
+        text_add(text, "SUB in %u\r\n", i);
+    text_send(text);
+    peer_sync(&publisher);
+    ask_with_crowded_inbox(options, text);
+}
+
 /* --- connections that come and go --- */
 
 /* Replaces a connection by a new one to <broker>, which may refuse it. */
@@ -352,6 +422,154 @@ static void guess_passwords(const struct load_options *options)
 static void leave_messages_unfinished(const struct load_options *options)
 {
     come_and_go(options, 100, "PUB x 1000010\r\n", 1000000);
+}
+
+/* --- attacks on a hub --- */
+
+/* Subscribes again and again to last values that consist of headers. */
+static void replay_long_headers(const struct load_options *options)
+{
+    struct peer client;
+    char operation[32];
+
+    open_with_headers(options, &client);
+    for (unsigned i = 0; i < 50; i++) {
+        snprintf(operation, sizeof operation, "HPUB stored.%u", i);
+        send_long_headers(&client, operation, "");
+    }
+    peer_sync(&client);
+    read_forever(&client);
+    report_ready();
+    for (;;) {
+        peer_sendf(&client, "UNSUB 1\r\nSUB stored.> 1\r\n");
+        nanosleep(&(struct timespec){.tv_nsec = 100 * (long)CLOCK_NS_A_MS}, NULL);
+    }
+}
+
+/* Logs in as a leaf node, instead of the connection that <leaf> may have. Each <number> is a cluster of its own. */
+static void open_leaf(const struct load_options *options, struct peer *leaf, unsigned number)
+{
+    struct load_broker hub = options->broker;
+
+    hub.at.v4.sin_port = htons((uint16_t)options->numbers[LOAD_LEAF_PORT]);
+    leaf->name = "leaf node";
+    replace_connection(&leaf->fd, &hub);
+    peer_sendf(leaf,
+               "CONNECT {\"name\":\"leaf%u\",\"cluster\":\"site%u\",\"headers\":true,"
+               "\"protocol\":3,\"user\":\"nobody\",\"pass\":\"bench\"}\r\n",
+               number, number);
+}
+
+/* Reads and discards until a PING is answered. */
+static void sync_leaf(struct peer *leaf)
+{
+    static char text[1 << 16];
+    const size_t kept = strlen("PONG");
+    ssize_t len;
+
+    memset(text, 0, kept);
+    peer_sendf(leaf, "PING\r\n");
+    while ((len = recv(leaf->fd, text + kept, sizeof text - kept, 0)) > 0) {
+        if (memmem(text, kept + (size_t)len, "PONG\r", kept + 1) != NULL)
+            return;
+        memmove(text, text + len, kept);
+    }
+    fail("the hub has closed a leaf connection");
+}
+
+/* Opens <count> leaf nodes that read nothing. */
+static void open_leafs(const struct load_options *options, unsigned count)
+{
+    for (unsigned i = 1; i <= count; i++) {
+        struct peer leaf = {0};
+
+        open_leaf(options, &leaf, i);
+        sync_leaf(&leaf);
+    }
+}
+
+static void log_in_to_large_account(const struct load_options *options)
+{
+    struct peer subscriber, publisher, leaf = {0};
+    struct text *text = begin(options, &subscriber, &publisher);
+
+    for (unsigned i = 0; i < 300000; i++)
+        text_add(text, "SUB some.thing.%u %u\r\n", i, i);
+    publish_from_now_on(text, &publisher);
+    for (;;) {
+        open_leaf(options, &leaf, 0);
+        sync_leaf(&leaf);
+        nanosleep(&(struct timespec){.tv_nsec = 20 * (long)CLOCK_NS_A_MS}, NULL);
+    }
+}
+
+/* Each leaf node has to learn of each subscription. */
+static void tell_many_leafs(const struct load_options *options)
+{
+    struct peer subscriber, publisher;
+    struct text *text = begin(options, &subscriber, &publisher);
+
+    open_leafs(options, 300);
+    publish_from_now_on(text, &publisher);
+    for (unsigned i = 0;; i++)
+        text_add(text, "SUB told.%u %u\r\nUNSUB %u\r\n", i, i, i - 5000);
+}
+
+static void leave_beside_many_leafs(const struct load_options *options)
+{
+    struct peer subscriber, publisher, leaf = {0};
+    struct text *text = begin(options, &subscriber, &publisher);
+
+    open_leafs(options, 100);
+    text->peer = &leaf;
+    for (unsigned round = 0;; round++) {
+        open_leaf(options, &leaf, 0);
+        if (round == 1)
+            report_ready();
+        for (unsigned i = 0; i < 20000; i++)
+            text_add(text, "LS+ left.%u\r\n", i);
+        text_send(text);
+        sync_leaf(&leaf);
+    }
+}
+
+static void trace_from_leaf(const struct load_options *options)
+{
+    struct peer leaf = {0};
+
+    open_leaf(options, &leaf, 0);
+    sync_leaf(&leaf);
+    read_forever(&leaf);
+    report_ready();
+    for (;;)
+        send_long_headers(&leaf, "HMSG " TRACED_REQUEST, TRACE_HEADER);
+}
+
+static void ask_nobody_beside_leaf(const struct load_options *options)
+{
+    struct peer subscriber, publisher, leaf = {0};
+    struct text *text = begin(options, &subscriber, &publisher);
+
+    open_leaf(options, &leaf, 0);
+    text->peer = &leaf;
+    for (unsigned i = 0; i < 100000; i++)
+        text_add(text, "LS+ in group%u 1\r\n", i);
+    text_send(text);
+    sync_leaf(&leaf);
+    ask_with_crowded_inbox(options, text);
+}
+
+static void find_members_from_leaf(const struct load_options *options)
+{
+    struct peer subscriber, publisher, leaf = {0};
+    struct text *text = begin(options, &subscriber, &publisher);
+
+    for (unsigned i = 0; i < 100000; i++)
+        text_add(text, "SUB > q %u\r\n", i);
+    open_leaf(options, &leaf, 0);
+    publish_from_now_on(text, &leaf);
+    for (unsigned i = 0;; i++)
+        text_add(text, "LMSG new.%u | q 0\r\n\r\n", i);
 }
 
 /* --- attacks on a lookup daemon --- */
@@ -488,15 +706,33 @@ static void use_colliding_subjects(const struct load_options *options)
 }
 
 const struct attack attacks[] = {
-    {"matching", match_many_ways, false},          {"members", find_many_members, false},
-    {"subjects", plan_long_subjects, false},       {"copies", receive_many_copies, false},
-    {"deep", leave_deep_patterns, false},          {"changes", change_interest, false},
-    {"large", send_large_messages, false},         {"crowd", publish_small_messages, false},
-    {"chat", exchange_small_messages, false},      {"interest", announce_interest, false},
-    {"collisions", use_colliding_subjects, false}, {"strangers", connect_without_login, false},
-    {"passwords", guess_passwords, false},         {"unfinished", leave_messages_unfinished, false},
-    {"filter", ask_who_subscribes, false},         {"list", ask_for_subscriptions, false},
-    {"balance", move_between_nodes, true},         {"guesses", guess_passwords_of_api, true},
+    {"matching", match_many_ways, ATTACK_ANY},
+    {"members", find_many_members, ATTACK_ANY},
+    {"subjects", plan_long_subjects, ATTACK_ANY},
+    {"copies", receive_many_copies, ATTACK_ANY},
+    {"deep", leave_deep_patterns, ATTACK_ANY},
+    {"changes", change_interest, ATTACK_ANY},
+    {"large", send_large_messages, ATTACK_ANY},
+    {"crowd", publish_small_messages, ATTACK_ANY},
+    {"chat", exchange_small_messages, ATTACK_ANY},
+    {"interest", announce_interest, ATTACK_ANY},
+    {"collisions", use_colliding_subjects, ATTACK_ANY},
+    {"strangers", connect_without_login, ATTACK_ANY},
+    {"passwords", guess_passwords, ATTACK_ANY},
+    {"unfinished", leave_messages_unfinished, ATTACK_ANY},
+    {"filter", ask_who_subscribes, ATTACK_ANY},
+    {"list", ask_for_subscriptions, ATTACK_ANY},
+    {"balance", move_between_nodes, ATTACK_LOOKUPD},
+    {"guesses", guess_passwords_of_api, ATTACK_LOOKUPD},
+    {"traces", trace_long_headers, ATTACK_ANY},
+    {"inboxes", ask_nobody, ATTACK_ANY},
+    {"values", replay_long_headers, ATTACK_HUB},
+    {"leaf_login", log_in_to_large_account, ATTACK_HUB},
+    {"leaf_copies", tell_many_leafs, ATTACK_HUB},
+    {"leaf_leaving", leave_beside_many_leafs, ATTACK_HUB},
+    {"leaf_traces", trace_from_leaf, ATTACK_HUB},
+    {"leaf_inboxes", ask_nobody_beside_leaf, ATTACK_HUB},
+    {"leaf_members", find_members_from_leaf, ATTACK_HUB},
 };
 const unsigned attack_count = sizeof attacks / sizeof attacks[0];
 

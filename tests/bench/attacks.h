@@ -1,7 +1,7 @@
 /* attacks: clients that try to slow down a node, or a lookup daemon.
  *
- * Each attack uses what an ordinary client may do with default limits. It runs in its own process, and begins again if
- * the node disconnects it.
+ * Each attack uses what an ordinary client or leaf node may do with default limits. It runs in its own process, and
+ * begins again if the node disconnects it.
  *
  * Threads  The main thread. */
 #ifndef NATTER_TESTS_BENCH_ATTACKS_H
@@ -11,11 +11,17 @@
 
 #include "tests/bench/options.h"
 
+enum attack_setup {
+    ATTACK_ANY,     /* one node or two, with default options */
+    ATTACK_LOOKUPD, /* two nodes with a lookup daemon */
+    ATTACK_HUB      /* a node with a port for leaf nodes, and last values for "stored.>" */
+};
+
 struct attack {
     const char *name;
     /* Runs until the process is killed. */
     void (*run)(const struct load_options *options);
-    bool needs_lookupd; /* two nodes with a lookup daemon */
+    enum attack_setup setup;
 };
 
 extern const struct attack attacks[];

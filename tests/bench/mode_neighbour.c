@@ -151,8 +151,9 @@ static void run_beside(struct victim *v, const struct attack *attack,
 {
     struct attack_process process = attack_start(attack, options);
     struct api_client *api_client =
-        attack->needs_lookupd ? api_client_start((unsigned)options->numbers[LOAD_LOOKUP_PORT])
-                              : NULL;
+        attack->setup == ATTACK_LOOKUPD
+            ? api_client_start((unsigned)options->numbers[LOAD_LOOKUP_PORT])
+            : NULL;
     uint64_t limit_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_A_SECOND;
     bool is_prepared = false;
     uint64_t end_ns = limit_ns;
@@ -233,13 +234,15 @@ static void raise_priority(void)
     (void)setpriority(PRIO_PROCESS, 0, -10);
 }
 
-/* With a lookup daemon, only the attacks that need one. */
+/* With a lookup daemon or a port for leaf nodes, only the attacks that need one. */
 static bool is_chosen(const struct load_options *options, unsigned i)
 {
     uint64_t only = options->numbers[LOAD_ATTACK];
-    bool has_lookupd = options->numbers[LOAD_LOOKUP_PORT] != 0;
+    enum attack_setup setup = options->numbers[LOAD_LOOKUP_PORT] != 0 ? ATTACK_LOOKUPD
+                              : options->numbers[LOAD_LEAF_PORT] != 0 ? ATTACK_HUB
+                                                                      : ATTACK_ANY;
 
-    return only == 0 ? attacks[i].needs_lookupd == has_lookupd : only == i + 1;
+    return only == 0 ? attacks[i].setup == setup : only == i + 1;
 }
 
 void mode_neighbour(const struct load_options *options)

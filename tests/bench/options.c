@@ -24,6 +24,8 @@ static const struct row {
     [LOAD_FAR_PID] = {"far-pid", 0, INT32_MAX, "the pid of the node at --far-port"},
     [LOAD_LOOKUP_PORT] = {"lookup-port", 0, 65535,
                           "neighbour: HTTP port of a lookup daemon, which is attacked; 0: none"},
+    [LOAD_LEAF_PORT] = {"leaf-port", 0, 65535,
+                        "neighbour: port for leaf nodes, which is attacked; 0: none"},
     [LOAD_PUBS] = {"pubs", 1, 10000, "publishers"},
     [LOAD_SUBS] = {"subs", 1, 10000, "subscribers"},
     [LOAD_SIZE] = {"size", 16, 1 << 20, "payload, bytes"},

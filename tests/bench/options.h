@@ -18,6 +18,7 @@ enum load_number {
     LOAD_FAR_PORT,      /* a second node, for subscribers and responders; 0: none */
     LOAD_FAR_PID,       /* the second node's pid, whose processor time is added */
     LOAD_LOOKUP_PORT,   /* HTTP port of the nodes' lookup daemon; 0: none */
+    LOAD_LEAF_PORT,     /* the broker's port for leaf nodes; 0: none */
     LOAD_PUBS,          /* publishers */
     LOAD_SUBS,          /* subscribers */
     LOAD_SIZE,          /* payload in bytes */
