@@ -10,7 +10,7 @@ bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t wo
     bool was_throttled = work_budget_throttled_ns(budget, now_ns) > 0;
     uint64_t before_ns = atomic_load(&budget->throttled_until_ns);
     uint64_t wait_ns =
-        work_ns < PAUSE_MAX_NS ? work_ns + work_ns * work_ns / WORK_LONG_NS : PAUSE_MAX_NS;
+        work_ns < PAUSE_MAX_NS ? 2 * work_ns + work_ns * work_ns / WORK_LONG_NS : PAUSE_MAX_NS;
     uint64_t until_ns = (before_ns > now_ns ? before_ns : now_ns) + work_ns + wait_ns;
     uint64_t latest_ns =
         was_throttled ? atomic_load(&budget->latest_end_ns) : now_ns + work_ns + PAUSE_MAX_NS;
@@ -21,10 +21,12 @@ bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t wo
     return !was_throttled && work_budget_throttled_ns(budget, now_ns) > 0;
 }
 
-void work_budget_skip(struct work_budget *budget, uint64_t since_ns, uint64_t absent_ns)
+void work_budget_extend(struct work_budget *budget, uint64_t until_ns)
 {
-    if (atomic_load(&budget->throttled_until_ns) > since_ns)
-        atomic_fetch_add(&budget->throttled_until_ns, absent_ns);
+    uint64_t latest_ns = atomic_load(&budget->latest_end_ns);
+
+    if (until_ns > atomic_load(&budget->throttled_until_ns))
+        atomic_store(&budget->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
 }
 
 void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,

@@ -1,7 +1,7 @@
 /* work_budget: throttles an account after heavy work, so that it does not slow down the others.
  *
  * The shards measure the work and charge it (shard/step.h). Afterwards the node does not read from the account's
- * clients for at least as long as the work took. So other accounts have at least half of the time, and wait for one
+ * clients for at least twice as long as the work took. So other accounts have most of the time, and wait for one
  * piece of work at most. No pause lasts longer than WORK_PAUSE_MAX_MS, whatever is charged meanwhile.
  *
  *     client_session_input()       suspends the client
@@ -19,9 +19,9 @@
 
 #define WORK_PAUSE_MAX_MS 1000
 
-/* After work of this length, the account is throttled for twice as long. That grows with the square: a long piece of
- * work delays others more than many short ones. */
-#define WORK_LONG_NS UINT64_C(2500000)
+/* The pause is twice as long as the work, and three times after work of this length. That grows with the square: a long
+ * piece of work delays others more than many short ones. */
+#define WORK_LONG_NS UINT64_C(1000000)
 
 /* An account that is throttled for so long has had more than a single slow message. */
 #define WORK_FAR_BEHIND_NS UINT64_C(50000000)
@@ -40,9 +40,8 @@ struct work_budget {
 /* Charges heavy work that began at <now_ns>. Returns whether a pause begins with that. */
 bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t work_ns);
 
-/* The thread has not run for <absent_ns> since <since_ns>, in the midst of the account's work. Others have gained
- * nothing from that time, so it does not shorten the pause. Call work_budget_charge() next. */
-void work_budget_skip(struct work_budget *budget, uint64_t since_ns, uint64_t absent_ns);
+/* Lets the current pause last until <until_ns>, as far as WORK_PAUSE_MAX_MS allows. Never shortens it. */
+void work_budget_extend(struct work_budget *budget, uint64_t until_ns);
 
 /* Another node throttles the account for <throttle_ms>. Ignores more than WORK_PAUSE_MAX_MS. */
 void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,

@@ -173,7 +173,7 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
     }
 }
 
-#define CHANGE_ELSEWHERE_NS UINT64_C(2000)
+#define CHANGE_ELSEWHERE_NS UINT64_C(1250)
 #define CHARGED_CHANGES_MIN 10
 #define CHARGED_CHANGES_MAX 1000
 

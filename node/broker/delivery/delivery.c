@@ -495,7 +495,13 @@ static void ask_to_throttle(struct route *route, struct account *account, uint64
     }
 }
 
-#define VAIN_SEARCHES_MAX 12 /* in one input */
+/* So many heavy messages in one input show that they have piled up. The pause then lasts until they are gone. Otherwise
+ * the messages of other accounts behind them would wait for heavy work again and again. */
+#define VAIN_SEARCHES_MAX 12
+#define PILED_UP_PAUSE_NS (30 * CLOCK_NS_A_MS)
+
+/* A shorter pause costs no message. */
+#define DROPPING_PAUSE_NS (10 * CLOCK_NS_A_MS)
 
 /* Whether a message from another node has to be dropped: its publisher's account is still throttled, and the message
  * would cause more heavy work, or there have been too many of them in this input to find out. May deliver the current
@@ -508,7 +514,7 @@ static bool is_too_much_work(const struct source *from, struct bytes subject)
     uint64_t throttled_ns =
         payer == NULL ? 0 : work_budget_throttled_ns(&payer->work_budget, step_now_ns(shard));
 
-    if (throttled_ns == 0)
+    if (throttled_ns < DROPPING_PAUSE_NS)
         return false;
     if (throttled_ns >= WORK_FAR_BEHIND_NS)
         ask_to_throttle(route, payer, throttled_ns);
@@ -516,7 +522,8 @@ static bool is_too_much_work(const struct source *from, struct bytes subject)
         delivery_flush(shard);
         if (plan_find_cheap(shard, from->account, subject, from->left_accounts) != NULL)
             return false;
-        shard->delivery->vain_searches++;
+        if (++shard->delivery->vain_searches == VAIN_SEARCHES_MAX)
+            work_budget_extend(&payer->work_budget, step_now_ns(shard) + PILED_UP_PAUSE_NS);
     }
     ask_to_throttle(route, payer, throttled_ns);
     lost_count_one(&route->peer, LOSS_ACCOUNT_THROTTLED, from->account, subject);

@@ -383,7 +383,7 @@ static uint32_t request_about_account(struct shard *shard, const struct source *
         .account = &shard->broker->system,
         .subject = system_service_account_subject(from->account, e->subject, text)};
 
-    step_charge(shard, from->account, CLOCK_NS_A_MS);
+    step_charge(shard, from->account, 650 * CLOCK_NS_A_US);
     return request_service(shard, from, e, &import, &target);
 }
 

@@ -42,6 +42,7 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     struct shard_step *step = &shard->step;
     uint64_t spent_ns = now_ns - step->last.ns;
     uint64_t absent_ns;
+    uint64_t until_ns;
 
     if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX)
         ordinary_ns = 0;
@@ -52,7 +53,10 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     absent_ns = take_sample(shard, now_ns);
     if (spent_ns <= ordinary_ns + absent_ns)
         return;
-    work_budget_skip(&step->payer->work_budget, step_now_ns(shard), absent_ns);
+    /* Others have gained nothing from the time in which the thread did not run, so that does not count as a pause. */
+    until_ns = atomic_load(&step->payer->work_budget.throttled_until_ns);
+    if (until_ns > step_now_ns(shard))
+        work_budget_extend(&step->payer->work_budget, until_ns + absent_ns);
     step->last.ns += absent_ns;
     step_charge(shard, step->payer, spent_ns - absent_ns);
 }

@@ -283,7 +283,7 @@ Test(work_budget_of_routes, account_pays_for_the_work_of_other_nodes)
     for (int i = 0; i < 400; i++)
         add_line("SUB x.%d %d\r\n", i, i);
     say(subscriber, lines);
-    cr_expect_eq(atomic_load(&fixture.broker.global.work_budget.heavy_ns), 400 * 2 * CLOCK_NS_A_US);
+    cr_expect_eq(atomic_load(&fixture.broker.global.work_budget.heavy_ns), 400 * UINT64_C(1250));
 }
 
 /* Otherwise they could not return soon. */
@@ -418,6 +418,25 @@ Test(measuring, pause_begins_when_the_preempted_work_has_ended)
     fake_route_say(b, "RMSG $G a | workers 0\r\n\r\nRMSG $G b | workers 0\r\n\r\n");
     cr_expect_eq(received(), 1);
     cr_expect_lt(heavy_ns_of("$G"), 20 * CLOCK_NS_A_MS);
+}
+
+Test(measuring, pause_lasts_while_heavy_messages_have_piled_up_but_a_second_at_most)
+{
+    cluster_open(1);
+    b = fake_route_dials_in("b");
+    subscriber = join(0);
+    add_members();
+    lines_len = 0;
+    for (int i = 0; i < 20; i++)
+        add_line("RMSG $G a.%d | workers 0\r\n\r\n", i + 1);
+    fake_route_say(b, "RMSG $G a.0 | workers 0\r\n\r\n");
+    for (int i = 0; i < 110; i++) {
+        fake_route_say_bytes(b, bytes_of(lines, lines_len));
+        pass(0.01);
+        if (i == 90)
+            cr_expect_eq(received(), 1);
+    }
+    cr_expect_gt(received(), 0);
 }
 
 Test(measuring, many_ordinary_messages_are_not_heavy)
