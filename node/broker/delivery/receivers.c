@@ -431,11 +431,12 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
         uint16_t first = d->scratch.first[member];
 
         d->scratch.first[member] = BATCH_END;
-        if (member < q->local_count)
+        if (member < q->local_count) {
             deliver_to_queue_member(shard, &d->current.plan->queue_members[q->local_at + member],
                                     first);
-        else
+        } else {
             send_to_queue_shard(shard, q, member - q->local_count, first);
+        }
     }
     if (d->current.rule.reroutes)
         reached += queue_reroute(shard, plan_text(d->current.plan, q->name_at, q->name_len),

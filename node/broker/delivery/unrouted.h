@@ -28,7 +28,7 @@ static inline bool unrouted_is_configured(const struct client *c)
 }
 
 /* Publishes the copy of a message that nobody has received, if the account wants one and it is not only a trace. That
- * delivers the current batch. False if the client has used up its budget of work. */
+ * delivers the current batch. False if the step is over. */
 bool unrouted_publish(struct client *c, const struct event *e);
 
 #endif
