@@ -382,3 +382,23 @@ Test(real_time, late_joiners_get_stored_values_and_then_every_message_once)
     cr_expect_gt(stored, WAVES * JOINERS * SUBJECTS / 2, "%d stored messages", stored);
     stop();
 }
+
+Test(real_time, leaf_node_gets_the_values_that_its_hub_had_before)
+{
+    unsigned port = node_free_port();
+    struct node *leaf;
+    char config[200];
+
+    snprintf(config, sizeof config, "last_value: \"p.>\"\nleafnodes { listen: \"127.0.0.1:%u\" }",
+             port);
+    start(config);
+    cr_assert(publish(SUBJECTS, 1, SUBJECTS, 50000));
+    snprintf(
+        config, sizeof config,
+        "last_value: \"p.>\"\nleafnodes { remotes: [ { url: \"nats-leaf://127.0.0.1:%u\" } ] }",
+        port);
+    leaf = node_start(config);
+    cr_expect(node_logs(leaf, "last_values.received account=$G count=10 "));
+    cr_expect(node_stop(leaf));
+    stop();
+}

@@ -82,8 +82,9 @@ bool last_values_are_kept(const struct account *account);
 /* Whether a subject that matches <pattern> can have a value. Takes no lock for accounts without the option. */
 bool last_values_overlap(const struct account *account, struct bytes pattern);
 
-/* Set in the number of a value that is older than a reload that has changed the patterns. Subscriptions from before that
- * reload may have received its message, so it is only for those whose number is at least last_values_reloaded(). */
+/* Set in the number of a value that is older than a reload that has changed the patterns. Subscriptions from before
+ * that reload may have received its message, so it is only for those whose number is at least
+ * last_values_reloaded(). */
 #define LAST_VALUE_BEFORE_RELOAD (UINT64_C(1) << 63)
 
 /* The number of the last such reload while the account had clients; 0: none. Takes no lock. */

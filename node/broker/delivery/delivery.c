@@ -733,6 +733,8 @@ void delivery_publish_stored(struct shard *shard, struct account *account,
     struct event event = {.kind = EVENT_PUBLISH, .subject = value->subject, .has_headers = true};
     char *text;
 
+    if (atomic_load(&shard->broker->connections) == 0)
+        return; /* a node that joins needs no plan for each value */
     if (!begin_batch(shard, &from, value->subject, NULL) ||
         (d->current.plan->group_count == 0 && d->current.plan->plain_shards == 0)) {
         d->current.plan = NULL;

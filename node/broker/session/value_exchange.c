@@ -211,10 +211,11 @@ static void end_receiving(struct value_exchange *x)
 {
     struct link_values *lists[] = {all_of(x->link)->upstream, all_of(x->link)->below};
 
-    if (x->taken > 0)
+    if (x->taken > 0) {
         log_event(LOG_INFO, "last_values.received", "account=%s count=%llu peer=\"%s\"",
                   x->account->name, (unsigned long long)x->taken,
                   x->link->peer.kind->name_of(&x->link->peer));
+    }
     for (size_t i = 0; i < 2 && x->taken > 0; i++) {
         for (struct link_values *v = lists[i]; v != NULL; v = v->next) {
             if (v->link != x->link)
@@ -579,7 +580,7 @@ static void on_step(struct deadline *deadline, uint64_t now_ns)
         return;
     home = last->link->peer.shard;
     advance_fences(home);
-    while (x != last) {
+    while (x != last && all->oldest != NULL) {
         bool waits;
 
         x = all->oldest;
