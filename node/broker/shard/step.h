@@ -36,7 +36,7 @@ struct shard;
 #define STEP_VISITS_A_READING 256
 #define STEP_VISITS_AN_OPERATION 16
 
-/* Work is ordinary if it takes no longer than this. These are no prices, but many times the usual. */
+/* Work is ordinary if it takes no longer than this. Each limit is many times the usual duration. */
 #define STEP_ORDINARY_NS_AN_OPERATION UINT64_C(20000) /* or a message */
 #define STEP_ORDINARY_NS_A_DELIVERY UINT64_C(2000)
 #define STEP_ORDINARY_NS_A_BYTE UINT64_C(2)
