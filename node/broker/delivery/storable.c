@@ -159,6 +159,14 @@ static struct value_version first_version(struct shard *shard, uint64_t wall_ns,
     return version;
 }
 
+/* Whether the batch comes over the route of its author. A fence keeps values from overtaking such messages. So a later
+ * value with that author is forged, and must not withhold them. */
+static bool comes_from_author(const struct source *from)
+{
+    return from->peer != NULL && from->peer->type == PEER_ROUTE &&
+           link_of(from->peer)->values.author == from->version.author;
+}
+
 bool storable_store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -182,5 +190,6 @@ bool storable_store_batch(struct shard *shard)
     d->current.number = change.number;
     d->source.version = change.version;
     d->source.version.time_ns -= end - 1;
-    return !change.was_overtaken || end < d->batch.count; /* requests must arrive */
+    return !change.was_overtaken || comes_from_author(&d->source) ||
+           end < d->batch.count; /* requests must arrive */
 }

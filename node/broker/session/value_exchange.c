@@ -442,6 +442,7 @@ static enum status on_want(struct value_exchange *x, struct bytes args)
         return STATUS_PROTOCOL_ORDER;
     if ((!has_digests && !bytes_equal_str(digests, "-")) || args.len > PATTERNS_BYTES_MAX)
         return STATUS_BAD_ARGUMENTS;
+    has_digests = has_digests && !hides_values(x->link);
     write_digests(x->account, own);
     for (size_t i = 0, at = 0; i < LAST_VALUE_BUCKETS; i++, at += DIGEST_DIGITS) {
         x->differs[i] = !has_digests || memcmp(own + at, digests.data + at, DIGEST_DIGITS) != 0;

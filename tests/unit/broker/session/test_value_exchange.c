@@ -614,6 +614,36 @@ Test(value_exchange, leaf_node_reads_and_writes_only_what_it_may)
     cr_expect_eq(count_of(text, "p.up"), 0, "%s", text);
 }
 
+Test(value_exchange, leaf_node_cannot_withhold_the_messages_of_a_node_by_naming_it_as_author)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    fake_leaf_say(offering_leaf("west"), lval("p.a", in(200 * SECOND), author_of("b"), "forged"));
+    cr_assert_str_eq(value_of("p.a"), "forged");
+    c = subscriber(0, "SUB p.a 1\r\n");
+    fake_route_sayf(b, "%sRMSG $G p.a 1\r\n1\r\n", lver("p.a", in(0), author_of("b"), 1));
+    cr_expect_str_eq(heard(c), "MSG p.a 1 1\r\n1\r\n");
+}
+
+/* Otherwise the answer would confirm a guess about values that it may not read. */
+Test(value_exchange, digests_of_a_leaf_node_with_permissions_do_not_change_the_answer)
+{
+    struct leaf *leaf;
+    const char *want;
+
+    begin(1, PRICES "authorization { default_permissions: { subscribe: \"p.down.*\" } }");
+    say(join(0), "PUB p.secret 1\r\n1\r\nPUB p.down.a 1\r\n1\r\n");
+    want = strstr(fake_route_heard(offering_node("b")), "LVSYNC $G WANT ");
+    cr_assert_not_null(want);
+    want = text_of("%s", want);
+    leaf = offering_leaf("west");
+    fake_leaf_say(leaf, want);
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "LVAL - p.down.a "), 1);
+}
+
 Test(value_exchange, leaf_node_cannot_write_a_subject_that_the_account_maps)
 {
     struct last_value_stats stats = {0};
