@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define START_NS (1000 * CLOCK_NS_A_SECOND)
 #define WRITE_PIECES 3
@@ -163,6 +164,27 @@ static uint64_t step_clock(const struct shard *shard)
 void fixture_share(void)
 {
     fixture.broker.shared_until_ns = UINT64_MAX;
+}
+
+static int log_fd = -1;
+
+void fixture_keep_log(void)
+{
+    char path[] = "/tmp/natter-log-XXXXXX";
+
+    log_fd = mkstemp(path);
+    if (log_fd < 0 || !log_open(&(struct log_options){.level = LOG_INFO, .path = path}))
+        abort();
+    unlink(path);
+}
+
+const char *fixture_log(void)
+{
+    static char text[8000];
+    ssize_t len = pread(log_fd, text, sizeof text - 1, 0);
+
+    text[len > 0 ? len : 0] = '\0';
+    return text;
 }
 
 static bool open_shard(unsigned index)

@@ -48,6 +48,11 @@ struct fake_ring {
 /* From now on the node behaves as if another account were active, so heavy work is charged. */
 void fixture_share(void);
 
+/* The fixture silences the log. Call the first function after fixture_open(); the second then returns the lines since
+ * then, up to 8 kB. */
+void fixture_keep_log(void);
+const char *fixture_log(void);
+
 struct fixture {
     struct options options; /* change them before the first client joins */
     struct broker broker;

@@ -237,6 +237,21 @@ Test(value_exchange, version_far_in_the_future_is_replaced_by_a_guess)
     cr_expect_lt(stored("p.b").version.time_ns, in(SECOND));
 }
 
+Test(value_exchange, wrong_clock_is_logged_with_its_node)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    fixture_keep_log();
+    fake_route_say(b, lver("p.a", in(299 * SECOND), DEAD, 1));
+    cr_expect_null(strstr(fixture_log(), "wrong_clock"));
+    fake_route_say(b, lver("p.a", in(3600 * SECOND), DEAD, 1));
+    cr_expect_not_null(
+        strstr(fixture_log(), "last_value.wrong_clock peer=\"b\" ahead_seconds=3600\n"), "%s",
+        fixture_log());
+}
+
 /* --- routes ----------------------------------------------------------------------------------- */
 
 Test(value_exchange, node_without_the_option_refuses_and_asks_after_a_reload)

@@ -68,6 +68,17 @@ Test(work_budget, input_waits_after_heavy_work)
     cr_expect_eq(received(), 2);
 }
 
+Test(work_budget, pause_is_logged_with_its_account)
+{
+    add_members();
+    fixture_keep_log();
+    say(publisher, "PUB a 0\r\n\r\n");
+    cr_expect_not_null(strstr(fixture_log(), "account.throttled account=\"$G\" work_us="), "%s",
+                       fixture_log());
+    cr_expect_not_null(strstr(fixture_log(), " pause_us="));
+    cr_expect_null(strstr(fixture_log(), " pause_us=0"));
+}
+
 Test(work_budget, whole_account_rests_and_others_do_not)
 {
     struct client *colleague = join(0);
