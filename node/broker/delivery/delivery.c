@@ -527,6 +527,8 @@ static bool is_too_much_work(const struct source *from, struct bytes subject)
     }
     ask_to_throttle(route, payer, throttled_ns);
     lost_count_one(&route->peer, LOSS_ACCOUNT_THROTTLED, from->account, subject);
+    if (route->link.values.link != NULL)
+        shard->broker->value_exchanges.missed(&route->link, from->account, subject);
     return true;
 }
 

@@ -540,6 +540,7 @@ static enum status on_message(struct link *link, const struct route_event *e, st
     } else if (leaf->login.has_dropping_limit &&
                !login_rate_limit_spend(&leaf->peer, e->message.payload.len)) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
+        value_exchange_missed(link, leaf->account, e->message.subject);
     } else {
         delivery_publish_routed(&leaf->peer, leaf->account, leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF,
                                 e, holder);

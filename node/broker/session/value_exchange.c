@@ -23,6 +23,8 @@
 #define OFFER_PAUSE_NS (100 * CLOCK_NS_A_MS)
 #define HUB_WAIT_NS (2 * CLOCK_NS_A_SECOND) /* a silent hub is noticed only after minutes */
 #define INTEREST_WAIT_NS (10 * CLOCK_NS_A_MS)
+#define MISSED_PAUSE_NS CLOCK_NS_A_SECOND
+#define MISSED_DOUBLINGS_MAX 6
 #define VISITS_A_READ 256
 #define PATTERNS_BYTES_MAX ((size_t)8 << 10) /* instead of more, a node wants all values */
 #define AGE_MAX_NS (UINT64_C(1) << 61)
@@ -52,6 +54,9 @@ struct value_exchange {
     uint64_t in_fence;
     uint64_t wanted_ns; /* when WANT was sent: ages count from there */
     uint64_t taken;     /* values that have won since then */
+    bool was_limited;   /* a rate limit has dropped others */
+    unsigned doublings; /* of MISSED_PAUSE_NS: such exchanges in a row */
+    uint64_t again_ns;  /* when to ask for values that this node has dropped; 0: there are none */
 
     /* values of this node */
     bool was_asked;
@@ -106,8 +111,30 @@ static bool may_send(const struct value_exchange *x, struct bytes subject)
                         : leaf_rules_check(leaf, LEAF_OUTWARD, subject) == LEAF_CROSSES;
 }
 
+static bool copy_version(void *version, const struct last_value *value)
+{
+    *(struct value_version *)version = value->version;
+    return true;
+}
+
+/* Leaves out the values that cannot win. Otherwise the same ones would use up the limit in each exchange. */
+static bool passes_rate_limit(struct value_exchange *x, const struct last_value *value)
+{
+    struct peer *p = &x->link->peer;
+    struct value_version present;
+
+    if (value->version.time_ns != 0 &&
+        last_values_get(x->account, value->subject, p->shard->now_ns, copy_version, &present) &&
+        !value_version_is_higher(value->version, present))
+        return false;
+    if (login_rate_limit_spend(p, value->payload.len))
+        return true;
+    x->was_limited = true;
+    return false;
+}
+
 /* A leaf connection cannot publish to a subject that the account maps to another one. */
-static bool may_take(const struct value_exchange *x, const struct event *value)
+static bool may_take(struct value_exchange *x, const struct last_value *value)
 {
     struct peer *p = &x->link->peer;
     struct leaf *leaf = leaf_of(p);
@@ -117,7 +144,7 @@ static bool may_take(const struct value_exchange *x, const struct event *value)
     if (leaf == NULL)
         return route_permissions_import(p->shard, x->account, value->subject);
     if (leaf_rules_check(leaf, LEAF_INWARD, value->subject) != LEAF_CROSSES ||
-        (leaf->login.has_dropping_limit && !login_rate_limit_spend(p, value->payload.len)))
+        (leaf->login.has_dropping_limit && !passes_rate_limit(x, value)))
         return false;
     if (mappings == NULL)
         return true;
@@ -175,6 +202,25 @@ static void plan_ask(struct value_exchange *x)
     wake(x);
 }
 
+/* Each further drop delays ASK, so an overloaded account or leaf node gets no additional work. */
+static void plan_ask_again(struct value_exchange *x)
+{
+    bool is_planned = x->again_ns != 0;
+
+    x->again_ns = x->link->peer.shard->now_ns + (MISSED_PAUSE_NS << x->doublings);
+    if (!is_planned)
+        wake(x);
+}
+
+void value_exchange_missed(struct link *link, const struct account *account, struct bytes subject)
+{
+    const struct link_values *values = &link->values;
+    struct value_exchange *x = values->run_count == 0 ? NULL : find_exchange(link, account);
+
+    if (x != NULL && x->option != 0 && values->run_subject == value_subject_digest(subject))
+        plan_ask_again(x);
+}
+
 static void plan_offer(struct value_exchange *x, enum offer offer)
 {
     if (x == NULL || !x->was_asked || x->due >= offer)
@@ -222,6 +268,10 @@ static void end_receiving(struct value_exchange *x)
                 plan_offer(find_exchange(v->link, x->account), OFFER_MERGED);
         }
     }
+    x->doublings = x->was_limited ? x->doublings + (x->doublings < MISSED_DOUBLINGS_MAX) : 0;
+    if (x->was_limited)
+        plan_ask_again(x);
+    x->was_limited = false;
     x->taken = 0;
     x->in = IN_IDLE;
     wake(x);
@@ -561,12 +611,19 @@ static bool advance_sending(struct value_exchange *x)
 static bool advance_receiving(struct value_exchange *x)
 {
     uint64_t fences_ended = all_of(x->link)->fences_ended;
+    struct shard *home = x->link->peer.shard;
 
+    if (x->again_ns > home->now_ns) {
+        continue_in(home, x->again_ns - home->now_ns);
+    } else if (x->again_ns != 0) {
+        x->again_ns = 0;
+        plan_ask(x);
+    }
     if (x->ask_fence != 0 && fences_ended >= x->ask_fence)
         send_ask(x);
     if (x->in == IN_OFFERED && fences_ended >= x->in_fence && has_turn_to_want(x))
         send_want(x);
-    return x->ask_fence != 0 || x->in == IN_OFFERED;
+    return x->ask_fence != 0 || x->again_ns != 0 || x->in == IN_OFFERED;
 }
 
 static void on_step(struct deadline *deadline, uint64_t now_ns)
@@ -648,7 +705,7 @@ static enum status on_value(struct value_exchange *x, const struct event *m)
 
     if (!read_version(x->link, m->args, &value.version, &value.age_ns))
         return STATUS_BAD_ARGUMENTS;
-    if (!subject_is_matchable(value.subject) || !may_take(x, m) ||
+    if (!subject_is_matchable(value.subject) || !may_take(x, &value) ||
         !storable_clean_value(shard, &value))
         return STATUS_OK;
     value.age_ns += shard->now_ns - x->wanted_ns;
@@ -781,6 +838,7 @@ void value_exchange_open(struct link *link, const char *server_id)
     const struct leaf *leaf = leaf_of(&link->peer);
 
     all->step.act = on_step;
+    all->missed = value_exchange_missed;
     values->link = link;
     values->author = value_author(server_id);
     values->opened_ns = link->peer.shard->now_ns;

@@ -4,8 +4,11 @@
 #ifndef NATTER_NODE_BROKER_SHARD_VALUE_EXCHANGES_H
 #define NATTER_NODE_BROKER_SHARD_VALUE_EXCHANGES_H
 
+#include "lib/base/bytes.h"
 #include "node/broker/shard/deadline.h"
 
+struct account;
+struct link;
 struct link_values;
 struct value_exchange;
 
@@ -24,6 +27,9 @@ struct value_exchanges {
     uint32_t answers_due;  /* of shards, to the current fence */
     uint64_t begun_number; /* last_values_number() when the current fence began */
     uint64_t ended_number; /* the same for the last one that has ended */
+
+    /* value_exchange_missed(), for modules that cannot include it. It is set when the first link has opened. */
+    void (*missed)(struct link *link, const struct account *account, struct bytes subject);
 };
 
 /* Lets <step> run at <due_ns>, or earlier. If the timer cannot be set, the next PONG continues the exchanges. */

@@ -1,6 +1,7 @@
 /* Versions and the exchange of last values, line by line. tests/sim plays them between whole nodes. */
 #include "node/broker/session/value_exchange.h"
 
+#include "node/auth/rate_limit.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/broker.h"
@@ -511,6 +512,50 @@ Test(value_exchange, new_route_permissions_begin_the_exchange_again_in_both_dire
     cr_expect_eq(count_of(text, "LVSYNC $G OFFER\r\n"), 1, "%s", text);
 }
 
+/* Lets the node drop a message from <n>, because it would be more work for a throttled account. */
+static void drop_message(struct fake_route *n, const char *version, const char *subject)
+{
+    struct account *account = &fixture.broker.global;
+    uint64_t before = account->losses.by_reason[LOSS_ACCOUNT_THROTTLED];
+    struct buffer lines;
+
+    buffer_init(&lines, SIZE_MAX);
+    for (int i = 0; i < 20; i++)
+        buffer_put_str(&lines, text_of("RMSG $G crowd.%d | workers 0\r\n\r\n", i));
+    buffer_put_str(&lines, text_of("%sRMSG $G %s 1\r\n1\r\n", version, subject));
+    peer_says(&n->route->peer, buffer_bytes(&lines));
+    buffer_fini(&lines);
+    cr_assert_gt(account->losses.by_reason[LOSS_ACCOUNT_THROTTLED], before);
+}
+
+Test(value_exchange, node_asks_once_after_it_has_dropped_values_of_a_throttled_account)
+{
+    struct fake_route *b;
+    struct buffer lines;
+
+    begin(1, PRICES);
+    buffer_init(&lines, SIZE_MAX);
+    for (int i = 0; i < 20000; i++)
+        buffer_put_str(&lines, text_of("SUB *.* workers %d\r\n", i));
+    say_bytes(join(0), buffer_bytes(&lines));
+    buffer_fini(&lines);
+    b = met_node("b");
+    drop_message(b, "", "news.a");
+    pass(1.1);
+    settle();
+    cr_expect_eq(count_of(fake_route_heard(b), "ASK"), 0, "it was no value");
+    for (int i = 0; i < 3; i++) {
+        drop_message(b, lver("p.a", in(0), DEAD, 1), "p.a");
+        pass(0.6);
+        settle();
+    }
+    cr_expect_str_eq(value_of("p.a"), "");
+    cr_expect_eq(count_of(fake_route_heard(b), "ASK"), 0, "it waits until the drops have ended");
+    pass(0.6);
+    settle();
+    cr_expect_eq(count_of(fake_route_heard(b), "LVSYNC $G ASK\r\n"), 1);
+}
+
 /* --- existing subscriptions ------------------------------------------------------------------- */
 
 Test(value_exchange, plain_subscriptions_on_all_shards_get_a_value_that_wins_once)
@@ -690,6 +735,59 @@ Test(value_exchange, value_that_wins_is_offered_to_the_other_leaf_nodes_without_
     fake_leaf_say(north, "LVSYNC - WANT - >\r\n");
     text = fake_leaf_heard(north);
     cr_expect(count_of(text, "LVAL - p.a ") == 1 && count_of(text, "LVAL") == 1, "%s", text);
+}
+
+/* Returns whether the node asks <leaf> for values within <seconds>. */
+static bool is_asked_within(struct leaf *leaf, double seconds)
+{
+    fake_leaf_heard(leaf);
+    pass(seconds);
+    settle();
+    return count_of(fake_leaf_heard(leaf), "LVSYNC - ASK\r\n") > 0;
+}
+
+/* The leaf node offers and sends the values of p.0 to p.4. */
+static void send_five_values(struct leaf *leaf, unsigned long long time_ns)
+{
+    fake_leaf_say(leaf, "LVSYNC - OFFER\r\n");
+    settle();
+    for (int i = 0; i < 5; i++)
+        fake_leaf_say(leaf, lval(text_of("p.%d", i), time_ns, DEAD, "1"));
+    fake_leaf_say(leaf, "LVSYNC - END\r\n");
+}
+
+Test(value_exchange, values_that_a_rate_limit_has_dropped_arrive_later_within_that_limit)
+{
+    static struct rate_limit limit;
+    unsigned long long time_ns;
+    struct leaf *leaf;
+
+    begin(1, PRICES);
+    leaf = offering_leaf("west");
+    fake_leaf_say(leaf, "LVSYNC - END\r\n");
+    rate_limit_init(&limit, &(struct rate_limit_limits){
+                                .messages_per_second = 10, .messages_burst = 2, .drops = true});
+    atomic_store(&fixture.broker.global.rate_limit, &limit);
+    turn_set_options(fixture.shards[0], &fixture.options);
+    time_ns = in(0);
+    for (int i = 0; i < 5; i++) {
+        const char *subject = text_of("p.%d", i);
+
+        fake_leaf_say(leaf,
+                      text_of("%sLMSG %s 1\r\n1\r\n", lver(subject, time_ns, DEAD, 1), subject));
+    }
+    cr_expect_str_eq(value_of("p.2"), "");
+    cr_expect_not(is_asked_within(leaf, 0.5));
+    cr_assert(is_asked_within(leaf, 0.6));
+    send_five_values(leaf, time_ns);
+    cr_expect_str_eq(value_of("p.3"), "1", "known values cost nothing");
+    cr_expect_str_eq(value_of("p.4"), "");
+    cr_expect_not(is_asked_within(leaf, 1.5), "the pause has doubled");
+    cr_assert(is_asked_within(leaf, 0.6));
+    send_five_values(leaf, time_ns);
+    cr_expect_str_eq(value_of("p.4"), "1");
+    cr_expect_not(is_asked_within(leaf, 5));
+    atomic_store(&fixture.broker.global.rate_limit, NULL);
 }
 
 Test(value_exchange, silent_hub_delays_an_exchange_only_once)
