@@ -29,8 +29,12 @@ const deploy = (release, ...values) => {
   updateFiles();
 };
 
-/** Running pods now see the present ConfigMaps and Secrets: see ./kubernetes. */
-const updateFiles = () => kubectl("annotate", "pods", "--all", "--overwrite", `natter/updated=${Date.now()}`);
+/** Running pods now see the present ConfigMaps and Secrets: see ./kubernetes. Pods that end meanwhile need nothing. */
+function updateFiles() {
+  const { status, stderr } = spawnSync("kubectl",
+    ["--namespace", "natter", "annotate", "pods", "--all", "--overwrite", `natter/updated=${Date.now()}`], { encoding: "utf8" });
+  assert.ok(status === 0 || /^(Error from server \(NotFound\): pods .*\n)+$/.test(stderr), stderr);
+}
 
 const nodes = (release) => kubectl("get", "pods", "--output", "name", "--selector",
   `app.kubernetes.io/instance=${release},app.kubernetes.io/component=node`).trim().split("\n").sort();
