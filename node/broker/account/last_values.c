@@ -414,6 +414,28 @@ static struct stored_value *rival_of(const struct last_value_store *store, const
                : NULL;
 }
 
+static bool has_overtaken(const struct stored_value *v, struct value_version version)
+{
+    return v->is_merged && v->version.author == version.author &&
+           !value_version_is_higher(version, v->version);
+}
+
+bool last_values_have_overtaken(struct account *account, struct bytes subject,
+                                struct value_version version, uint64_t now_ns)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    const struct stored_value *v;
+    bool is_overtaken;
+
+    if (store == NULL)
+        return false;
+    last_values_lock(store->all, now_ns);
+    v = stored_find(store, subject);
+    is_overtaken = v != NULL && has_overtaken(v, version);
+    last_values_unlock(store->all);
+    return is_overtaken;
+}
+
 static bool put(struct last_value_store *store, struct change *c, struct last_value_change *change)
 {
     const struct stored_value *rival = rival_of(store, c, change->wall_ns);
@@ -422,7 +444,7 @@ static bool put(struct last_value_store *store, struct change *c, struct last_va
         change->version.time_ns < rival->version.time_ns + change->raise)
         change->version.time_ns = rival->version.time_ns + change->raise;
     if (rival != NULL && !value_version_is_higher(change->version, rival->version)) {
-        change->was_overtaken = rival->is_merged && rival->version.author == change->version.author;
+        change->was_overtaken = has_overtaken(rival, change->version);
         return true;
     }
     c->version = change->version;

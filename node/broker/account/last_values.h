@@ -109,6 +109,10 @@ struct last_value_change {
 bool last_values_put(struct account *account, const struct last_value *value,
                      struct last_value_change *change);
 
+/* Whether the message with <version>, or a later one of its author, was merged before the message itself arrived. */
+bool last_values_have_overtaken(struct account *account, struct bytes subject,
+                                struct value_version version, uint64_t now_ns);
+
 /* The number of the last change on this node, read under the lock. Any account will do. */
 uint64_t last_values_number(const struct account *account);
 

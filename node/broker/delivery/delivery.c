@@ -548,6 +548,8 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
     }
     if (queue_reroute_is_needed(shard->delivery->current.plan, from->queues))
         shard->delivery->current.limit = 1; /* each message may be much work */
+    if (shard->delivery->current.plan->is_stored && storable_batch_is_late(shard))
+        shard->delivery->current.limit = 1;
     if (m->tail.len > 0)
         return true;
     if (!shard->delivery->current.plan->is_empty || from->queues.len > 0)

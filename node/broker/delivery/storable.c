@@ -134,6 +134,20 @@ bool storable_clean_value(struct shard *shard, struct last_value *value)
 
 /* --- versions --------------------------------------------------------------------------------- */
 
+/* Returns the version that has come with the first message of the batch. Its time is 0 if there is none. */
+static struct value_version sent_version(const struct delivery *d, const struct link_values *values)
+{
+    struct value_version version = {0};
+
+    if (values != NULL && values->run_taken < values->run_count &&
+        values->run_version.time_ns != 0 &&
+        values->run_subject == value_subject_digest(plan_subject(d->current.plan))) {
+        version = values->run_version;
+        version.time_ns += values->run_taken;
+    }
+    return version;
+}
+
 /* Returns the version of the first message of the batch. Sets *is_given if it has come with the message, and must stay
  * as it is. A message from a leaf node enters the cluster only here, so this node can be its author. */
 static struct value_version first_version(struct shard *shard, uint64_t wall_ns, bool *is_given)
@@ -141,16 +155,11 @@ static struct value_version first_version(struct shard *shard, uint64_t wall_ns,
     const struct delivery *d = shard->delivery;
     struct link *link = d->source.peer == NULL ? NULL : link_of(d->source.peer);
     struct link_values *values = link == NULL ? NULL : &link->values;
-    struct value_version version;
+    struct value_version version = sent_version(d, values);
 
-    *is_given = false;
-    if (values != NULL && values->run_taken < values->run_count &&
-        values->run_version.time_ns != 0 &&
-        values->run_subject == value_subject_digest(plan_subject(d->current.plan))) {
-        version = values->run_version;
-        version.time_ns += values->run_taken;
+    *is_given = version.time_ns != 0 && !value_version_is_guessed(version);
+    if (values != NULL && version.time_ns != 0) {
         values->run_taken += d->batch.count;
-        *is_given = !value_version_is_guessed(version);
         return version;
     }
     version.time_ns = wall_ns + 1;
@@ -161,10 +170,20 @@ static struct value_version first_version(struct shard *shard, uint64_t wall_ns,
 
 /* Whether the batch comes over the route of its author. A fence keeps values from overtaking such messages. So a later
  * value with that author is forged, and must not withhold them. */
-static bool comes_from_author(const struct source *from)
+static bool comes_from_author(const struct source *from, struct value_version version)
 {
     return from->peer != NULL && from->peer->type == PEER_ROUTE &&
-           link_of(from->peer)->values.author == from->version.author;
+           link_of(from->peer)->values.author == version.author;
+}
+
+bool storable_batch_is_late(struct shard *shard)
+{
+    const struct delivery *d = shard->delivery;
+    struct value_version version = sent_version(d, &link_of(d->source.peer)->values);
+
+    return version.time_ns != 0 && !comes_from_author(&d->source, version) &&
+           last_values_have_overtaken(d->source.account, plan_subject(d->current.plan), version,
+                                      shard->now_ns);
 }
 
 bool storable_store_batch(struct shard *shard)
@@ -190,6 +209,6 @@ bool storable_store_batch(struct shard *shard)
     d->current.number = change.number;
     d->source.version = change.version;
     d->source.version.time_ns -= end - 1;
-    return !change.was_overtaken || comes_from_author(&d->source) ||
+    return !change.was_overtaken || comes_from_author(&d->source, change.version) ||
            end < d->batch.count; /* requests must arrive */
 }

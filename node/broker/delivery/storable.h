@@ -44,6 +44,10 @@ void storable_clean_batch(struct shard *shard);
  * is an inbox. */
 bool storable_clean_value(struct shard *shard, struct last_value *value);
 
+/* Whether a value has overtaken the first message of the batch that a link has just begun. That message must then stay
+ * alone, because storable_store_batch() judges a batch by its last message. */
+bool storable_batch_is_late(struct shard *shard);
+
 /* Stores the last message of the shard's batch that may be stored. The batch must have just entered this node. Sets its
  * number and version. Returns false if subscriptions must not get it: an exchange has brought it, or a later message
  * of its author, already. */

@@ -602,6 +602,24 @@ Test(value_exchange, live_message_never_follows_a_value_that_has_overtaken_it)
     cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_REPLACED], 2);
 }
 
+Test(value_exchange, only_the_rest_of_a_batch_follows_a_value_from_its_middle)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(2, PRICES);
+    c = subscriber(1, "SUB p.* 1\r\n");
+    b = offering_node("b");
+    fake_route_say(b, lval("p.a", in(1) + 1, DEAD, "2"));
+    heard(c);
+    fake_route_sayf(b,
+                    "%sRMSG $G p.a 1\r\n1\r\nRMSG $G p.a 1\r\n2\r\nRMSG $G p.a 1\r\n3\r\nRMSG $G "
+                    "p.a 1\r\n4\r\n",
+                    lver("p.a", in(1), DEAD, 4));
+    cr_expect_str_eq(heard(c), "MSG p.a 1 1\r\n3\r\nMSG p.a 1 1\r\n4\r\n");
+    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_REPLACED], 2);
+}
+
 Test(value_exchange, reload_that_adds_the_option_repeats_no_message)
 {
     struct fake_route *b;
