@@ -367,6 +367,8 @@ static enum status on_connect(struct client *c, const struct event *e, struct bl
         st = apply_connect_options(c);
     if (st == STATUS_OK)
         st = login_check(&c->peer);
+    if (c->peer.shard->step.payer != NULL) /* it was admitted before, perhaps to another account */
+        step_set_payer(c->peer.shard, c->account);
     keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
     connect_forget_secrets(&c->connect);
     c->info_is_due |= !c->is_logged_in;

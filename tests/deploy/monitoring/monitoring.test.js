@@ -79,6 +79,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await start('stopped', 'debug: false', { ...known, cluster: 'slow' });
         await start('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: 5m', { daemons: [] });
         await start('impatient', 'max_pending: 1mb', { daemons: [] });
+        await start('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });
         const leafPort = await freePort();
         await start('hub', `leafnodes { listen: "127.0.0.1:${leafPort}" }`, { daemons: [], cluster: 'hub' });
         await start('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${leafPort}" }, { url: "nats-leaf://127.0.0.1:1" } ] }`,
@@ -116,8 +117,17 @@ describe('monitoring', { timeout: 280_000 }, () => {
     });
 
     it('each panel of the dashboard shows something', async () => {
-        const subscriber = await client(nodes.a.port, Array.from({ length: 5000 }, (_, i) => `SUB crowd ${i}\r\n`).join(''));
+        const subscriber = await client(nodes.a.port, 'SUB crowd 1\r\n');
         const publisher = await client(nodes.a.port, message('crowd', 100));
+        // Only work that delays another account is heavy.
+        const crowd = await client(nodes.shared.port, Array.from({ length: 5000 }, (_, i) => `SUB crowd.* ${i}\r\n`).join(''));
+        let subjects = 0;
+        await until(async () => {
+            (await client(nodes.shared.port, `CONNECT {"verbose":false,"user":"b","pass":"b"}\r\n${message('other', 1)}`)).destroy();
+            (await client(nodes.shared.port, message(`crowd.${subjects++}`, 1))).destroy();
+            return await metric('shared', 'account_heavy_work_seconds_total') > 0;
+        }, 'an account has caused heavy work');
+        crowd.destroy();
         const stranger = net.connect(nodes.a.port, '127.0.0.1', () => stranger.end('what?\r\n')).on('error', () => {});
         const fill = (text) => text.replaceAll(/\$__(rate_interval|interval|range)/g, RATE_WINDOW).replaceAll(/\$(instance|namespace|cluster)/g, '.*');
         let count = 0;

@@ -3,6 +3,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/session/turn.h"
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
@@ -407,6 +408,23 @@ Test(measuring, work_that_nobody_has_counted_is_charged)
     cr_expect_geq(heavy_ns_of("$G"), 10 * CLOCK_NS_A_MS);
     say(publisher, "PING\r\n");
     cr_expect_str_eq(heard(publisher), "");
+}
+
+Test(measuring, default_account_does_not_pay_for_a_client_that_logs_in_to_another)
+{
+    fixture_open(1);
+    configure("accounts { A { users: [ {user: a, password: x} ] }, B { users: [ {user: b, "
+              "password: x} ] } }\n"
+              "no_auth_user: a");
+    fixture_share();
+    subscriber = join_as(0, "b");
+    add_members();
+    pass(2);
+    fixture_share();
+    say(join_saying(0, NULL), "CONNECT {\"user\":\"b\",\"pass\":\"x\"}\r\nPUB a 0\r\n\r\n");
+    cr_expect_eq(received(), 1);
+    cr_expect_eq(heavy_ns_of("A"), 0);
+    cr_expect_gt(heavy_ns_of("B"), 0);
 }
 
 Test(measuring, nobody_pays_for_being_preempted)
