@@ -183,10 +183,11 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
 static void charge_changes(const struct cluster *cluster, struct account *account, uint64_t count)
 {
     if (count >= CHARGED_CHANGES_MIN && cluster->registered_count + cluster->lookupd_count > 0 &&
-        work_budget_throttled_ns(&account->work_budget, cluster->home->now_ns) == 0)
+        work_budget_throttled_ns(&account->work_budget, cluster->home->now_ns) == 0) {
         step_charge(cluster->home, account,
                     (count < CHARGED_CHANGES_MAX ? count : CHARGED_CHANGES_MAX) *
                         CHANGE_ELSEWHERE_NS);
+    }
 }
 
 /* --- changes ---------------------------------------------------------------------------------- */

@@ -129,12 +129,13 @@ void link_count_oversized(struct link *link, enum status why, bool is_message,
     struct peer *p = &link->peer;
 
     link->dropped++;
-    if (is_message)
+    if (is_message) {
         lost_count_one(p, LOSS_TOO_LARGE, account, bytes_of("", 0));
-    else
+    } else {
         log_ratelimited(LOG_WARN, "peer.oversized",
                         "kind=%s peer=\"%s\" ip=%s port=%u reason=\"%s\"", p->kind->name,
                         p->kind->name_of(p), p->ip, p->port, status_reason(why));
+    }
 }
 
 bool link_begin_skipping(struct link *link, struct bytes in)

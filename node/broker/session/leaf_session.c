@@ -652,20 +652,21 @@ static void report_end(struct leaf *leaf)
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
     struct leaf_end end = {.pause_ns = leaf->pause_ns, .is_handed_over = leaf->is_hub_leaving};
 
-    if (leaf->account != NULL)
+    if (leaf->account != NULL) {
         end.reason = NULL;
-    else if (leaf->failure[0] != '\0')
+    } else if (leaf->failure[0] != '\0') {
         end.reason = leaf->failure;
-    else if (leaf->peer.status == STATUS_PEER_CLOSED && leaf->by_websocket)
+    } else if (leaf->peer.status == STATUS_PEER_CLOSED && leaf->by_websocket) {
         end.reason = "it closed the connection; is this a WebSocket port, and does the hub have "
                      "leafnodes.listen?";
-    else if (leaf->peer.status == STATUS_PEER_CLOSED)
+    } else if (leaf->peer.status == STATUS_PEER_CLOSED) {
         end.reason = "it closed the connection; is this the port for leaf nodes?";
-    else if (leaf->peer.status == STATUS_AUTH_TIMEOUT && !leaf->link.has_connected)
+    } else if (leaf->peer.status == STATUS_AUTH_TIMEOUT && !leaf->link.has_connected) {
         end.reason = "it sent no INFO in time; a WebSocket port needs ws://, otherwise see "
                      "first_info_timeout and tls.handshake_first";
-    else
+    } else {
         end.reason = status_reason(leaf->peer.status);
+    }
     callbacks->closed(callbacks->arg, leaf->dial, &end);
 }
 

@@ -630,7 +630,7 @@ static void on_step(struct deadline *deadline, uint64_t now_ns)
 {
     struct value_exchanges *all = (struct value_exchanges *)deadline;
     struct value_exchange *last = all->newest;
-    struct value_exchange *x = NULL;
+    bool is_last = false;
     struct shard *home;
 
     (void)now_ns;
@@ -638,10 +638,11 @@ static void on_step(struct deadline *deadline, uint64_t now_ns)
         return;
     home = last->link->peer.shard;
     advance_fences(home);
-    while (x != last && all->oldest != NULL) {
+    while (!is_last && all->oldest != NULL) {
+        struct value_exchange *x = all->oldest;
         bool waits;
 
-        x = all->oldest;
+        is_last = x == last;
         QUEUE_REMOVE(all, x);
         x->is_waiting = false;
         waits = !x->link->peer.is_closing && advance_receiving(x);
@@ -651,7 +652,7 @@ static void on_step(struct deadline *deadline, uint64_t now_ns)
             x->is_waiting = true;
         }
         /* Looking at those that wait is quick, and must not keep the timer running. */
-        if (!waits && x != last && step_is_over(home, 1)) {
+        if (!waits && !is_last && step_is_over(home, 1)) {
             continue_in(home, 0);
             return;
         }
