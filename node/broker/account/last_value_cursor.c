@@ -316,3 +316,42 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
     *visits = r.visits;
     return cursor->method == READ_NOTHING;
 }
+
+/* --- single values ---------------------------------------------------------------------------- */
+
+bool last_values_get(struct account *account, struct bytes subject, uint64_t now_ns,
+                     last_value_fn *take, void *arg)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    const struct stored_value *v;
+    bool is_found;
+
+    if (store == NULL)
+        return false;
+    last_values_lock(store->all, now_ns);
+    v = stored_find(store, subject);
+    is_found = v != NULL && v->payload_len > 0 && stored_is_valid(store, v);
+    if (is_found) {
+        struct last_value value = stored_describe(store, v);
+
+        take(arg, &value);
+    }
+    last_values_unlock(store->all);
+    return is_found;
+}
+
+bool last_values_have_overtaken(struct account *account, struct bytes subject,
+                                struct value_version version, uint64_t now_ns)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    const struct stored_value *v;
+    bool is_overtaken;
+
+    if (store == NULL)
+        return false;
+    last_values_lock(store->all, now_ns);
+    v = stored_find(store, subject);
+    is_overtaken = v != NULL && stored_has_overtaken(v, version);
+    last_values_unlock(store->all);
+    return is_overtaken;
+}

@@ -134,4 +134,11 @@ bool stored_is_valid(const struct last_value_store *store, const struct stored_v
 struct last_value stored_describe(const struct last_value_store *store,
                                   const struct stored_value *v);
 
+/* Whether <v> came by an exchange, and is the message with <version> or a later one of its author. */
+static inline bool stored_has_overtaken(const struct stored_value *v, struct value_version version)
+{
+    return v->is_merged && v->version.author == version.author &&
+           !value_version_is_higher(version, v->version);
+}
+
 #endif

@@ -414,28 +414,6 @@ static struct stored_value *rival_of(const struct last_value_store *store, const
                : NULL;
 }
 
-static bool has_overtaken(const struct stored_value *v, struct value_version version)
-{
-    return v->is_merged && v->version.author == version.author &&
-           !value_version_is_higher(version, v->version);
-}
-
-bool last_values_have_overtaken(struct account *account, struct bytes subject,
-                                struct value_version version, uint64_t now_ns)
-{
-    const struct last_value_store *store = atomic_load(&account->last_values);
-    const struct stored_value *v;
-    bool is_overtaken;
-
-    if (store == NULL)
-        return false;
-    last_values_lock(store->all, now_ns);
-    v = stored_find(store, subject);
-    is_overtaken = v != NULL && has_overtaken(v, version);
-    last_values_unlock(store->all);
-    return is_overtaken;
-}
-
 static bool put(struct last_value_store *store, struct change *c, struct last_value_change *change)
 {
     const struct stored_value *rival = rival_of(store, c, change->wall_ns);
@@ -444,7 +422,7 @@ static bool put(struct last_value_store *store, struct change *c, struct last_va
         change->version.time_ns < rival->version.time_ns + change->raise)
         change->version.time_ns = rival->version.time_ns + change->raise;
     if (rival != NULL && !value_version_is_higher(change->version, rival->version)) {
-        change->was_overtaken = has_overtaken(rival, change->version);
+        change->was_overtaken = stored_has_overtaken(rival, change->version);
         return true;
     }
     c->version = change->version;
@@ -609,27 +587,6 @@ uint64_t last_values_number(const struct account *account)
     number = account->all_last_values->number;
     last_values_unlock(account->all_last_values);
     return number;
-}
-
-bool last_values_get(struct account *account, struct bytes subject, uint64_t now_ns,
-                     last_value_fn *take, void *arg)
-{
-    const struct last_value_store *store = atomic_load(&account->last_values);
-    const struct stored_value *v;
-    bool is_found;
-
-    if (store == NULL)
-        return false;
-    last_values_lock(store->all, now_ns);
-    v = stored_find(store, subject);
-    is_found = v != NULL && v->payload_len > 0 && stored_is_valid(store, v);
-    if (is_found) {
-        struct last_value value = stored_describe(store, v);
-
-        take(arg, &value);
-    }
-    last_values_unlock(store->all);
-    return is_found;
 }
 
 void last_values_add_stats(const struct account *account, struct last_value_stats *sum)

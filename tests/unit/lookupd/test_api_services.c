@@ -310,7 +310,8 @@ static void runs_greedy_services(struct server *server, unsigned count, int id_l
         char line[SUBJECTS_WORD_MAX];
         int len = snprintf(line, sizeof line, "RS+ GREEDY $SRV.PING.x.%0*u\r\n", id_len, i);
 
-        cr_assert_eq(server_session_input(server->session, bytes_of(line, (size_t)len)), (size_t)len);
+        cr_assert_eq(server_session_input(server->session, bytes_of(line, (size_t)len)),
+                     (size_t)len);
     }
 }
 
