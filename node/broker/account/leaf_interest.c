@@ -26,7 +26,7 @@ struct leaf_interest_entry {
     struct leaf_interest_entry *older;
     struct leaf_interest_entry *newer;
     struct share *shares; /* sorted, so the sums come first */
-    /* What each connection has told, by its slot: a bit, or the weight of a queue group. Home shard only. */
+    /* The interest that each connection has told, by its slot: a bit, or a queue weight. Home shard only. */
     union {
         uint32_t words[INLINE_WORDS];
         uint32_t *more; /* if <word_count> is above INLINE_WORDS */

@@ -50,7 +50,7 @@ struct link_assignment {
  * lose the message. */
 #define DELIVERY_QUEUES_MAX ((size_t)32 << 10)
 
-/* What the messages of the current batch have in common, besides their source. */
+/* The messages of the current batch share these, besides their source. */
 struct current_batch {
     struct plan *plan;       /* NULL: there is no batch */
     struct source_rule rule; /* who in the plan may receive it */
@@ -63,7 +63,7 @@ struct current_batch {
     struct bytes links; /* TO_NAMED_LINKS: their cids, eight bytes each */
 };
 
-/* What has become of the last messages. Those who need to know reset these first. */
+/* The outcome of the last messages. A caller resets a member before it publishes, and reads it afterwards. */
 struct delivery_results {
     uint32_t reached; /* receivers that certainly got them */
     uint32_t
