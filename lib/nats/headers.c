@@ -1,5 +1,8 @@
 #include "lib/nats/headers.h"
 
+#include <assert.h>
+#include <endian.h>
+
 bool headers_take_line(struct bytes *block, struct bytes *line)
 {
     const char *end = block->len == 0 ? NULL : memchr(block->data, '\n', block->len);
@@ -33,18 +36,55 @@ bool headers_split(struct bytes line, struct bytes *name, struct bytes *value)
     return name->len > 0 && value->len > 0;
 }
 
-/* --- changing a block ------------------------------------------------------------------------- */
+/* --- searching -------------------------------------------------------------------------------- */
+
+/* This is the shift-and algorithm, which no text makes slow. Each character of the names has a bit. */
+size_t headers_find(struct bytes block, const char *const *names)
+{
+    uint64_t bits_of[256] = {0};
+    uint64_t firsts = 0;
+    uint64_t lasts = 0;
+    uint64_t matched = 0; /* the characters up to which a name matches the text before <at> */
+    uint64_t bit = 1;
+
+    for (const char *const *name = names; *name != NULL; name++) {
+        firsts |= bit;
+        for (const unsigned char *c = (const unsigned char *)*name; *c != '\0'; c++, bit <<= 1) {
+            bits_of[*c] |= bit;
+            bits_of[*c >= 'A' ? *c ^ ('a' - 'A') : *c] |= bit;
+        }
+        assert(bit != 0);
+        lasts |= bit >> 1;
+    }
+    for (size_t at = 0; at < block.len; at++) {
+        matched = (2 * matched + firsts) & bits_of[(unsigned char)block.data[at]];
+        if ((matched & lasts) == 0)
+            continue;
+        for (matched &= lasts; (matched & firsts) == 0; matched >>= 1)
+            at--;
+        return at;
+    }
+    return block.len;
+}
+
+bool headers_mention(struct bytes block, const char *name)
+{
+    return block.len >= strlen(name) &&
+           headers_find(block, (const char *const[]){name, NULL}) < block.len;
+}
 
 static bool is_printable(char c)
 {
     return c > ' ' && c <= '~';
 }
 
+#define LINE_PIECES_MAX 8
+
 bool headers_may_be_named(struct bytes line, const char *name)
 {
     size_t len = strlen(name);
 
-    while (line.len > 0) {
+    for (int pieces = 0; line.len > 0 && pieces < LINE_PIECES_MAX; pieces++) {
         struct bytes header = bytes_take_until(&line, '\r');
         struct bytes found = bytes_take_until(&header, ':');
 
@@ -57,7 +97,52 @@ bool headers_may_be_named(struct bytes line, const char *name)
         if (bytes_equal_nocase(found, name))
             return true;
     }
-    return false;
+    return headers_mention(line, name);
+}
+
+/* --- changing a block ------------------------------------------------------------------------- */
+
+#define EACH_BYTE UINT64_C(0x0101010101010101)
+
+/* Returns a word with the highest bit of each of the eight bytes at <text> that is below <limit> after an exclusive or
+ * with <flipped>. The first byte is the lowest. */
+static uint64_t mark_below(const char *text, unsigned char flipped, unsigned char limit)
+{
+    uint64_t word;
+
+    memcpy(&word, text, sizeof word);
+    word = le64toh(word) ^ EACH_BYTE * flipped;
+    return ~(((word & EACH_BYTE * 0x7f) + EACH_BYTE * (0x80U - limit)) | word) & EACH_BYTE * 0x80;
+}
+
+static uint64_t mark_equal(const char *text, unsigned char c)
+{
+    return mark_below(text, c, 1);
+}
+
+/* Returns the length of the lines at the front of <text> that need no repair: each begins with a visible character, has
+ * a colon, and ends with CR LF. It looks at eight bytes at once, so it may stop some lines early. The byte before
+ * <text> must be the LF of another line. */
+static size_t measure_sound_lines(struct bytes text)
+{
+    uint64_t lacks_colon = 1; /* the line that continues in the next word */
+    size_t len = 0;
+
+    for (size_t at = 0; at + 8 <= text.len; at += 8) {
+        const char *word = text.data + at;
+        uint64_t ends = mark_equal(word, '\n');
+        uint64_t stops = ends | mark_equal(word, ':');
+        uint64_t begins = ends << 1 | lacks_colon;
+
+        /* The subtraction clears the first stop of each line, which must not be its end. */
+        if ((ends & ~((stops - begins) & mark_equal(word - 1, '\r'))) != 0 ||
+            (mark_equal(word - 1, '\n') & mark_below(word, 0, ' ' + 1)) != 0)
+            break;
+        lacks_colon = (stops < begins) | ends >> 63;
+        if (ends != 0)
+            len = at + 8 - (size_t)__builtin_clzll(ends) / 8;
+    }
+    return len;
 }
 
 static bool is_dropped(struct bytes line, const struct headers_change *change)
@@ -99,12 +184,27 @@ static char *begin_block(struct bytes *block, const struct headers_field *added,
 
 char *headers_rewrite(struct bytes block, const struct headers_change *change, char *out)
 {
-    struct bytes line;
+    bool has_first_line = block.len > 0 && memchr(block.data, '\n', block.len) != NULL;
+    const char *mention = block.data; /* no dropped name begins before it */
     bool is_kept = false;
 
     out = begin_block(&block, change->added, out);
-    while (headers_take_line(&block, &line)) {
-        if (is_dropped(line, change))
+    for (unsigned count = 0; has_first_line && count < HEADERS_ODD_LINES_MAX; count++) {
+        struct bytes line;
+        size_t len;
+
+        if (mention < block.data)
+            mention = block.data + headers_find(block, change->dropped);
+        len = measure_sound_lines(bytes_of(block.data, (size_t)(mention - block.data)));
+        if (len > 0) {
+            out =
+                append_text(append_text(out, bytes_of_str("\r\n")), bytes_of(block.data, len - 2));
+            block = bytes_after(block, len);
+            is_kept = true;
+        }
+        if (!headers_take_line(&block, &line))
+            break;
+        if (mention < block.data && is_dropped(line, change))
             is_kept = false;
         else if (!headers_is_folded(line))
             is_kept = memchr(line.data, ':', line.len) != NULL;
@@ -127,11 +227,8 @@ static const struct headers_field no_fields[] = {{0}};
 size_t headers_clean(struct bytes block, const char *const *dropped, char *out)
 {
     struct headers_change change = {no_fields, dropped};
-    size_t len;
+    size_t len = (size_t)(headers_rewrite(block, &change, out) - out);
 
-    while (*change.dropped != NULL && !headers_mention(block, *change.dropped))
-        change.dropped++; /* saves comparing each line with that name */
-    len = (size_t)(headers_rewrite(block, &change, out) - out);
     if (len > block.len)
         len = (size_t)(headers_rewrite(bytes_of("", 0), &change, out) - out);
     return len > block.len ? 0 : len;
@@ -155,21 +252,4 @@ size_t headers_prepend_room(struct bytes block, const struct headers_field *adde
     for (const struct headers_field *field = added; field->name != NULL; field++)
         room += strlen(field->name) + field->value.len + sizeof "\r\n: ";
     return room;
-}
-
-bool headers_mention(struct bytes block, const char *name)
-{
-    size_t len = strlen(name);
-    size_t before = strcspn(name, "-");
-
-    while (block.len >= len) {
-        const char *dash = memchr(block.data + before, '-', block.len - len + 1);
-
-        if (dash == NULL)
-            return false;
-        if (bytes_equal_nocase(bytes_of(dash - before, len), name))
-            return true;
-        block = bytes_after(block, (size_t)(dash - before - block.data) + 1);
-    }
-    return false;
 }

@@ -2,7 +2,8 @@
  *
  * A block is "NATS/1.0", an optional status, CR LF, lines of "key:value" CR LF, and an empty line.
  *
- * Threads   any. */
+ * Threads   any.
+ * Cost      Searches and copies take time for each byte, but not for each line: a block may have 500,000 of them. */
 #ifndef NATTER_LIB_NATS_HEADERS_H
 #define NATTER_LIB_NATS_HEADERS_H
 
@@ -14,6 +15,9 @@
 /* Reply to a request that has no subscribers; it has no payload. */
 #define HEADERS_NO_RESPONDERS HEADERS_VERSION " 503\r\n\r\n"
 #define HEADERS_NO_RESPONDERS_LEN (sizeof HEADERS_NO_RESPONDERS - 1)
+
+/* A copy of a block ends after about so many lines that are malformed, or that mention a name which it leaves out. */
+#define HEADERS_ODD_LINES_MAX 1024
 
 /* Takes the next line from the front of a block, without LF or CR LF. Accepts any bytes. False after the last one. */
 bool headers_take_line(struct bytes *block, struct bytes *line);
@@ -27,7 +31,7 @@ bool headers_is_folded(struct bytes line);
 
 /* Whether any client library would read <line> as a header with this name. A <name> that ends with '-' stands for all
  * that begin with it. Some libraries ignore case, trim blanks and control characters around the name, or end a line at
- * a single CR. */
+ * a single CR. After eight of these, any mention of the name counts. */
 bool headers_may_be_named(struct bytes line, const char *name);
 
 struct headers_field {
@@ -45,13 +49,14 @@ struct headers_change {
  * bytes.
  *
  * Added headers come first: the C client overlooks those after a header without a value. Leaves out lines that are not
- * headers, and joins folded lines: the Go client ignores all headers if a block contains such lines. */
+ * headers, and joins folded lines: the Go client ignores all headers if a block contains such lines. See also
+ * HEADERS_ODD_LINES_MAX. */
 char *headers_rewrite(struct bytes block, const struct headers_change *change, char *out);
 size_t headers_rewrite_room(struct bytes block, const struct headers_change *change);
 
-/* Copies <block> to <out> as headers_rewrite() does, without adding anything, and returns the length. Each of the
- * <dropped> names must have a '-'. The result is never longer than <block>: if a malformed block would grow, none of
- * its headers stays, or nothing at all. <out> needs headers_clean_room() bytes. */
+/* Copies <block> to <out> as headers_rewrite() does, without adding anything, and returns the length. The result is
+ * never longer than <block>: if a malformed block would grow, none of its headers stays, or nothing at all. <out> needs
+ * headers_clean_room() bytes. */
 size_t headers_clean(struct bytes block, const char *const *dropped, char *out);
 size_t headers_clean_room(struct bytes block);
 
@@ -61,7 +66,11 @@ size_t headers_clean_room(struct bytes block);
 char *headers_prepend(struct bytes block, const struct headers_field *added, char *out);
 size_t headers_prepend_room(struct bytes block, const struct headers_field *added);
 
-/* Whether <name>, which must have a '-', occurs anywhere in <block>, in any case. Much faster than reading lines. */
+/* Returns the offset at which one of the <names> first occurs in <block>, in any case, or block.len. <names> ends with
+ * NULL. They consist of letters and of bytes below 'A', 63 at most in all, and none contains another. */
+size_t headers_find(struct bytes block, const char *const *names);
+
+/* Whether <name> occurs anywhere in <block>, in any case. */
 bool headers_mention(struct bytes block, const char *name);
 
 #endif

@@ -127,7 +127,9 @@ static size_t choose_headers(struct bytes block, const struct message_trace *tra
     if (trace->hop.len > 0)
         chosen[count++] = (struct header){bytes_of_str(TRACE_HEADER_HOP), trace->hop};
     headers_take_line(&block, &line);
-    while (count < HEADER_LINES_MAX && headers_take_line(&block, &line)) {
+    for (size_t read = 0; read < HEADERS_ODD_LINES_MAX && count < HEADER_LINES_MAX &&
+                          headers_take_line(&block, &line);
+         read++) {
         if (bytes + line.len > bytes_max || !headers_split(line, &h.name, &h.value) ||
             bytes_equal_str(h.name, TRACE_HEADER_DEST) || bytes_equal_str(h.name, TRACE_HEADER_HOP))
             continue;

@@ -21,6 +21,22 @@ static bool take_whole_line(struct bytes *block, struct bytes *line)
     return line->len > 0;
 }
 
+/* Takes the whole lines before the next one that is empty or may be about traces. Call it after take_whole_line(). */
+static struct bytes take_other_lines(struct bytes *block)
+{
+    static const char *const stops[] = {"\nNats-Trace-", "\n\n", "\n\r\n", NULL};
+    struct bytes searched = bytes_of(block->data - 1, block->len + 1); /* with the last LF */
+    struct bytes lines = bytes_of(block->data, headers_find(searched, stops));
+
+    if (lines.len == searched.len) {
+        const char *last = memrchr(block->data, '\n', block->len);
+
+        lines.len = last == NULL ? 0 : (size_t)(last - block->data) + 1;
+    }
+    *block = bytes_after(*block, lines.len);
+    return lines;
+}
+
 static bool split_whole_line(struct bytes whole, struct bytes *name, struct bytes *value)
 {
     struct bytes line;
@@ -48,9 +64,13 @@ struct trace_headers trace_headers_read(struct bytes block)
     struct bytes value;
     bool has_ended;
 
-    take_whole_line(&block, &line); /* the version */
+    if (!take_whole_line(&block, &line)) /* the version */
+        return found;
     has_ended = is_empty(line) || is_about_traces(line);
-    while (take_whole_line(&block, &line)) {
+    for (unsigned count = 0; count < HEADERS_ODD_LINES_MAX; count++) {
+        take_other_lines(&block);
+        if (!take_whole_line(&block, &line))
+            break;
         has_ended |= is_empty(line);
         /* headers_rewrite() would drop this line, or join the next one to it. */
         if (is_about_traces(line) && (has_ended || (!is_empty(block) && headers_is_folded(block))))
@@ -67,6 +87,10 @@ struct trace_headers trace_headers_read(struct bytes block)
             found.hop = value;
         else if (bytes_equal_str(name, TRACE_HEADER_ONLY))
             found.is_only |= is_word(value, "true") || is_word(value, "1") || is_word(value, "on");
+    }
+    if (block.len > 0) { /* the lines that were not read may name a destination */
+        found.dest = bytes_of_str(TRACE_DISABLED);
+        found.is_ambiguous = true;
     }
     if (found.dest.len == 0 || (bytes_equal_str(found.dest, TRACE_DISABLED) && !found.is_ambiguous))
         return (struct trace_headers){0};
@@ -105,11 +129,13 @@ size_t trace_headers_write(struct bytes block, struct bytes dest, struct bytes h
     struct bytes whole;
     struct bytes line;
 
-    while (take_whole_line(&block, &whole)) {
+    for (unsigned count = 0; count < HEADERS_ODD_LINES_MAX && take_whole_line(&block, &whole);
+         count++) {
         struct bytes rest = whole;
 
         if (headers_take_line(&rest, &line) && !is_replaced(line))
             at = put(at, whole);
+        at = put(at, take_other_lines(&block));
     }
     if (at == out)
         at = put(at, bytes_of_str(HEADERS_VERSION "\r\n"));

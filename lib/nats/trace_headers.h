@@ -46,7 +46,8 @@ struct trace_headers {
     struct bytes hop;  /* empty: none */
     bool is_only;
     /* Servers may disagree about the destination: there are several, or it is in another account, as nats-server 2.11
-     * allows. Or a header for traces is continued on another line, or stands behind the end of the block. */
+     * allows. Or a header for traces is continued on another line, or stands behind the end of the block. Or there
+     * are HEADERS_ODD_LINES_MAX such headers and empty lines (headers.h); a copy ends there. */
     bool is_ambiguous;
 };
 

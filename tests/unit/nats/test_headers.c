@@ -1,6 +1,7 @@
 #include "lib/nats/headers.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 
 /* Messages contain this size: "HMSG reply sid 16 16". */
 Test(headers, no_responders_has_sixteen_bytes)
@@ -32,4 +33,68 @@ Test(headers, cleaned_block_is_never_longer)
 
         cr_expect(bytes_equal_str(bytes_of(out, len), rows[i][1]), "row %zu", i);
     }
+}
+
+Test(headers, first_of_several_names_is_found_at_each_offset)
+{
+    static const char *const names[] = {"Late-Name", "A-b", NULL};
+    char text[100];
+
+    for (size_t at = 0; at + 13 <= sizeof text; at++) {
+        memset(text, 'a', sizeof text);
+        snprintf(text + at, 13, "a-BLATE-NAME");
+        cr_expect_eq(headers_find(bytes_of(text, sizeof text), names), at);
+        cr_expect_eq(headers_find(bytes_of(text, at + 2), names), at + 2, "it is cut off");
+    }
+    cr_expect_not(headers_mention(bytes_of_str("a\rb"), "A-b"), "only letters have a case");
+}
+
+static char block[1 << 20];
+static char copy[2 * sizeof block + 100];
+
+/* Returns a block with <count> times <line>, followed by <last>. */
+static struct bytes repeat(char *out, const char *line, size_t count, const char *last)
+{
+    char *at = stpcpy(out, "NATS/1.0\r\n");
+
+    for (size_t i = 0; i < count; i++)
+        at = stpcpy(at, line);
+    return bytes_of(out, (size_t)(stpcpy(stpcpy(at, last), "\r\n") - out));
+}
+
+static struct bytes rewrite(struct bytes text)
+{
+    struct headers_change change = {(const struct headers_field[]){{0}},
+                                    (const char *const[]){"X-Y", NULL}};
+
+    return bytes_of(copy, (size_t)(headers_rewrite(text, &change, copy) - copy));
+}
+
+Test(headers, odd_line_is_repaired_after_any_number_of_sound_ones)
+{
+    static const char *const rows[][2] = {
+        {"no colon\r\nb: 1234567\r\n", "b: 1234567\r\n"},
+        {"b: 1\nc: 1234567\r\n", "b: 1\r\nc: 1234567\r\n"},
+        {"b: 1\r\n c: 1234567\r\n", "b: 1 c: 1234567\r\n"},
+        {"x-y: 1\r\n more: 2\r\nb: x-y\r\n", "b: x-y\r\n"},
+        {"\r\nb: 1234567\r\n", ""},
+    };
+    static const size_t counts[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 200000};
+    static char expected[sizeof block];
+
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        for (size_t n = 0; n < sizeof counts / sizeof counts[0]; n++) {
+            cr_expect(bytes_equal(rewrite(repeat(block, "a:b\r\n", counts[n], rows[i][0])),
+                                  repeat(expected, "a:b\r\n", counts[n], rows[i][1])),
+                      "row %zu after %zu lines", i, counts[n]);
+        }
+    }
+}
+
+Test(headers, copy_ends_after_very_many_odd_lines)
+{
+    cr_expect(bytes_equal_str(rewrite(repeat(block, "a\r\n", 500, "b: 1\r\n")),
+                              "NATS/1.0\r\nb: 1\r\n\r\n"));
+    cr_expect(
+        bytes_equal_str(rewrite(repeat(block, "a\r\n", 340000, "b: 1\r\n")), "NATS/1.0\r\n\r\n"));
 }

@@ -75,3 +75,24 @@ Test(trace_headers, copy_of_a_block_without_other_lines_begins_with_the_version)
 
     cr_expect(bytes_equal_str(bytes_of(out, len), "NATS/1.0\r\nNats-Trace-Dest: y\r\n\r\n"));
 }
+
+Test(trace_headers, destination_cannot_hide_behind_very_many_lines)
+{
+    static const char *const lines[] = {"a\r\n", "Nats-Trace-X: 1\r\n"};
+    static char text[200000];
+    static char out[sizeof text + 100];
+
+    for (size_t i = 0; i < 2; i++) {
+        char *at = stpcpy(text, "NATS/1.0\r\n");
+        size_t len;
+
+        for (int n = 0; n < 10000; n++)
+            at = stpcpy(at, lines[i]);
+        stpcpy(at, "Nats-Trace-Dest: x\r\n\r\n");
+        cr_expect_gt(read_block(text).dest.len, 0);
+        cr_expect_eq(read_block(text).is_ambiguous, i == 1);
+        len = trace_headers_write(bytes_of_str(text), bytes_of_str(""), bytes_of_str(""), out);
+        cr_expect_not(trace_headers_are_in(bytes_of(out, len)));
+        cr_expect(i == 1 || len == (size_t)(at - text) + 2, "other lines stay");
+    }
+}
