@@ -29,15 +29,14 @@ void work_budget_extend(struct work_budget *budget, uint64_t until_ns)
         atomic_store(&budget->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
 }
 
-void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
-                                    uint32_t throttle_ms)
+uint64_t work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
+                                        uint32_t throttle_ms)
 {
-    uint64_t until_ns =
-        now_ns +
-        (throttle_ms < WORK_PAUSE_MAX_MS ? throttle_ms : WORK_PAUSE_MAX_MS) * CLOCK_NS_A_MS;
+    uint64_t before_ns = work_budget_wait_ns(budget, now_ns);
+    uint64_t pause_ns =
+        throttle_ms < WORK_PAUSE_MAX_MS ? throttle_ms * CLOCK_NS_A_MS : PAUSE_MAX_NS;
 
-    if (until_ns >
-        atomic_load_explicit(&budget->throttled_elsewhere_until_ns, memory_order_relaxed))
-        atomic_store_explicit(&budget->throttled_elsewhere_until_ns, until_ns,
-                              memory_order_relaxed);
+    if (now_ns + pause_ns > atomic_load(&budget->throttled_elsewhere_until_ns))
+        atomic_store(&budget->throttled_elsewhere_until_ns, now_ns + pause_ns);
+    return pause_ns >= WORK_TOLERANCE_NS && pause_ns > before_ns ? pause_ns - before_ns : 0;
 }

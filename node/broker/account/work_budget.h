@@ -9,6 +9,9 @@
  *     delivery_publish_routed()    drops messages that need more heavy work, since other accounts need the route, and
  *                                  asks the other node to throttle the account, too
  *
+ * An account has a second budget, <link_budget>, for requests that another server has imported into it from an unknown
+ * account. Its pauses stop only these requests on routes, and the leaf connections that send such requests.
+ *
  * Threads   any */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_WORK_BUDGET_H
 #define NATTER_NODE_BROKER_ACCOUNT_WORK_BUDGET_H
@@ -35,6 +38,12 @@ struct work_budget {
     /* the home shard's: which route was asked last to throttle the account, and until when */
     uint64_t asked_cid;
     uint64_t asked_until_ns;
+    struct { /* the pauses since the last line of the log: see step_log_pause() */
+        _Atomic uint64_t count;
+        _Atomic uint64_t work_ns;
+        _Atomic uint64_t pause_ns;
+        _Atomic uint64_t due_ns; /* of the next line */
+    } unlogged;
 };
 
 /* Charges heavy work that began at <now_ns>. Returns whether a pause begins with that. */
@@ -43,9 +52,10 @@ bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t wo
 /* Lets the current pause last until <until_ns>, as far as WORK_PAUSE_MAX_MS allows. Never shortens it. */
 void work_budget_extend(struct work_budget *budget, uint64_t until_ns);
 
-/* Another node throttles the account for <throttle_ms>. Ignores more than WORK_PAUSE_MAX_MS. */
-void work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
-                                    uint32_t throttle_ms);
+/* Another node throttles the account for <throttle_ms>. Ignores more than WORK_PAUSE_MAX_MS. Returns by how much
+ * that lengthens the pause. */
+uint64_t work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now_ns,
+                                        uint32_t throttle_ms);
 
 /* Returns how long the account is still throttled on this node; usually 0. Ignores less than WORK_TOLERANCE_NS. */
 #define WORK_TOLERANCE_NS UINT64_C(4000000)

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
+#include "lib/nats/request_info.h"
 #include "node/broker/account/account.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/replay.h"
@@ -229,21 +230,38 @@ static struct account *payer_of_import(const struct shard *shard, const struct s
     return service_import_first_account(shard, from->left_accounts);
 }
 
+/* Whether a message from a link is a request from another account, which it does not name as a left account: it has
+ * crossed a leaf connection or a nats-server. Anybody can write the header, so the account in it does not pay. */
+static inline bool is_imported_elsewhere(const struct source *from, const struct event *m)
+{
+    static const char name[] = "\n" REQUEST_INFO_HEADER ":";
+
+    return m->header_len > 0 && from->left_accounts.len == 0 &&
+           memmem(m->payload.data, m->header_len, name, sizeof name - 1) != NULL;
+}
+
 /* Notes that this shard is needed for an account whose client is elsewhere, and lets the publisher's account pay from
- * now on. <bytes>: of the first message, which has been counted already. */
+ * now on. <m>: the first message, if a link has just counted it; otherwise NULL. */
 static inline void begin_work_for(struct shard *shard, const struct source *from,
-                                  struct bytes subject, size_t bytes)
+                                  struct bytes subject, const struct event *m,
+                                  bool is_paid_by_links)
 {
     struct account *payer =
         from->left_accounts.len == 0 ? from->account : payer_of_import(shard, from, subject);
+    struct account *link_payer = is_paid_by_links ? payer : NULL;
 
     if (from->account != &shard->broker->system)
         flows_note(&shard->ready, FLOW_ACCOUNTS + from->account->index, shard->now_ns);
-    if (payer == shard->step.payer)
+    if (payer == shard->step.payer && link_payer == shard->step.link_payer)
         return;
+    if (m != NULL)
+        step_excuse_parsing(shard, subject.len + m->reply.len + from->queues.len + m->header_len);
     delivery_flush(shard);
+    if (payer == shard->step.payer)
+        step_read_clock(shard); /* only the budget changes */
     step_set_payer(shard, payer);
-    shard->step.ordinary_ns += step_ordinary_ns(1, bytes);
+    shard->step.link_payer = link_payer;
+    shard->step.ordinary_ns += step_ordinary_ns(1, m == NULL ? 0 : m->payload.len);
 }
 
 /* A leaf connection has computed it already. */
@@ -476,14 +494,15 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
 }
 
 /* Asks the other node to throttle the account, too: once each time. Otherwise it would go on sending messages that are
- * dropped here. */
+ * dropped here. Its clients are not the cause if its links pay. */
 static void ask_to_throttle(struct route *route, struct account *account, uint64_t throttled_ns)
 {
     struct shard *shard = route->peer.shard;
     struct work_budget *budget = &account->work_budget;
     char line[ACCOUNT_NAME_MAX + 32];
 
-    if (budget->asked_cid == route->peer.cid && shard->now_ns < budget->asked_until_ns)
+    if (account == shard->step.link_payer ||
+        (budget->asked_cid == route->peer.cid && shard->now_ns < budget->asked_until_ns))
         return;
     budget->asked_cid = route->peer.cid;
     budget->asked_until_ns = shard->now_ns + throttled_ns;
@@ -512,7 +531,8 @@ static bool is_too_much_work(const struct source *from, struct bytes subject)
     struct shard *shard = route->peer.shard;
     struct account *payer = shard->step.payer;
     uint64_t throttled_ns =
-        payer == NULL ? 0 : work_budget_throttled_ns(&payer->work_budget, step_now_ns(shard));
+        payer == NULL ? 0
+                      : work_budget_throttled_ns(step_budget_of(shard, payer), step_now_ns(shard));
 
     if (throttled_ns < DROPPING_PAUSE_NS)
         return false;
@@ -523,7 +543,8 @@ static bool is_too_much_work(const struct source *from, struct bytes subject)
         if (plan_find_cheap(shard, from->account, subject, from->left_accounts) != NULL)
             return false;
         if (++shard->delivery->vain_searches == VAIN_SEARCHES_MAX)
-            work_budget_extend(&payer->work_budget, step_now_ns(shard) + PILED_UP_PAUSE_NS);
+            work_budget_extend(step_budget_of(shard, payer),
+                               step_now_ns(shard) + PILED_UP_PAUSE_NS);
     }
     ask_to_throttle(route, payer, throttled_ns);
     lost_count_one(&route->peer, LOSS_ACCOUNT_THROTTLED, from->account, subject);
@@ -631,9 +652,13 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
                           .origin = event->origin,
                           .stored_subject = jetstream_stored_subject(m->reply)};
     const struct mappings *mappings = NULL;
+    bool is_imported;
 
     from.left_accounts = take_left_accounts(peer, &from.queues);
-    begin_work_for(peer->shard, &from, m->subject, m->payload.len);
+    is_imported = is_imported_elsewhere(&from, m);
+    if (is_imported)
+        link_of(peer)->sends_imports = true;
+    begin_work_for(peer->shard, &from, m->subject, m, is_imported);
     note_reroutes(&from);
     if (peer->type == PEER_LEAF) {
         from.origin = link_of(peer)->source.cluster;
@@ -693,11 +718,12 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
 void delivery_refuse_routed(struct peer *from, struct account *account, enum loss reason,
                             const struct event *message)
 {
+    struct source source = {.account = account};
     struct event event = *message;
 
     if (message->kind == EVENT_TRACED)
-        begin_work_for(from->shard, &(struct source){.account = account}, message->subject,
-                       message->payload.len);
+        begin_work_for(from->shard, &source, message->subject, message,
+                       is_imported_elsewhere(&source, message));
     if (message->kind != EVENT_TRACED || tracing_begin(from, account, &event))
         lost_count_one(from, reason, account, message->subject);
     if (message->kind == EVENT_TRACED)
@@ -827,7 +853,7 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
 {
     bool is_behind = false;
 
-    begin_work_for(shard, &record->source, record->subject, 0);
+    begin_work_for(shard, &record->source, record->subject, NULL, record->is_paid_by_links);
     shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
     shard->delivery->current.number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {

@@ -236,11 +236,15 @@ static enum status on_route_error(struct route *route, const struct route_event 
  * dropped there. */
 static enum status on_route_throttle(struct route *route, const struct route_event *e)
 {
+    struct shard *shard = route->peer.shard;
     struct account *account = find_account(route, e);
+    uint64_t pause_ns = 0;
 
-    if (account != NULL && account != &route->peer.shard->broker->system)
-        work_budget_throttle_elsewhere(&account->work_budget, route->peer.shard->now_ns,
-                                       e->throttle_ms);
+    if (account != NULL && account != &shard->broker->system)
+        pause_ns =
+            work_budget_throttle_elsewhere(&account->work_budget, shard->now_ns, e->throttle_ms);
+    if (pause_ns > 0)
+        step_log_pause(shard, account, 0, pause_ns);
     return STATUS_OK;
 }
 

@@ -26,7 +26,8 @@ struct record_head {
     uint8_t kind;
     uint8_t source_kind;
     uint8_t reroutes;
-    bool is_bulk;
+    bool is_bulk : 1;
+    bool is_paid_by_links : 1;
 };
 
 /* The head of a message in a record. The tail follows, unless it is in <block>. */
@@ -69,6 +70,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     memcpy(&head, record.data, sizeof head);
     out->kind = head.kind;
     out->is_bulk = head.is_bulk;
+    out->is_paid_by_links = head.is_paid_by_links;
     out->number = head.number;
     out->trace = head.trace;
     out->count = head.count;
@@ -246,7 +248,8 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .kind = SHARD_MESSAGES_MESSAGES,
                                .source_kind = source->kind,
                                .reroutes = source->reroutes,
-                               .is_bulk = shard->is_bulk};
+                               .is_bulk = shard->is_bulk,
+                               .is_paid_by_links = shard->step.link_payer != NULL};
     char *end;
 
     if (head.version.time_ns != 0)

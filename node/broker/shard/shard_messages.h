@@ -97,8 +97,9 @@ enum shard_messages_kind {
 /* A record, as the receiving shard reads it. The strings are valid as long as the record. */
 struct shard_messages_record {
     enum shard_messages_kind kind;
-    struct source source; /* without <peer>; other kinds than messages have only <client_ref> */
-    bool is_bulk;         /* see struct shard */
+    struct source source;  /* without <peer>; other kinds than messages have only <client_ref> */
+    bool is_bulk;          /* see struct shard */
+    bool is_paid_by_links; /* see link_payer in step.h */
     uint64_t number;
     struct message_trace *trace; /* of its only message, with a reference for the reader; or NULL */
     struct bytes subject;        /* SHARD_MESSAGES_NO_RESPONDERS: the reply subject */

@@ -7,6 +7,62 @@
 #include "node/broker/shard/shard.h"
 
 #define SAMPLE_NS CLOCK_NS_A_MS
+#define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_A_SECOND)
+#define QUICKLY_PARSED_BYTES 1024
+
+static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
+{
+    step_flush_log((struct shard *)((char *)deadline - offsetof(struct shard, step.log_timer)),
+                   now_ns);
+}
+
+/* Writes the budget's line if it is due. Otherwise sets the timer; if that fails, the next line counts these pauses. */
+static void log_pauses(struct shard *shard, const struct account *account,
+                       struct work_budget *budget, uint64_t now_ns)
+{
+    struct deadline *later = &shard->step.log_timer;
+    uint64_t due_ns = atomic_load(&budget->unlogged.due_ns);
+
+    if (atomic_load(&budget->unlogged.count) == 0)
+        return;
+    if (now_ns >= due_ns &&
+        atomic_compare_exchange_strong(&budget->unlogged.due_ns, &due_ns, shard->now_ns + LOG_NS)) {
+        log_event(
+            LOG_INFO, "account.throttled",
+            "account=\"%s\" work_us=%llu pause_us=%llu pauses=%llu of=%s", account->name,
+            (unsigned long long)(atomic_exchange(&budget->unlogged.work_ns, 0) / CLOCK_NS_A_US),
+            (unsigned long long)(atomic_exchange(&budget->unlogged.pause_ns, 0) / CLOCK_NS_A_US),
+            (unsigned long long)atomic_exchange(&budget->unlogged.count, 0),
+            budget == &account->link_budget ? "links" : "clients");
+    } else if (!timer_is_set(&later->timer)) {
+        later->act = on_log_timer;
+        timers_set(&shard->timers, &later->timer, shard->now_ns + LOG_NS);
+    }
+}
+
+void step_flush_log(struct shard *shard, uint64_t now_ns)
+{
+    for (struct account *a = shard->broker->accounts.first; a != NULL; a = accounts_next(a)) {
+        log_pauses(shard, a, &a->work_budget, now_ns);
+        log_pauses(shard, a, &a->link_budget, now_ns);
+    }
+}
+
+void step_log_pause(struct shard *shard, struct account *account, uint64_t work_ns,
+                    uint64_t pause_ns)
+{
+    struct work_budget *budget = step_budget_of(shard, account);
+
+    atomic_fetch_add(&budget->unlogged.work_ns, work_ns);
+    atomic_fetch_add(&budget->unlogged.pause_ns, pause_ns);
+    atomic_fetch_add(&budget->unlogged.count, 1);
+    log_pauses(shard, account, budget, shard->now_ns);
+}
+
+struct work_budget *step_budget_of(const struct shard *shard, struct account *account)
+{
+    return account == shard->step.link_payer ? &account->link_budget : &account->work_budget;
+}
 
 /* Reads the thread's clock. Returns for how long the thread has not run since the last call. */
 static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
@@ -23,23 +79,21 @@ static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
 {
+    struct work_budget *budget = step_budget_of(shard, account);
     uint64_t now_ns = step_now_ns(shard);
 
-    if (account == &shard->broker->system ||
-        !work_budget_charge(&account->work_budget, now_ns, work_ns))
+    if (account == &shard->broker->system || !work_budget_charge(budget, now_ns, work_ns))
         return;
     shard->step.is_over |= account == shard->step.payer;
-    log_ratelimited(LOG_INFO, "account.throttled", "account=\"%s\" work_us=%llu pause_us=%llu",
-                    account->name, (unsigned long long)(work_ns / CLOCK_NS_A_US),
-                    (unsigned long long)((atomic_load(&account->work_budget.throttled_until_ns) -
-                                          now_ns - work_ns) /
-                                         CLOCK_NS_A_US));
+    step_log_pause(shard, account, work_ns,
+                   atomic_load(&budget->throttled_until_ns) - now_ns - work_ns);
 }
 
 /* Charges the payer for the time since the last reading, if that was more than <ordinary_ns>. */
 static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordinary_ns)
 {
     struct shard_step *step = &shard->step;
+    struct work_budget *budget;
     uint64_t spent_ns = now_ns - step->last.ns;
     uint64_t absent_ns;
     uint64_t until_ns;
@@ -54,9 +108,10 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     if (spent_ns <= ordinary_ns + absent_ns)
         return;
     /* Others have gained nothing from the time in which the thread did not run, so that does not count as a pause. */
-    until_ns = atomic_load(&step->payer->work_budget.throttled_until_ns);
+    budget = step_budget_of(shard, step->payer);
+    until_ns = atomic_load(&budget->throttled_until_ns);
     if (until_ns > step_now_ns(shard))
-        work_budget_extend(&step->payer->work_budget, until_ns + absent_ns);
+        work_budget_extend(budget, until_ns + absent_ns);
     step->last.ns += absent_ns;
     step_charge(shard, step->payer, spent_ns - absent_ns);
 }
@@ -82,6 +137,12 @@ void step_read_clock(struct shard *shard)
     step->last.ordinary_ns = ordinary_ns;
     step->last.visits = step_visits(step);
     step->visits_left = STEP_VISITS_A_READING;
+}
+
+void step_excuse_parsing(struct shard *shard, size_t bytes)
+{
+    if (bytes > QUICKLY_PARSED_BYTES && shard->step.payer != NULL)
+        shard->step.last.ns = shard->step.clock.now_ns(shard);
 }
 
 /* Notes whether several accounts are active. The shards share these fields, so they write them seldom. */

@@ -4,6 +4,7 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
@@ -78,6 +79,23 @@ Test(work_budget, pause_is_logged_with_its_account)
                        fixture_log());
     cr_expect_not_null(strstr(fixture_log(), " pause_us="));
     cr_expect_null(strstr(fixture_log(), " pause_us=0"));
+}
+
+Test(work_budget, log_counts_each_pause_of_each_account_in_few_lines)
+{
+    struct account *other = broker_account(&fixture.broker, bytes_of_str("OTHER"));
+
+    fixture_keep_log();
+    for (int i = 0; i < 50; i++) {
+        step_charge(fixture.shards[0], &fixture.broker.global, 2 * CLOCK_NS_A_MS);
+        pass(0.1);
+    }
+    step_charge(fixture.shards[0], other, 2 * CLOCK_NS_A_MS);
+    cr_expect_eq(count_of(fixture_log(), "account.throttled"), 2);
+    cr_expect_not_null(strstr(fixture_log(), "\"OTHER\" work_us=2000 pause_us=8000 pauses=1 "));
+    pass(30);
+    cr_expect_eq(count_of(fixture_log(), "account.throttled"), 3);
+    cr_expect_not_null(strstr(fixture_log(), "\"$G\" work_us=98000 pause_us=392000 pauses=49 "));
 }
 
 Test(work_budget, whole_account_rests_and_others_do_not)
@@ -257,6 +275,13 @@ Test(work_budget_of_routes, clients_wait_if_another_node_asks_for_it)
                  "this node can still take its messages");
     pass(1);
     cr_expect_str_eq(fake_route_heard(b), "RMSG $G foo 0\r\n\r\n", "nothing is lost");
+}
+
+Test(work_budget_of_routes, pause_that_another_node_asks_for_is_logged)
+{
+    fixture_keep_log();
+    fake_route_say(b, "A- $G 20\r\n");
+    cr_expect_not_null(strstr(fixture_log(), "work_us=0 pause_us=20000 pauses=1 of=clients"));
 }
 
 Test(work_budget_of_routes, cheap_messages_arrive_while_the_account_is_throttled)
@@ -534,6 +559,66 @@ Test(measuring, service_does_not_pay_for_the_subscriptions_of_a_requester)
     cr_expect_eq(received(), 2);
     cr_expect_eq(heavy_ns_of("SHOP"), 0);
     cr_expect_geq(heavy_ns_of("WEB"), 2 * FIXTURE_NS_A_VISIT * MEMBERS);
+}
+
+#define IMPORTED " | workers 44 44\r\nNATS/1.0\r\nNats-Request-Info: {\"acc\":\"W\"}\r\n\r\n\r\n"
+
+Test(measuring, service_does_not_pay_for_a_request_from_an_unknown_account)
+{
+    cluster_open(1);
+    b = natter_dials_in("b");
+    subscriber = join(0);
+    add_members();
+    fake_route_heard(b);
+    fake_route_say(b, "HMSG $G a" IMPORTED "HMSG $G b" IMPORTED);
+    cr_expect_eq(received(), 1, "the route is still protected");
+    cr_expect_eq(heavy_ns_of("$G"), 0);
+    cr_expect_str_eq(fake_route_heard(b), "", "the clients of the other node go on, too");
+    say(subscriber, "PING\r\n");
+    cr_expect_str_eq(heard(subscriber), "PONG\r\n");
+    fake_route_say(b, "RMSG $G c | workers 0\r\n\r\n");
+    cr_expect_eq(received(), 1);
+    cr_expect_gt(heavy_ns_of("$G"), 0);
+}
+
+Test(measuring, only_its_leaf_connection_waits_for_a_request_from_an_unknown_account)
+{
+    struct leaf *west;
+    struct leaf *east;
+
+    fixture_open(2);
+    fake_leafs_begin();
+    fixture_share();
+    west = fake_leaf_joins("west");
+    east = fake_leaf_joins("east");
+    subscriber = join(1);
+    add_members();
+    pass(1);
+    fake_leaf_say(west, "HMSG a" IMPORTED);
+    cr_expect_eq(received(), 1);
+    cr_expect_eq(heavy_ns_of("$G"), 0);
+    fake_leaf_say(west, "PING\r\n");
+    fake_leaf_say(east, "PING\r\n");
+    cr_expect(west->peer.is_suspended);
+    cr_expect_not(east->peer.is_suspended);
+}
+
+/* Time passes only while the route's messages are parsed. */
+static uint64_t parsing_clock(const struct shard *shard)
+{
+    (void)shard;
+    return b->route->peer.in_bytes * 1000;
+}
+
+Test(measuring, account_does_not_pay_for_parsing_the_next_message_of_a_route)
+{
+    cluster_open(1);
+    b = fake_route_dials_in("b");
+    account_named("OTHER");
+    fixture.shards[0]->step.clock = (struct step_clock){parsing_clock, parsing_clock};
+    add_line("RMSG $G a 0\r\n\r\nHMSG OTHER a 4000 4000\r\n%s\r\n", large('x', 4000));
+    fake_route_say_bytes(b, bytes_of(lines, lines_len));
+    cr_expect_eq(heavy_ns_of("$G"), 0);
 }
 
 Test(measuring, system_account_never_pays)
