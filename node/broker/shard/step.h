@@ -101,7 +101,7 @@ void step_change_payer(struct shard *shard, struct account *account);
 /* Returns the budget that <account> pays from at the moment. */
 struct work_budget *step_budget_of(const struct shard *shard, struct account *account);
 
-/* Nobody pays for the time since the last reading, if the shard has just parsed many <bytes> that are not the payer's. */
+/* Nobody pays for the time since the last reading, if the shard has just parsed many <bytes> of somebody else. */
 void step_excuse_parsing(struct shard *shard, size_t bytes);
 
 /* Charges <account> for heavy work, and logs if that throttles it. Other modules call this only for work that they

@@ -55,11 +55,12 @@ static char copy[2 * sizeof block + 100];
 /* Returns a block with <count> times <line>, followed by <last>. */
 static struct bytes repeat(char *out, const char *line, size_t count, const char *last)
 {
-    char *at = stpcpy(out, "NATS/1.0\r\n");
+    char *at = mempcpy(out, "NATS/1.0\r\n", 10);
 
     for (size_t i = 0; i < count; i++)
-        at = stpcpy(at, line);
-    return bytes_of(out, (size_t)(stpcpy(stpcpy(at, last), "\r\n") - out));
+        at = mempcpy(at, line, strlen(line));
+    at = mempcpy(mempcpy(at, last, strlen(last)), "\r\n", 2);
+    return bytes_of(out, (size_t)(at - out));
 }
 
 static struct bytes rewrite(struct bytes text)

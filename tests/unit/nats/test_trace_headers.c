@@ -3,6 +3,7 @@
 #include "lib/nats/route_parser.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 
 static struct trace_headers read_block(const char *text)
 {
@@ -83,12 +84,12 @@ Test(trace_headers, destination_cannot_hide_behind_very_many_lines)
     static char out[sizeof text + 100];
 
     for (size_t i = 0; i < 2; i++) {
-        char *at = stpcpy(text, "NATS/1.0\r\n");
+        char *at = mempcpy(text, "NATS/1.0\r\n", 10);
         size_t len;
 
         for (int n = 0; n < 10000; n++)
-            at = stpcpy(at, lines[i]);
-        stpcpy(at, "Nats-Trace-Dest: x\r\n\r\n");
+            at = mempcpy(at, lines[i], strlen(lines[i]));
+        snprintf(at, 30, "Nats-Trace-Dest: x\r\n\r\n");
         cr_expect_gt(read_block(text).dest.len, 0);
         cr_expect_eq(read_block(text).is_ambiguous, i == 1);
         len = trace_headers_write(bytes_of_str(text), bytes_of_str(""), bytes_of_str(""), out);
