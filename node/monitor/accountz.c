@@ -251,9 +251,9 @@ static bool put_accounts(struct request *request, const struct shard *shard)
              atomic_load(&a->connections) + atomic_load(&a->leafnodes) > 0) &&
             is_named(accstatz->names, a)) {
             put_account(request, a, &traffic->sums[a->index]);
-            request_add_work(request, REQUEST_WORK_A_ROW);
+            request_count(request, STEP_VISITS_AN_OPERATION);
         }
-        request_add_work(request, 1 + (uint32_t)strlen(accstatz->names) / 64);
+        request_count(request, 1 + (uint32_t)strlen(accstatz->names) / 64);
     }
     return true;
 }

@@ -27,7 +27,6 @@
 #define SUBJECT_FILTER_SIZE 1024
 #define AROUND_BYTES ((size_t)16 << 10) /* of a page, around and between its connections */
 #define PIECE_BYTES ((size_t)64 << 10)  /* of a text that is copied */
-#define PIECE_BYTES_A_WORK 640          /* copying them */
 
 struct entry { /* the text of one connection in connz_query.texts */
     size_t begin;
@@ -257,7 +256,7 @@ static bool find_overlap(struct connz_query *query, const struct client *client,
         if (sub == NULL)
             break;
         *overlaps = subject_overlap(subscription_pattern(sub), subject);
-        request_add_work(query->request, 1);
+        request_count(query->request, 1);
     }
     return *overlaps || !request_must_pause(query->request);
 }
@@ -275,7 +274,7 @@ static bool add_if_matching(struct connz_query *query, const struct client *clie
         if (overlaps)
             choice_add(&query->choice, &facts);
     }
-    request_add_work(query->request, REQUEST_WORK_A_CLIENT);
+    request_count(query->request, 1);
     return true;
 }
 
@@ -311,7 +310,7 @@ static bool add_closed(struct connz_query *query, const struct shard *shard)
         facts = closed_clients_at(closed, (uint32_t)(closed->total - query->closed));
         if (choice_matches(&query->filter, facts))
             choice_add(&query->choice, facts);
-        request_add_work(query->request, REQUEST_WORK_A_CLIENT);
+        request_count(query->request, 1);
     }
     return true;
 }
@@ -357,7 +356,7 @@ static bool begin_row(struct connz_query *query, const struct shard *shard,
                                .wall_offset_ns = query->request->page.wall_offset_ns};
     query->list = (struct subscription_list){0};
     begin_connection(query, &query->row, facts);
-    request_add_work(query->request, REQUEST_WORK_A_ROW);
+    request_count(query->request, STEP_VISITS_AN_OPERATION);
     return true;
 }
 
@@ -426,7 +425,7 @@ static void put_piece(struct connz_query *query, struct page *page, const struct
     else
         buffer_put(page->out, piece);
     query->copied += piece.len;
-    request_add_work(query->request, 1 + (uint32_t)(piece.len / PIECE_BYTES_A_WORK));
+    request_count(query->request, 1 + piece.len / 1024);
 }
 
 static bool put_shown(struct request *request, const struct shard *shard)
@@ -526,7 +525,7 @@ static bool sort(struct request *request, const struct shard *shard)
          choice_take(choice)) {
         if (request_must_pause(request))
             return false;
-        request_add_work(request, 1);
+        request_count(request, 1);
     }
     return true;
 }

@@ -56,8 +56,8 @@ struct monitor_facts {
 /* A look at one shard. */
 struct monitor_visit {
     /* Called on the shard's thread, between two turns of its loop, which does nothing else meanwhile. It must be quick
-     * and must not change anything. */
-    void (*look)(struct monitor_visit *visit, const struct shard *shard);
+     * and must not change anything but the shard's step. */
+    void (*look)(struct monitor_visit *visit, struct shard *shard);
     /* Called on the main thread afterwards. */
     void (*done)(struct monitor_visit *visit);
     void *of_runtime[6]; /* room for the function below */

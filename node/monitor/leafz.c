@@ -71,7 +71,7 @@ static bool put_leaf(struct request *request, const struct leaf *leaf)
         leafz->mark = page_mark(page);
         leafz->list = (struct subscription_list){0};
         begin_leaf(page, leaf);
-        request_add_work(request, REQUEST_WORK_A_ROW);
+        request_count(request, STEP_VISITS_AN_OPERATION);
     }
     if (!put_subscriptions(request, page, &leafz->list, leaf->peer.cid, leaf->link.interest,
                            leaf->link.interest_cap, leafz->detail))

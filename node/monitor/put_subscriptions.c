@@ -64,7 +64,7 @@ static bool put_table(struct request *request, struct page *page, struct subscri
             page_text(page, NULL, subscription_pattern(sub));
         else
             put_subscription(page, sub, NULL);
-        request_add_work(request, detail == SUBSCRIPTIONS_NAMED ? 1 : REQUEST_WORK_A_SUBSCRIPTION);
+        request_count(request, 1);
     }
     return page->out->has_failed;
 }

@@ -181,14 +181,17 @@ static struct request *request_of(struct monitor_visit *visit)
     return (struct request *)((char *)visit - offsetof(struct request, visit));
 }
 
-static void do_step(struct monitor_visit *visit, const struct shard *shard)
+static void do_step(struct monitor_visit *visit, struct shard *shard)
 {
     struct request *request = request_of(visit);
     uint64_t begin_ns = clock_now_ns();
 
-    request->work = 0;
+    step_end(shard);
+    request->visited = shard;
     if (request->step(request, shard))
         request->shard++;
+    request->visited = NULL;
+    step_end(shard);
     request->took_ns = clock_now_ns() - begin_ns;
 }
 

@@ -15,11 +15,12 @@
  * Ownership  monitor_begin() creates a request, and its caller frees it. It owns its response and its state.
  * Threads    main thread, except request_step_fn
  * Memory     Remembers failures.
- * Limits     A step does REQUEST_STEP_WORK. */
+ * Limits     A step ends at the deadline of all steps of a shard (step.h). */
 #ifndef NATTER_NODE_MONITOR_REQUEST_H
 #define NATTER_NODE_MONITOR_REQUEST_H
 
 #include "lib/net/http/message.h"
+#include "node/broker/shard/shard.h"
 #include "node/monitor/endpoints.h"
 #include "node/monitor/page.h"
 
@@ -48,8 +49,8 @@ struct request {
     page_fn *next;
     unsigned shard; /* where the next step runs */
     unsigned shard_count;
-    uint32_t work;    /* done in this step */
-    uint64_t took_ns; /* the last step */
+    struct shard *visited; /* during a step */
+    uint64_t took_ns;      /* the last step */
     struct monitor_visit visit;
     bool is_busy; /* a step is under way */
     bool is_abandoned;
@@ -109,22 +110,16 @@ enum request_shards { HOME_SHARD, ALL_SHARDS };
 void request_visit(struct request *request, enum request_shards shards, request_step_fn *step,
                    page_fn *next);
 
-/* A step ends after so much work: a millisecond, or several if its memory is in no cache. One unit is a look at a
- * subscription. */
-#define REQUEST_STEP_WORK 2000
-#define REQUEST_WORK_A_CLIENT 4       /* looking at it */
-#define REQUEST_WORK_A_SUBSCRIPTION 4 /* writing it as an object */
-#define REQUEST_WORK_A_ROW 20         /* writing a connection or an account */
-
-static inline void request_add_work(struct request *request, uint32_t work)
+/* Counts <visits> (step.h) for the step that is running. Writing a connection or an account is an operation. */
+static inline void request_count(struct request *request, uint64_t visits)
 {
-    request->work += work;
+    step_count(request->visited, visits);
 }
 
-/* Whether the step has to end. */
+/* Whether the step has to end. Never true before it has counted something. */
 static inline bool request_must_pause(const struct request *request)
 {
-    return request->work >= REQUEST_STEP_WORK;
+    return step_is_over(request->visited, 0);
 }
 
 /* --- for the owner of a request ----------------------------------------------------------------- */

@@ -138,7 +138,7 @@ static bool put_route(struct request *request, const struct route *route)
         routez->mark = page_mark(page);
         routez->list = (struct subscription_list){0};
         begin_route(page, route);
-        request_add_work(request, REQUEST_WORK_A_ROW);
+        request_count(request, STEP_VISITS_AN_OPERATION);
     }
     if (!put_subscriptions(request, page, &routez->list, route->peer.cid, route->link.interest,
                            route->link.interest_cap, routez->detail))

@@ -44,14 +44,12 @@ static void add_if_matching(struct request *request, const struct subscription *
 {
     struct listing *listing = request->state;
 
-    request_add_work(request, 1);
+    request_count(request, 1);
     if (listing->test[0] != '\0' &&
         !subject_matches(subscription_pattern(sub), bytes_of_str(listing->test)))
         return;
-    if (is_any_shown(listing, 1)) {
+    if (is_any_shown(listing, 1))
         put_subscription(&request->page, sub, account);
-        request_add_work(request, REQUEST_WORK_A_SUBSCRIPTION);
-    }
     listing->found++;
 }
 
@@ -106,7 +104,7 @@ static bool list_shard(struct request *request, const struct shard *shard)
             return false;
         listing->subscriptions = (struct subscription_walk){0};
         walk_pass(&listing->clients, client);
-        request_add_work(request, REQUEST_WORK_A_CLIENT);
+        request_count(request, 1);
     }
     return false;
 }

@@ -183,7 +183,7 @@ static bool put_list(struct request *request, const struct shard *shard)
         if (request_must_pause(request))
             return false;
         put_row(page, z->query.list, &rows->items[z->written], z->seconds);
-        request_add_work(request, REQUEST_WORK_A_ROW / 2);
+        request_count(request, STEP_VISITS_AN_OPERATION);
     }
     page_close(page, ']');
     z->written = 0;

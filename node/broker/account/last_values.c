@@ -28,12 +28,6 @@ static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for 
 /* A large value may need more room than this makes. Later changes and last_values_tick() evict the rest. */
 #define EVICTIONS_A_CHANGE_MAX 64
 
-/* The work of last_values_tick(), in estimated nanoseconds. In a large store, most of it is waiting for memory. */
-#define TICK_WORK_NS 500000
-#define WORK_NS_A_SEARCH 700
-#define WORK_NS_A_REMOVAL 5000
-#define WORK_NS_A_RULE 20
-
 /* Marks the node's own subscriptions. Other servers give a weight only to queue groups. */
 #define OWN_WEIGHT UINT32_MAX
 
@@ -606,11 +600,22 @@ void last_values_add_stats(const struct account *account, struct last_value_stat
 
 /* --- work without traffic -------------------------------------------------------------------- */
 
-/* Gives entries their new rules after a reload, and frees those without one. These functions subtract from *work_ns,
- * and stop at 0. */
-static void review_entries(struct last_value_store *store, int64_t *work_ns)
+/* One call of last_values_tick(). */
+struct tick {
+    last_values_is_over_fn *ask;
+    void *arg;
+    bool is_over;
+};
+
+static void count_operation(struct tick *tick)
 {
-    while (store->is_reviewed && *work_ns > 0) {
+    tick->is_over = tick->ask(tick->arg);
+}
+
+/* Gives entries their new rules after a reload, and frees those without one. */
+static void review_entries(struct last_value_store *store, struct tick *tick)
+{
+    while (store->is_reviewed && !tick->is_over) {
         struct bytes after = bytes_of(store->reviewed.text, store->reviewed.len);
         struct stored_value *v =
             stored_by_subject(tree_after(store->by_subject, stored_compare_subject, &after));
@@ -622,48 +627,44 @@ static void review_entries(struct last_value_store *store, int64_t *work_ns)
         }
         subject_key_set(&store->reviewed, stored_subject(v));
         rule = rule_of(store, v);
-        *work_ns -= WORK_NS_A_SEARCH + (int64_t)atomic_load(&store->rule_count) * WORK_NS_A_RULE;
-        if (rule == NO_RULE) {
+        if (rule == NO_RULE)
             remove_entry(store, v);
-            *work_ns -= WORK_NS_A_REMOVAL;
-        } else {
+        else
             v->rule = (uint8_t)rule;
-        }
+        count_operation(tick);
     }
 }
 
 /* Looks once at each entry that has reached <max_age_ns>, and frees it unless it has a longer limit. */
 static void expire_entries(struct last_value_store *store, struct tree_node *const *root,
-                           struct age_key *swept, int64_t max_age_ns, int64_t *work_ns)
+                           struct age_key *swept, int64_t max_age_ns, struct tick *tick)
 {
-    while (*work_ns > 0) {
+    while (!tick->is_over) {
         struct stored_value *v = stored_by_age(tree_after(*root, stored_compare_age, swept));
 
-        *work_ns -= WORK_NS_A_SEARCH;
         if (v == NULL || age_of(store, v) < (uint64_t)max_age_ns)
             return;
         *swept = v->key;
-        if (!stored_is_valid(store, v)) {
+        if (!stored_is_valid(store, v))
             remove_entry(store, v);
-            *work_ns -= WORK_NS_A_REMOVAL;
-        }
+        count_operation(tick);
     }
 }
 
-static void tick_store(struct last_value_store *store, int64_t *work_ns)
+static void tick_store(struct last_value_store *store, struct tick *tick)
 {
     struct age_key first = AGE_KEY_FIRST;
 
-    review_entries(store, work_ns);
-    expire_entries(store, &store->deletions, &first, LAST_VALUE_DELETION_NS, work_ns);
+    review_entries(store, tick);
+    expire_entries(store, &store->deletions, &first, LAST_VALUE_DELETION_NS, tick);
     for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
         struct store_rule *rule = &store->rules[i];
 
         if (rule->sweeps)
-            expire_entries(store, &store->values, &rule->swept, rule->max_age_ns, work_ns);
+            expire_entries(store, &store->values, &rule->swept, rule->max_age_ns, tick);
     }
-    while (*work_ns > 0 && exceeded_limit(store) != NULL && evict_one(store))
-        *work_ns -= WORK_NS_A_REMOVAL;
+    while (!tick->is_over && exceeded_limit(store) != NULL && evict_one(store))
+        count_operation(tick);
 }
 
 /* Freed entries stay resident, and count as used memory. While that is short, entries that were replaced may be the
@@ -679,9 +680,10 @@ static void ask_for_trim(struct last_values *all)
     atomic_store(&all->wants_trim, true);
 }
 
-void last_values_tick(struct last_values *all, uint64_t now_ns)
+void last_values_tick(struct last_values *all, uint64_t now_ns, last_values_is_over_fn *is_over,
+                      void *arg)
 {
-    int64_t work_ns = TICK_WORK_NS;
+    struct tick tick = {.ask = is_over, .arg = arg};
 
     last_values_lock(all, now_ns);
     ask_for_trim(all);
@@ -689,23 +691,21 @@ void last_values_tick(struct last_values *all, uint64_t now_ns)
         if (store->stats.bytes > all->largest->stats.bytes)
             all->largest = store;
     }
-    while (work_ns > 0 && exceeds_memory(all) && evict_one(all->largest))
-        work_ns -= WORK_NS_A_REMOVAL;
+    while (!tick.is_over && exceeds_memory(all) && evict_one(all->largest))
+        count_operation(&tick);
     if (all->ticked == NULL) {
         all->ticked = all->first;
         all->has_backlog = false;
     }
-    /* Each store gets one step in a round, so that none has to wait for the backlog of another. */
-    while (all->ticked != NULL && work_ns > 0) {
-        int64_t left_ns = TICK_WORK_NS;
-
-        tick_store(all->ticked, &left_ns);
-        all->has_backlog |= left_ns <= 0;
-        work_ns -= TICK_WORK_NS - left_ns;
+    /* Each store gets at most one step in a round, so that none has to wait for the backlog of another. */
+    while (all->ticked != NULL && !tick.is_over) {
+        tick_store(all->ticked, &tick);
+        all->has_backlog |= tick.is_over;
+        count_operation(&tick);
         all->ticked = all->ticked->next;
     }
     atomic_store(&all->due_ns,
-                 now_ns + (all->has_backlog || work_ns <= 0 ? CLOCK_NS_A_MS : CLOCK_NS_A_SECOND));
+                 now_ns + (all->has_backlog || tick.is_over ? CLOCK_NS_A_MS : CLOCK_NS_A_SECOND));
     last_values_unlock(all);
 }
 

@@ -219,9 +219,13 @@ static inline uint64_t last_values_next_due(const struct last_values *all)
     return atomic_load_explicit(&all->due_ns, memory_order_relaxed);
 }
 
-/* Frees what has expired, exceeds a limit, or is no longer named, for less than a millisecond. Call it at
+/* Called with the lock after each entry and each store. Once it has returned true, it must do so again. */
+typedef bool last_values_is_over_fn(void *arg);
+
+/* Frees what has expired, exceeds a limit, or is no longer named, until is_over(arg). Call it at
  * last_values_next_due(). */
-void last_values_tick(struct last_values *all, uint64_t now_ns);
+void last_values_tick(struct last_values *all, uint64_t now_ns, last_values_is_over_fn *is_over,
+                      void *arg);
 
 struct last_value_stats {
     uint64_t values;

@@ -149,6 +149,11 @@ static uint64_t last_values_due(const struct shard *shard)
                                       : UINT64_MAX;
 }
 
+static bool is_expiry_over(void *shard)
+{
+    return step_is_over(shard, STEP_VISITS_AN_OPERATION);
+}
+
 void turn_tick(struct shard *shard, uint64_t now_ns)
 {
     struct timer *due;
@@ -159,8 +164,9 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
 
         deadline->act(deadline, now_ns);
     }
+    step_end(shard);
     if (last_values_due(shard) <= now_ns)
-        last_values_tick(&shard->broker->accounts.last_values, now_ns);
+        last_values_tick(&shard->broker->accounts.last_values, now_ns, is_expiry_over, shard);
     step_end(shard);
 }
 

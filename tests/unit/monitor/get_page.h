@@ -22,12 +22,16 @@
 
 #define WALL_NS (UINT64_C(1700000000) * 1000000000)
 
+/* A step ends before so many visits. It reads the clock late, both at its beginning and at its end. */
+#define STEP_VISITS_MAX                                                                            \
+    ((int)(STEP_NS / FIXTURE_NS_A_VISIT) + 2 * (STEP_VISITS_A_READING + STEP_VISITS_AN_OPERATION))
+
 static struct monitor_facts facts; /* a test may set more members */
 static struct monitor_reply reply; /* the last response, without its body */
 static char body[5 << 20];
 static void (*between_steps)(void); /* what happens between two steps of a page; NULL: nothing */
 static unsigned steps;              /* of the last page */
-static uint32_t most_work;          /* in one of its steps */
+static uint32_t most_work;          /* visits in one of its steps */
 static json_t *pages[32];
 static size_t page_count;
 
@@ -71,10 +75,7 @@ static inline const struct monitor_callbacks *test_callbacks(void)
 
 static inline void on_step(void *arg)
 {
-    const struct request *request = arg;
-
-    if (request->work > most_work)
-        most_work = request->work;
+    (void)arg;
     steps++;
 }
 
@@ -85,13 +86,18 @@ static inline void finish_page(struct request *request)
     most_work = 0;
     while (!request_is_complete(request)) {
         struct monitor_visit *visit;
+        uint64_t visits;
 
         if (between_steps != NULL)
             between_steps();
         request_continue(request, on_step, request);
         visit = next_visit;
         next_visit = NULL;
+        visits = step_visits(&fixture.shards[next_shard]->step);
         visit->look(visit, fixture.shards[next_shard]);
+        visits = step_visits(&fixture.shards[next_shard]->step) - visits;
+        if (visits > most_work)
+            most_work = (uint32_t)visits;
         visit->done(visit);
     }
 }

@@ -173,12 +173,12 @@ Test(endpoints, leafz_writes_many_subscriptions_in_steps)
     fake_leafs_begin();
     fake_leaf_joins("north");
     leaf_that_closes = fake_leaf_joins("west");
-    for (int i = 0; i < REQUEST_STEP_WORK + 10; i++) {
+    for (int i = 0; i < STEP_VISITS_MAX; i++) {
         snprintf(line, sizeof line, "LS+ a.%d\r\n", i);
         fake_leaf_say(leaf_that_closes, line);
     }
     page = get_json("/leafz?subs=1");
-    item(item(page, "leafs", 0, 2), "subscriptions_list", 0, REQUEST_STEP_WORK + 10);
+    item(item(page, "leafs", 0, 2), "subscriptions_list", 0, STEP_VISITS_MAX);
     cr_expect_gt(steps, 1);
     between_steps = close_leaf;
     page = get_json("/leafz?subs=1");

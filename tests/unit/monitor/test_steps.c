@@ -71,10 +71,21 @@ Test(steps, no_page_does_much_work_at_once)
     join_with_many(1);
     for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
         get_json(urls[i]);
-        cr_expect_lt(most_work, REQUEST_STEP_WORK + 2 * REQUEST_WORK_A_ROW, "%s: %u", urls[i],
-                     most_work);
+        cr_expect_lt(most_work, STEP_VISITS_MAX, "%s: %u", urls[i], most_work);
         cr_expect_gt(steps, 4, "%s: %u", urls[i], steps);
     }
+}
+
+Test(steps, slow_machine_needs_more_steps)
+{
+    unsigned steps_when_fast;
+
+    join_with_many(1);
+    get_json("/connz?subs=1");
+    steps_when_fast = steps;
+    fixture.work_ns_a_reading = STEP_NS;
+    get_json("/connz?subs=1");
+    cr_expect_gt(steps, 2 * steps_when_fast);
 }
 
 Test(steps, accounts_are_written_in_steps)
@@ -86,8 +97,8 @@ Test(steps, accounts_are_written_in_steps)
     snprintf(text + strlen(text), sizeof text - strlen(text), "]");
     configure(text);
     item(get_json("/accstatz?unused=1"), "account_statz", 1002, 1003);
-    cr_expect_gt(steps, 10);
-    cr_expect_lt(most_work, REQUEST_STEP_WORK + 2 * REQUEST_WORK_A_ROW);
+    cr_expect_gt(steps, 5);
+    cr_expect_lt(most_work, STEP_VISITS_MAX);
 }
 
 Test(steps, filter_subject_looks_only_at_subscriptions_of_the_account)

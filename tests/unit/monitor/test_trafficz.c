@@ -305,5 +305,5 @@ Test(trafficz, account_with_very_many_subjects_leaves_room_for_others)
     }
     item(get_json("/trafficz?acc=WEB&limit=100"), "subjects", 0, 50);
     item(get_json("/trafficz?limit=5000"), "subjects", 0, REQUEST_LIMIT_MAX);
-    cr_expect_leq(most_work, REQUEST_STEP_WORK + REQUEST_WORK_A_ROW);
+    cr_expect_leq(most_work, STEP_VISITS_MAX);
 }

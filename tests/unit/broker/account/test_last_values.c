@@ -3,6 +3,7 @@
 
 #include "lib/base/clock.h"
 #include "node/auth/last_value_option.h"
+#include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
@@ -135,7 +136,7 @@ static int tick_for(uint64_t seconds)
     int count = 0;
 
     for (; last_values_next_due(all) <= end_ns; count++)
-        last_values_tick(all, last_values_next_due(all));
+        turn_tick(fixture.shards[SHARD_HOME], last_values_next_due(all));
     fixture.now_ns = end_ns;
     return count;
 }
@@ -297,8 +298,17 @@ Test(last_values, many_values_expire_in_many_short_steps)
     put_many(4 * MANY, 1);
     tick_for(0);
     cr_expect_not(fixture.broker.accounts.last_values.wants_trim);
-    cr_expect_gt(tick_for(3), 4 * MANY / 100);
+    cr_expect_gt(tick_for(3), 4 * MANY / 200);
     cr_expect(fixture.broker.accounts.last_values.wants_trim);
+    cr_expect_eq(stats().bytes, 0);
+}
+
+Test(last_values, slow_machine_expires_fewer_values_in_a_step)
+{
+    begin(LIMITS("max_last_value_age: 1s"));
+    put_many(MANY, 1);
+    fixture.work_ns_a_reading = STEP_NS;
+    cr_expect_gt(tick_for(3), MANY / 40);
     cr_expect_eq(stats().bytes, 0);
 }
 
