@@ -5,17 +5,13 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/nats/subject.h"
-#include "node/broker/account/last_values.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
-#include "node/broker/cluster/route_permissions.h"
-#include "node/broker/delivery/delivery.h"
-#include "node/broker/delivery/storable.h"
-#include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"
-#include "node/broker/login/login_rate_limit.h"
+#include "node/broker/session/value_rules.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/shard.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,7 +23,6 @@
 #define MISSED_DOUBLINGS_MAX 6
 #define VISITS_A_READ 256
 #define PATTERNS_BYTES_MAX ((size_t)8 << 10) /* instead of more, a node wants all values */
-#define AGE_MAX_NS (UINT64_C(1) << 61)
 #define DIGEST_DIGITS 8
 #define DIGESTS_LEN ((size_t)LAST_VALUE_BUCKETS * DIGEST_DIGITS)
 #define VALUE_OVERHEAD (16 + 5 * BYTES_U64_MAX) /* "LVAL", five numbers, separators, line ends */
@@ -93,63 +88,6 @@ static struct value_exchange *find_exchange(const struct link *link, const struc
     return account == NULL
                ? NULL
                : table_find(&link->values.exchanges, account->index, is_exchange_of, account);
-}
-
-/* A leaf node with permissions must not learn when other subjects change. */
-static bool hides_values(struct link *link)
-{
-    const struct leaf *leaf = leaf_of(&link->peer);
-
-    return leaf != NULL && leaf->rules.listed_bytes[LEAF_OUTWARD] > 0;
-}
-
-static bool may_send(const struct value_exchange *x, struct bytes subject)
-{
-    const struct leaf *leaf = leaf_of(&x->link->peer);
-
-    return leaf == NULL ? route_permissions_export(x->link->peer.shard, x->account, subject)
-                        : leaf_rules_check(leaf, LEAF_OUTWARD, subject) == LEAF_CROSSES;
-}
-
-static bool copy_version(void *version, const struct last_value *value)
-{
-    *(struct value_version *)version = value->version;
-    return true;
-}
-
-/* Leaves out the values that cannot win. Otherwise the same ones would use up the limit in each exchange. */
-static bool passes_rate_limit(struct value_exchange *x, const struct last_value *value)
-{
-    struct peer *p = &x->link->peer;
-    struct value_version present;
-
-    if (value->version.time_ns != 0 &&
-        last_values_get(x->account, value->subject, p->shard->now_ns, copy_version, &present) &&
-        !value_version_is_higher(value->version, present))
-        return false;
-    if (login_rate_limit_spend(p, value->payload.len))
-        return true;
-    x->was_limited = true;
-    return false;
-}
-
-/* A leaf connection cannot publish to a subject that the account maps to another one. */
-static bool may_take(struct value_exchange *x, const struct last_value *value)
-{
-    struct peer *p = &x->link->peer;
-    struct leaf *leaf = leaf_of(p);
-    const struct mappings *mappings = atomic_load(&x->account->mappings);
-    const struct mapped *mapped;
-
-    if (leaf == NULL)
-        return route_permissions_import(p->shard, x->account, value->subject);
-    if (leaf_rules_check(leaf, LEAF_INWARD, value->subject) != LEAF_CROSSES ||
-        (leaf->login.has_dropping_limit && !passes_rate_limit(x, value)))
-        return false;
-    if (mappings == NULL)
-        return true;
-    mapped = subject_mapping_apply(p->shard, mappings, value->subject);
-    return mapped != NULL && mapped->outcome == MAPPING_UNCHANGED;
 }
 
 /* Leaf connections have one account, and do not name it. */
@@ -364,7 +302,7 @@ static bool is_wanted(const struct value_exchange *x, const struct last_value *v
     while (bytes_take_word(&patterns, &pattern)) {
         step_count(x->link->peer.shard, 1);
         if (subject_matches(pattern, value->subject))
-            return may_send(x, value->subject);
+            return value_rules_may_send(x->link, x->account, value->subject);
     }
     return false;
 }
@@ -492,7 +430,7 @@ static enum status on_want(struct value_exchange *x, struct bytes args)
         return STATUS_PROTOCOL_ORDER;
     if ((!has_digests && !bytes_equal_str(digests, "-")) || args.len > PATTERNS_BYTES_MAX)
         return STATUS_BAD_ARGUMENTS;
-    has_digests = has_digests && !hides_values(x->link);
+    has_digests = has_digests && !value_rules_hide_digests(x->link);
     write_digests(x->account, own);
     for (size_t i = 0, at = 0; i < LAST_VALUE_BUCKETS; i++, at += DIGEST_DIGITS) {
         x->differs[i] = !has_digests || memcmp(own + at, digests.data + at, DIGEST_DIGITS) != 0;
@@ -569,8 +507,8 @@ static void send_want(struct value_exchange *x)
     buffer_init(&patterns, PATTERNS_BYTES_MAX);
     last_values_write_patterns(x->account, &patterns);
     send_line(x->link, account_name(x->account), " WANT ");
-    peer_send(&x->link->peer,
-              hides_values(x->link) ? bytes_of_str("-") : bytes_of(digests, DIGESTS_LEN));
+    peer_send(&x->link->peer, value_rules_hide_digests(x->link) ? bytes_of_str("-")
+                                                                : bytes_of(digests, DIGESTS_LEN));
     if (patterns.has_failed || patterns.len > 0)
         peer_send(&x->link->peer,
                   patterns.has_failed ? bytes_of_str(" >") : buffer_bytes(&patterns));
@@ -661,74 +599,21 @@ static void on_step(struct deadline *deadline, uint64_t now_ns)
 
 /* --- lines of the other side ------------------------------------------------------------------ */
 
-static bool take_number(struct bytes *args, uint64_t max, uint64_t *number)
-{
-    return bytes_to_u64(bytes_take_until(args, ' '), max, number);
-}
-
-/* Reads "time author number". A version that is too far ahead gets the time 0. */
-static bool read_version(struct link *link, struct bytes args, struct value_version *version,
-                         uint64_t *number)
-{
-    uint64_t wall_ns = broker_wall_ns(link->peer.shard);
-
-    if (!take_number(&args, UINT64_MAX, &version->time_ns) ||
-        !take_number(&args, UINT64_MAX, &version->author) ||
-        !bytes_to_u64(args, AGE_MAX_NS, number))
-        return false;
-    if (value_version_is_credible(*version, wall_ns))
-        return true;
-    log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu",
-                    link->peer.kind->name_of(&link->peer),
-                    (unsigned long long)((version->time_ns - wall_ns) / CLOCK_NS_A_SECOND));
-    version->time_ns = 0;
-    return true;
-}
-
-/* Returns since when all messages of this author have arrived, if it gives no versions. UINT64_MAX: they do not. */
-static uint64_t connected_since(const struct link *link, struct value_version version)
-{
-    for (const struct link_values *v = value_version_is_guessed(version) ? all_of(link)->upstream
-                                                                         : NULL;
-         v != NULL; v = v->next) {
-        if ((v->author | VALUE_AUTHOR_GUESSED) == version.author && !v->link->peer.is_closing)
-            return v->opened_ns;
-    }
-    return UINT64_MAX;
-}
-
 static enum status on_value(struct value_exchange *x, const struct event *m)
 {
-    struct shard *shard = x->link->peer.shard;
     struct last_value value = {
         .subject = m->subject, .payload = m->payload, .header_len = m->header_len};
-    struct last_value_change change = {.now_ns = shard->now_ns, .wall_ns = broker_wall_ns(shard)};
+    enum last_value_merge result;
 
-    if (!read_version(x->link, m->args, &value.version, &value.age_ns))
+    if (!value_rules_read_version(x->link, m->args, &value.version, &value.age_ns))
         return STATUS_BAD_ARGUMENTS;
-    if (!subject_is_matchable(value.subject) || !may_take(x, &value) ||
-        !storable_clean_value(shard, &value))
-        return STATUS_OK;
-    value.age_ns += shard->now_ns - x->wanted_ns;
-    if (value.version.time_ns == 0) {
-        value.version.time_ns = change.wall_ns > value.age_ns ? change.wall_ns - value.age_ns : 1;
-        value.version.author |= VALUE_AUTHOR_GUESSED;
-    }
-    change.connected_ns = connected_since(x->link, value.version);
-    switch (last_values_merge(x->account, &value, &change)) {
-    case LAST_VALUE_NEWS:
-        delivery_publish_stored(shard, x->account, &value, change.number);
+    value.age_ns += x->link->peer.shard->now_ns - x->wanted_ns;
+    result = value_rules_take(x->link, x->account, &value, &x->was_limited);
+    if (result == LAST_VALUE_NEWS || result == LAST_VALUE_MERGED) {
         x->taken++;
-        break;
-    case LAST_VALUE_MERGED:
-        x->taken++;
-        break;
-    case LAST_VALUE_DEFENDED:
+    } else if (result == LAST_VALUE_DEFENDED) {
         compare_with_others(x->link, x->account);
         plan_offer(x, OFFER_MERGED);
-        break;
-    default:
-        break;
     }
     return STATUS_OK;
 }
@@ -776,8 +661,9 @@ enum status value_exchange_handle(struct link *link, const struct route_event *e
         return STATUS_OK;
     if (e->kind == ROUTE_VERSION) {
         values->run_taken = 0;
-        return take_number(&args, UINT32_MAX, &values->run_subject) &&
-                       read_version(link, args, &values->run_version, &values->run_count)
+        return bytes_to_u64(bytes_take_until(&args, ' '), UINT32_MAX, &values->run_subject) &&
+                       value_rules_read_version(link, args, &values->run_version,
+                                                &values->run_count)
                    ? STATUS_OK
                    : STATUS_BAD_ARGUMENTS;
     }
