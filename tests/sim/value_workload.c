@@ -18,6 +18,7 @@
 
 #define PHASES 4
 #define WALL_ERROR_MAX_NS (120 * SIM_SECOND_NS)
+#define TREE_WALL_ERROR_MAX_NS (29 * SIM_SECOND_NS) /* hubs believe less than nodes do */
 
 /* The users of users.h. Without them, a reload would move all clients to the global account. */
 #define CONFIGURATION(option)                                                                      \
@@ -432,6 +433,7 @@ void value_workload_run(const struct workload *workload, struct workload_report 
                                    : NULL,
                       .has_wrong_clocks = sim_happens(sim, 2),
                       .report = report};
+    uint64_t error_max_ns = is_tree(sim) ? TREE_WALL_ERROR_MAX_NS : WALL_ERROR_MAX_NS;
 
     *report = (struct workload_report){.nodes = sim->node_count};
     value_oracle_init(sim, is_tree(sim));
@@ -442,7 +444,7 @@ void value_workload_run(const struct workload *workload, struct workload_report 
         node->shard_count = 1 + sim_below(sim, 3);
         if (run.has_wrong_clocks)
             node->host.wall_error_ns =
-                (int64_t)sim_between(sim, 0, 2 * WALL_ERROR_MAX_NS) - (int64_t)WALL_ERROR_MAX_NS;
+                (int64_t)sim_between(sim, 0, 2 * error_max_ns) - (int64_t)error_max_ns;
     }
     faults_start_all_lookupds(sim);
     for (unsigned i = 0; i < PHASES; i++) {

@@ -16,7 +16,7 @@
  *     calm       Nothing is broken, and a node joins. No message may be missing.
  *
  * Every third run has a tree of leaf nodes instead, and one account. Its connections are cut, slow and full, and its
- * nodes restart, crash and pause:
+ * nodes restart, crash and pause. Their clocks differ by less than a minute.
  *
  *     top      A === B
  *              |     |

@@ -65,8 +65,9 @@ static struct bytes body_of(const struct stored_value *v)
 /* Adds the entry to its digest, or takes it out again. */
 static void toggle_digest(uint32_t digests[LAST_VALUE_BUCKETS], const struct stored_value *v)
 {
-    uint64_t seed = value_version_is_guessed(v->version) ? bytes_digest(body_of(v), 0)
-                                                         : v->version.time_ns ^ v->version.author;
+    uint64_t seed = value_version_is_guessed(v->version)
+                        ? bytes_digest(body_of(v), 0)
+                        : v->version.time_ns ^ (uint32_t)v->version.author;
 
     digests[bucket_of(v->version, stored_subject(v))] ^= (uint32_t)bytes_digest(
         bytes_of((const char *)&seed, sizeof seed), bytes_digest(stored_subject(v), 0));

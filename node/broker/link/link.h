@@ -58,6 +58,7 @@ struct link_values {
     struct link_values **back;
     bool has_versions; /* the other side knows LVER, LVSYNC and LVAL */
     bool is_upstream;  /* it is a node or a hub, so other nodes may get the same messages from it */
+    bool is_trusted;   /* it is a node, or a hub that this node has dialled */
     bool has_dropped;  /* messages that may have been values */
     bool has_had_turn; /* values were sent after the last write */
     bool is_awaited;   /* by the current fence */

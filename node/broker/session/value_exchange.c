@@ -730,6 +730,7 @@ void value_exchange_open(struct link *link, const char *server_id)
     values->author = value_author(server_id);
     values->opened_ns = link->peer.shard->now_ns;
     values->is_upstream = leaf == NULL || leaf->is_hub;
+    values->is_trusted = leaf == NULL || (leaf->is_hub && link->is_dialled);
     LIST_ADD(values->is_upstream ? &all->upstream : &all->below, values);
     value_exchange_options_changed(link, false);
     if (values->is_upstream && !values->has_versions)

@@ -75,12 +75,16 @@ bool value_rules_read_version(struct link *link, struct bytes args, struct value
                               uint64_t *number)
 {
     uint64_t wall_ns = broker_wall_ns(link->peer.shard);
+    bool is_trusted = link->values.is_trusted;
 
     if (!bytes_to_u64(bytes_take_until(&args, ' '), UINT64_MAX, &version->time_ns) ||
         !bytes_to_u64(bytes_take_until(&args, ' '), UINT64_MAX, &version->author) ||
         !bytes_to_u64(args, AGE_MAX_NS, number))
         return false;
-    if (value_version_is_credible(*version, wall_ns))
+    if (!is_trusted && !value_version_is_guessed(*version))
+        version->author = value_author_through(version->author, link->values.author);
+    if (version->time_ns <=
+        wall_ns + (is_trusted ? VALUE_VERSION_AHEAD_MAX_NS : VALUE_VERSION_LEAF_AHEAD_MAX_NS))
         return true;
     log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu",
                     link->peer.kind->name_of(&link->peer),
