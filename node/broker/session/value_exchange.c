@@ -19,6 +19,7 @@
 #define OFFER_PAUSE_NS (100 * CLOCK_NS_A_MS)
 #define HUB_WAIT_NS (2 * CLOCK_NS_A_SECOND) /* a silent hub is noticed only after minutes */
 #define INTEREST_WAIT_NS (10 * CLOCK_NS_A_MS)
+#define END_WAIT_NS CLOCK_NS_A_SECOND
 #define MISSED_PAUSE_NS CLOCK_NS_A_SECOND
 #define MISSED_DOUBLINGS_MAX 6
 #define VISITS_A_READ 256
@@ -49,6 +50,7 @@ struct value_exchange {
     uint64_t in_fence;
     uint64_t wanted_ns; /* when WANT was sent: ages count from there */
     uint64_t taken;     /* values that have won since then */
+    uint64_t pass_ns;   /* when to offer them on other links, without END; 0: nothing is due */
     bool was_limited;   /* a rate limit has dropped others */
     unsigned doublings; /* of MISSED_PAUSE_NS: such exchanges in a row */
     uint64_t again_ns;  /* when to ask for values that this node has dropped; 0: there are none */
@@ -190,21 +192,27 @@ static void compare_with_others(const struct link *link, const struct account *a
     }
 }
 
-/* Ends the values of the other side, and offers those that have won on the other links. */
-static void end_receiving(struct value_exchange *x)
+/* Offers the values that have won on the other links. */
+static void pass_on(struct value_exchange *x)
 {
     struct link_values *lists[] = {all_of(x->link)->upstream, all_of(x->link)->below};
 
-    if (x->taken > 0) {
-        log_event(LOG_INFO, "last_values.received", "account=%s count=%llu peer=\"%s\"",
-                  x->account->name, (unsigned long long)x->taken,
-                  x->link->peer.kind->name_of(&x->link->peer));
-    }
-    for (size_t i = 0; i < 2 && x->taken > 0; i++) {
+    for (size_t i = 0; i < 2; i++) {
         for (struct link_values *v = lists[i]; v != NULL; v = v->next) {
             if (v->link != x->link)
                 plan_offer(find_exchange(v->link, x->account), OFFER_MERGED);
         }
+    }
+    x->pass_ns = 0;
+}
+
+static void end_receiving(struct value_exchange *x)
+{
+    if (x->taken > 0) {
+        pass_on(x);
+        log_event(LOG_INFO, "last_values.received", "account=%s count=%llu peer=\"%s\"",
+                  x->account->name, (unsigned long long)x->taken,
+                  x->link->peer.kind->name_of(&x->link->peer));
     }
     x->doublings = x->was_limited ? x->doublings + (x->doublings < MISSED_DOUBLINGS_MAX) : 0;
     if (x->was_limited)
@@ -235,7 +243,7 @@ static void begin_fence(struct shard *home)
     if (home->broker->leafnodes != NULL)
         leafnodes_sync(home->broker->leafnodes);
     for (struct link_values *v = all->upstream; v != NULL; v = v->next) {
-        v->is_awaited = v->pongs_due == 0; /* otherwise it is a silent hub */
+        v->is_awaited = v->is_trusted && v->pongs_due == 0; /* a silent hub has some due */
         if (v->is_awaited) {
             v->pongs_due = v->link->peer.pongs_due + 1;
             keepalive_ping(&v->link->peer);
@@ -551,6 +559,10 @@ static bool advance_receiving(struct value_exchange *x)
     uint64_t fences_ended = all_of(x->link)->fences_ended;
     struct shard *home = x->link->peer.shard;
 
+    if (x->pass_ns > home->now_ns)
+        continue_in(home, x->pass_ns - home->now_ns);
+    else if (x->pass_ns != 0)
+        pass_on(x);
     if (x->again_ns > home->now_ns) {
         continue_in(home, x->again_ns - home->now_ns);
     } else if (x->again_ns != 0) {
@@ -561,7 +573,7 @@ static bool advance_receiving(struct value_exchange *x)
         send_ask(x);
     if (x->in == IN_OFFERED && fences_ended >= x->in_fence && has_turn_to_want(x))
         send_want(x);
-    return x->ask_fence != 0 || x->again_ns != 0 || x->in == IN_OFFERED;
+    return x->ask_fence != 0 || x->again_ns != 0 || x->pass_ns != 0 || x->in == IN_OFFERED;
 }
 
 static void on_step(struct deadline *deadline, uint64_t now_ns)
@@ -611,6 +623,10 @@ static enum status on_value(struct value_exchange *x, const struct event *m)
     result = value_rules_take(x->link, x->account, &value, &x->was_limited);
     if (result == LAST_VALUE_NEWS || result == LAST_VALUE_MERGED) {
         x->taken++;
+        if (x->pass_ns == 0 && x->link->account != NULL) {
+            x->pass_ns = x->link->peer.shard->now_ns + END_WAIT_NS;
+            wake(x);
+        }
     } else if (result == LAST_VALUE_DEFENDED) {
         compare_with_others(x->link, x->account);
         plan_offer(x, OFFER_MERGED);
@@ -734,7 +750,7 @@ void value_exchange_open(struct link *link, const char *server_id)
     LIST_ADD(values->is_upstream ? &all->upstream : &all->below, values);
     value_exchange_options_changed(link, false);
     if (values->is_upstream && !values->has_versions)
-        compare_with_others(link, NULL);
+        compare_with_others(link, link->account);
 }
 
 /* The last messages of that server may have reached only this node. The exchanges stay until the link is freed, since a
@@ -747,8 +763,12 @@ void value_exchange_close(struct link *link)
         end_receiving(x);
     if (!link->values.is_upstream)
         return;
-    for (const struct link_values *v = all_of(link)->upstream; v != NULL; v = v->next)
-        offer_all_accounts(v);
+    for (const struct link_values *v = all_of(link)->upstream; v != NULL; v = v->next) {
+        if (link->account == NULL)
+            offer_all_accounts(v);
+        else
+            plan_offer(find_exchange(v->link, link->account), OFFER_ALL);
+    }
     value_exchange_pong(link);
 }
 
