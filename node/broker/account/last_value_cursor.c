@@ -339,19 +339,3 @@ bool last_values_get(struct account *account, struct bytes subject, uint64_t now
     last_values_unlock(store->all);
     return is_found;
 }
-
-bool last_values_have_overtaken(struct account *account, struct bytes subject,
-                                struct value_version version, uint64_t now_ns)
-{
-    const struct last_value_store *store = atomic_load(&account->last_values);
-    const struct stored_value *v;
-    bool is_overtaken;
-
-    if (store == NULL)
-        return false;
-    last_values_lock(store->all, now_ns);
-    v = stored_find(store, subject);
-    is_overtaken = v != NULL && stored_has_overtaken(v, version);
-    last_values_unlock(store->all);
-    return is_overtaken;
-}

@@ -61,6 +61,13 @@ struct store_rule {
     uint64_t since;
 };
 
+/* A merged value that is gone. Its message may still be on its way. */
+#define GONE_VALUES 1024
+struct gone_value {
+    uint64_t subject; /* a digest */
+    struct value_version version;
+};
+
 struct last_value_store {
     struct last_values *all;
     struct account *account;
@@ -76,7 +83,8 @@ struct last_value_store {
     struct tree_node *by_subject;
     struct tree_node *values;
     struct tree_node *deletions;
-    int64_t merged_ns; /* the latest time of a merged entry */
+    struct gone_value *gone; /* by a hash of subject and author; NULL until there is one */
+    int64_t merged_ns;       /* the latest time of a merged entry */
     struct last_value_stats stats;
     uint32_t digests[LAST_VALUE_BUCKETS];
     bool has_new_patterns; /* since last_values_note_reload() */
@@ -133,12 +141,5 @@ bool stored_is_valid(const struct last_value_store *store, const struct stored_v
 
 struct last_value stored_describe(const struct last_value_store *store,
                                   const struct stored_value *v);
-
-/* Whether <v> came by an exchange, and is the message with <version> or a later one of its author. */
-static inline bool stored_has_overtaken(const struct stored_value *v, struct value_version version)
-{
-    return v->is_merged && v->version.author == version.author &&
-           !value_version_is_higher(version, v->version);
-}
 
 #endif

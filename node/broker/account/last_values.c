@@ -200,8 +200,27 @@ static void free_entry(struct last_value_store *store, struct stored_value *v)
     free(v);
 }
 
+static struct gone_value *gone_slot(const struct last_value_store *store, struct bytes subject,
+                                    uint64_t author)
+{
+    return &store->gone[(bytes_hash(subject) ^ author >> 1) % GONE_VALUES];
+}
+
+/* Call it before <v> is removed, or replaced by a value of another author. */
+static void note_gone(struct last_value_store *store, const struct stored_value *v)
+{
+    if (!v->is_merged || value_version_is_guessed(v->version) || rule_of(store, v) == NO_RULE)
+        return;
+    if (store->gone == NULL)
+        store->gone = calloc(GONE_VALUES, sizeof *store->gone);
+    if (store->gone != NULL)
+        *gone_slot(store, stored_subject(v), v->version.author) =
+            (struct gone_value){bytes_digest(stored_subject(v), 0), v->version};
+}
+
 static void remove_entry(struct last_value_store *store, struct stored_value *v)
 {
+    note_gone(store, v);
     table_remove(&store->by_hash, bytes_hash(stored_subject(v)), v);
     free_entry(store, v);
 }
@@ -367,6 +386,8 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     struct stored_value *v = c->old;
     const char *why = NULL;
 
+    if (v != NULL && v->version.author != c->version.author)
+        note_gone(store, v);
     if (v != NULL && fits_into(v, payload_len)) {
         remove_by_age(store, v);
         v->spare = (uint16_t)((size_t)v->payload_len + v->spare - payload_len);
@@ -409,6 +430,39 @@ static struct stored_value *rival_of(const struct last_value_store *store, const
                : NULL;
 }
 
+/* The author may have forgotten a value that is gone, and begun again with its clock. So such a value does not count
+ * while its time is ahead. */
+static bool has_overtaken(const struct last_value_store *store, const struct change *c,
+                          uint64_t wall_ns)
+{
+    struct value_version sent = c->value->version;
+    const struct stored_value *v = c->old;
+    const struct gone_value *gone =
+        store->gone == NULL ? NULL : gone_slot(store, c->value->subject, sent.author);
+
+    if (v != NULL && v->is_merged && v->version.author == sent.author &&
+        sent.time_ns <= v->version.time_ns)
+        return v->version.time_ns <= wall_ns || rival_of(store, c, wall_ns) != NULL;
+    return gone != NULL && gone->version.author == sent.author &&
+           sent.time_ns <= gone->version.time_ns && gone->version.time_ns <= wall_ns &&
+           gone->subject == bytes_digest(c->value->subject, 0);
+}
+
+bool last_values_have_overtaken(struct account *account, const struct last_value *value,
+                                uint64_t now_ns, uint64_t wall_ns)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct change c = {.value = value};
+    bool is_overtaken;
+
+    if (store == NULL)
+        return false;
+    last_values_lock(store->all, now_ns);
+    is_overtaken = begin_change(store, &c) && has_overtaken(store, &c, wall_ns);
+    last_values_unlock(store->all);
+    return is_overtaken;
+}
+
 static bool put(struct last_value_store *store, struct change *c, struct last_value_change *change)
 {
     const struct stored_value *rival = rival_of(store, c, change->wall_ns);
@@ -416,10 +470,10 @@ static bool put(struct last_value_store *store, struct change *c, struct last_va
     if (rival != NULL && change->raise > 0 &&
         change->version.time_ns < rival->version.time_ns + change->raise)
         change->version.time_ns = rival->version.time_ns + change->raise;
-    if (rival != NULL && !value_version_is_higher(change->version, rival->version)) {
-        change->was_overtaken = stored_has_overtaken(rival, change->version);
+    change->was_overtaken = change->may_be_late && has_overtaken(store, c, change->wall_ns);
+    if (change->was_overtaken ||
+        (rival != NULL && !value_version_is_higher(change->version, rival->version)))
         return true;
-    }
     c->version = change->version;
     return apply_change(store, c) || last_value_is_deletion(c->value);
 }
@@ -908,6 +962,7 @@ void last_values_fini(struct account *account)
     for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
         free(v);
     table_fini(&store->by_hash);
+    free(store->gone);
     free(store);
     atomic_store(&account->last_values, NULL);
 }

@@ -7,7 +7,7 @@
  * Threads    Any, unless noted. The stores of all accounts share one lock, which each function takes for itself.
  *            Callbacks run under it, and must not call this module.
  * Memory     About 135 bytes for each value, besides subject and payload. Replacing a value by one of similar size
- *            allocates nothing.
+ *            allocates nothing. 24 KiB for each account remember merged values that are gone.
  * Limits     Number and bytes for each account (last_value_option.h), and half of the node's memory for all accounts
  *            together, where the largest store gives way. Deletions count, too. At a limit the store evicts its
  *            deletions, then its oldest values. */
@@ -95,6 +95,7 @@ struct last_value_change {
     uint64_t now_ns;
     uint64_t wall_ns; /* a present value whose version is not credible at this time always loses */
     uint32_t raise;   /* put: the version gets at least this much more time than the present one */
+    bool may_be_late; /* put: no fence keeps values from overtaking this message */
     uint64_t connected_ns; /* merge: all messages of the value's author have arrived since then */
 
     /* Results. Numbers begin at 1, grow, and count the changes of all accounts of the node. */
@@ -109,9 +110,9 @@ struct last_value_change {
 bool last_values_put(struct account *account, const struct last_value *value,
                      struct last_value_change *change);
 
-/* Whether the message with <version>, or a later one of its author, was merged before the message itself arrived. */
-bool last_values_have_overtaken(struct account *account, struct bytes subject,
-                                struct value_version version, uint64_t now_ns);
+/* Whether this message, or a later one of its author, was merged before the message itself arrived. */
+bool last_values_have_overtaken(struct account *account, const struct last_value *value,
+                                uint64_t now_ns, uint64_t wall_ns);
 
 /* The number of the last change on this node, read under the lock. Any account will do. */
 uint64_t last_values_number(const struct account *account);

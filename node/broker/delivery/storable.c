@@ -179,11 +179,12 @@ static bool comes_from_author(const struct source *from, struct value_version ve
 bool storable_batch_is_late(struct shard *shard)
 {
     const struct delivery *d = shard->delivery;
-    struct value_version version = sent_version(d, &link_of(d->source.peer)->values);
+    struct last_value value = {.subject = plan_subject(d->current.plan),
+                               .version = sent_version(d, &link_of(d->source.peer)->values)};
 
-    return version.time_ns != 0 && !comes_from_author(&d->source, version) &&
-           last_values_have_overtaken(d->source.account, plan_subject(d->current.plan), version,
-                                      shard->now_ns);
+    return value.version.time_ns != 0 && !comes_from_author(&d->source, value.version) &&
+           last_values_have_overtaken(d->source.account, &value, shard->now_ns,
+                                      broker_wall_ns(shard));
 }
 
 bool storable_store_batch(struct shard *shard)
@@ -205,10 +206,10 @@ bool storable_store_batch(struct shard *shard)
     if (!storable_clean_value(shard, &value))
         return true;
     change.raise = is_given ? 0 : end;
+    change.may_be_late = is_given && !comes_from_author(&d->source, value.version);
     last_values_put(d->source.account, &value, &change);
     d->current.number = change.number;
     d->source.version = change.version;
     d->source.version.time_ns -= end - 1;
-    return !change.was_overtaken || comes_from_author(&d->source, change.version) ||
-           end < d->batch.count; /* requests must arrive */
+    return !change.was_overtaken || end < d->batch.count; /* requests must arrive */
 }

@@ -602,6 +602,33 @@ Test(value_exchange, live_message_never_follows_a_value_that_has_overtaken_it)
     cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_REPLACED], 2);
 }
 
+Test(value_exchange, message_does_not_follow_its_stored_copy_after_that_is_gone)
+{
+    static const char *const subjects[] = {"p.replaced", "p.evicted", "p.expired"};
+    struct fake_route *b;
+    struct client *c;
+    unsigned long long time_ns;
+
+    begin(1, "no_auth_user: w\naccounts { A { " PRICES "users: [ { user: w, password: x } ], "
+             "limits { max_last_values: 2, max_last_value_age: 2s } } }");
+    c = subscriber(0, "SUB p.* 1\r\n");
+    b = new_node("b");
+    fake_route_say(b, "LVSYNC A OFFER\r\n");
+    settle();
+    time_ns = in(-SECOND);
+    for (int i = 0; i < 3; i++) {
+        fake_route_sayf(b, "LVAL A %s %llu 8 0 0 1\r\n1\r\n", subjects[i], time_ns);
+        if (i < 2)
+            say(c, i == 0 ? "PUB p.replaced 1\r\n2\r\n" : "PUB p.a 1\r\n2\r\nPUB p.b 1\r\n2\r\n");
+        else
+            pass(2.1);
+        cr_expect_eq(count_of(heard(c), text_of("HMSG %s ", subjects[i])), 1);
+        fake_route_sayf(b, "%sRMSG A %s 1\r\n1\r\nRMSG A %s 1\r\n3\r\n",
+                        lver(subjects[i], time_ns, DEAD, 2), subjects[i], subjects[i]);
+        cr_expect_str_eq(heard(c), text_of("MSG %s 1 1\r\n3\r\n", subjects[i]));
+    }
+}
+
 Test(value_exchange, only_the_rest_of_a_batch_follows_a_value_from_its_middle)
 {
     struct fake_route *b;
@@ -699,11 +726,105 @@ Test(value_exchange, leaf_node_cannot_withhold_the_messages_of_a_node_by_naming_
 
     begin(1, PRICES);
     b = met_node("b");
-    fake_leaf_say(offering_leaf("west"), lval("p.a", in(200 * SECOND), author_of("b"), "forged"));
+    fake_leaf_say(offering_leaf("west"), lval("p.a", in(50 * SECOND), author_of("b"), "forged"));
     cr_assert_str_eq(value_of("p.a"), "forged");
     c = subscriber(0, "SUB p.a 1\r\n");
     fake_route_sayf(b, "%sRMSG $G p.a 1\r\n1\r\n", lver("p.a", in(0), author_of("b"), 1));
     cr_expect_str_eq(heard(c), "MSG p.a 1 1\r\n1\r\n");
+}
+
+/* A message of <author> with its version. */
+static void leaf_publishes(struct leaf *leaf, unsigned long long time_ns, unsigned long long author)
+{
+    fake_leaf_say(leaf, text_of("%sLMSG p.a 1\r\n1\r\n", lver("p.a", time_ns, author, 1)));
+}
+
+Test(value_exchange, value_of_a_leaf_node_withholds_only_messages_from_its_own_cluster)
+{
+    struct leaf *west, *north;
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    west = offering_leaf("west");
+    north = offering_leaf("north");
+    fake_leaf_say(west, lval("p.a", in(50 * SECOND), DEAD, "forged"));
+    c = subscriber(0, "SUB p.a 1\r\n");
+    leaf_publishes(north, in(0), DEAD);
+    fake_route_sayf(b, "%sRMSG $G p.a 1\r\n2\r\n", lver("p.a", in(0), DEAD, 1));
+    cr_expect_str_eq(heard(c), "MSG p.a 1 1\r\n1\r\nMSG p.a 1 1\r\n2\r\n");
+    leaf_publishes(west, in(0), DEAD);
+    cr_expect_str_eq(heard(c), "");
+}
+
+/* Otherwise the other node would withhold the messages of that author. */
+Test(value_exchange, other_nodes_do_not_get_the_author_that_a_leaf_node_has_named)
+{
+    struct fake_route *b;
+    const char *text;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    fake_route_say(b, "RS+ $G p.>\r\n");
+    leaf_publishes(offering_leaf("west"), in(0), author_of("m"));
+    text = fetch(b, ">");
+    cr_expect(count_of(text, "LVER ") == 1 && count_of(text, "LVAL ") == 1, "%s", text);
+    cr_expect_eq(count_of(text, text_of(" %llu ", author_of("m"))), 0, "%s", text);
+}
+
+Test(value_exchange, value_that_returns_from_a_leaf_node_is_not_newer)
+{
+    struct value_version version;
+
+    begin(1, PRICES);
+    say(join(0), "PUB p.a 1\r\n1\r\n");
+    version = stored("p.a").version;
+    fake_leaf_say(offering_leaf("west"), lval("p.a", version.time_ns, version.author, "2"));
+    cr_expect_str_eq(value_of("p.a"), "1");
+}
+
+Test(value_exchange, time_of_a_leaf_node_counts_at_most_a_minute_ahead)
+{
+    struct leaf *west;
+
+    begin(1, PRICES);
+    west = offering_leaf("west");
+    leaf_publishes(west, in(61 * SECOND), DEAD);
+    fake_leaf_say(west, lval("p.b", in(61 * SECOND), DEAD, "1"));
+    fake_leaf_say(west, lval("p.c", in(59 * SECOND), DEAD, "1"));
+    cr_expect_str_eq(text_of("%s%s", value_of("p.a"), value_of("p.b")), "11");
+    cr_expect_lt(stored("p.a").version.time_ns, in(SECOND));
+    cr_expect_lt(stored("p.b").version.time_ns, in(SECOND));
+    cr_expect_eq(stored("p.c").version.time_ns, in(59 * SECOND));
+}
+
+Test(value_exchange, values_of_a_leaf_node_are_offered_to_others_without_its_end)
+{
+    struct leaf *west, *north;
+
+    begin(1, PRICES);
+    west = offering_leaf("west");
+    north = offering_leaf("north");
+    fake_leaf_say(north, "LVSYNC - WANT - >\r\n");
+    fake_leaf_heard(north);
+    for (int i = 0; i < 3; i++) {
+        fake_leaf_say(west, lval(text_of("p.%d", i), in(0), DEAD, "1"));
+        pass(0.4);
+        settle();
+    }
+    cr_expect_str_eq(fake_leaf_heard(north), "LVSYNC - OFFER\r\n");
+}
+
+Test(value_exchange, leaf_node_that_calls_itself_a_hub_delays_no_exchange)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    fake_leaf_say(fake_leaf_connects(), "CONNECT {\"name\":\"west\",\"is_hub\":true}\r\n");
+    b = new_node("b");
+    settle();
+    cr_expect_eq(count_of(fake_route_heard(b), "ASK"), 1);
 }
 
 /* Otherwise the answer would confirm a guess about values that it may not read. */
