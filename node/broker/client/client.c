@@ -2,6 +2,7 @@
 
 #include "lib/nats/route_url.h"
 #include "node/auth/auth.h"
+#include "node/broker/account/last_values.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_auth.h"
@@ -351,7 +352,8 @@ void client_set_checked(struct client *c)
     login_rate_limit_reset(&c->peer);
     c->is_checked =
         c->pedantic || c->login.has_dropping_limit || atomic_load(&c->account->mappings) != NULL ||
-        (c->permission_cache != NULL && !permission_cache_is_steady(c->permission_cache));
+        (c->permission_cache != NULL &&
+         (!permission_cache_is_steady(c->permission_cache) || last_values_are_kept(c->account)));
 }
 
 void client_options_changed(struct peer *p)

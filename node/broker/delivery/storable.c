@@ -1,10 +1,13 @@
 #include "node/broker/delivery/storable.h"
 
 #include "lib/nats/headers.h"
+#include "lib/nats/jetstream.h"
+#include "node/auth/permissions.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
+#include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/link/link.h"
 #include "node/broker/shard/broker.h"
 
@@ -37,6 +40,24 @@ struct bytes storable_take_mark(struct bytes *queues)
         return bytes_of("", 0);
     *queues = rest;
     return word;
+}
+
+bool storable_allows_reply(struct shard *shard, const struct account *account,
+                           const struct permissions *p, struct bytes reply)
+{
+    const struct mappings *mappings = atomic_load(&account->mappings);
+    char out[TRANSFORM_RESULT_MAX];
+
+    if (reply.len == 0 || is_inbox(reply) || jetstream_is_ack(reply) ||
+        (p->publish_allow.count == 0 && p->publish_deny.count == 0 && !p->answers_only))
+        return true;
+    if (mappings != NULL) {
+        struct mapped mapped = subject_mapping_apply_once(shard, mappings, reply, out);
+
+        if (mapped.outcome != MAPPING_UNCHANGED || !mapped.is_steady)
+            return false;
+    }
+    return permissions_may_publish(p, reply) || !last_values_overlap(account, reply);
 }
 
 /* --- headers ---------------------------------------------------------------------------------- */

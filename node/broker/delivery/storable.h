@@ -12,6 +12,8 @@
  *
  *     RMSG SHOP prices.tea | _sys_. 2             LMSG prices.tea | _sys_. 2
  *
+ * The response of a client is a plain publish. So the requester needs the permission: see storable_allows_reply().
+ *
  * Threads   the shard's.
  * Costs     only messages to subjects with last values pay for the search in their headers. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_STORABLE_H
@@ -25,6 +27,12 @@
 #define ANSWER_MARK LEFT_ACCOUNT_PREFIX
 
 struct last_value;
+struct permissions;
+
+/* False if a response to <reply> could change a value, and the requester with <permissions> may not. A subject that the
+ * account maps could lead to any value. Call it only if the account keeps values. */
+bool storable_allows_reply(struct shard *shard, const struct account *account,
+                           const struct permissions *permissions, struct bytes reply);
 
 /* Returns the left accounts for an answer to <subject>: ANSWER_MARK, or nothing if the subject is an inbox. */
 struct bytes storable_mark_for(struct bytes subject);

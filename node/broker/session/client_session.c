@@ -5,6 +5,7 @@
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 #include "node/auth/permissions.h"
+#include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_auth.h"
@@ -14,6 +15,7 @@
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/login_rate_limit.h"
@@ -208,6 +210,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         return false;
     }
     if ((may_be_reserved(e->reply) && is_reserved_reply(e->reply)) ||
+        (e->reply.len > 0 && c->login.permissions != NULL && last_values_are_kept(c->account) &&
+         !storable_allows_reply(c->peer.shard, c->account, c->login.permissions, e->reply)) ||
         (bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX)) &&
          !service_import_may_respond(c, e->reply))) {
         deny_publish(c, "Publish with Reply of", e->reply);

@@ -8,10 +8,12 @@
 #include "lib/nats/trace_headers.h"
 #include "lib/nats/user_key.h"
 #include "lib/nats/version.h"
+#include "node/broker/account/last_values.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_login.h"
@@ -526,6 +528,11 @@ static enum status on_message(struct link *link, const struct route_event *e, st
     struct leaf *leaf = (struct leaf *)link;
     enum leaf_crossing crossing = leaf_rules_check(leaf, LEAF_INWARD, e->message.subject);
 
+    if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing == LEAF_CROSSES &&
+        last_values_are_kept(leaf->account) &&
+        !storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
+                               e->message.reply))
+        crossing = LEAF_DENIED;
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,
                                                             .user = login_user_name(&leaf->login),

@@ -80,6 +80,51 @@ Test(storable, answer_is_delivered_but_changes_no_value)
     expect_unchanged();
 }
 
+#define READER(more)                                                                               \
+    "no_auth_user: eve\naccounts { A { " more "\n users: [ {user: ann, password: x},"              \
+    "{user: eve, password: x, permissions: {publish: [ask, v.own]}} ] } }"
+
+Test(storable, requester_cannot_steer_a_response_to_a_value_that_it_may_not_change)
+{
+    static const struct {
+        const char *reply;
+        bool passes;
+    } rows[] = {{"v.tea", false}, {"alias", false},   {"seldom", false},
+                {"v.own", true},  {"_INBOX.1", true}, {"other", true}};
+    struct client *eve;
+    struct leaf *leaf;
+
+    configure(READER(VALUES ", mappings: {alias: v.tea, seldom: [{dest: v.tea, weight: 1}]}"));
+    ann = join_as(1, "ann");
+    eve = join_as(0, "eve");
+    leaf = fake_leaf_joins("west");
+    say(ann, "SUB ask 1\r\n");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const char *reply = rows[i].reply;
+
+        sayf(eve, "PUB ask %s 0\r\n\r\n", reply);
+        fake_leaf_say(leaf, text_of("LMSG ask %s 0\r\n\r\n", reply));
+        cr_expect_eq(count_of(heard(ann), "MSG ask "), rows[i].passes ? 2 : 0, "%s", reply);
+        cr_expect_eq(count_of(heard(eve), "Violation for Publish with Reply of"), !rows[i].passes);
+    }
+    cr_expect_eq(eve->account->losses.by_reason[LOSS_PUBLISH_DENIED], 6);
+}
+
+Test(storable, reply_subjects_are_checked_only_while_the_account_has_the_option)
+{
+    struct client *eve;
+
+    configure(READER(""));
+    eve = join_as(0, "eve");
+    say(eve, "SUB ask 1\r\nPUB ask v.tea 0\r\n\r\n");
+    cr_expect_str_eq(heard(eve), "MSG ask 1 v.tea 0\r\n\r\n");
+    configure(READER(VALUES));
+    say(eve, "PUB ask in 0\r\n\r\nPUB ask v.tea 0\r\n\r\n");
+    cr_expect_str_eq(heard(eve),
+                     "MSG ask 1 in 0\r\n\r\n"
+                     "-ERR 'Permissions Violation for Publish with Reply of \"v.tea\"'\r\n");
+}
+
 Test(storable, node_without_the_option_marks_answers_for_other_nodes)
 {
     struct fake_route *b;
