@@ -400,7 +400,7 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     v->key = c->key;
     v->put_number = c->put_number;
     v->version = c->version;
-    v->is_merged = c->is_merged;
+    v->is_merged = false; /* if it is evicted at once, nobody gets it in place of its message */
     v->is_live = !c->is_merged;
     v->defences = 0;
     v->rule = (uint8_t)c->rule;
@@ -408,7 +408,10 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     if (payload_len > 0)
         memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
     add_by_age(store, v);
-    return !evict_some(store) || stored_find(store, c->value->subject) != NULL;
+    if (evict_some(store) && stored_find(store, c->value->subject) == NULL)
+        return false;
+    v->is_merged = c->is_merged;
+    return true;
 }
 
 /* False if the option does not name the subject. */
@@ -425,7 +428,7 @@ static struct stored_value *rival_of(const struct last_value_store *store, const
                                      uint64_t wall_ns)
 {
     return c->old != NULL && stored_is_valid(store, c->old) &&
-                   value_version_is_credible(c->old->version, wall_ns)
+                   c->old->version.time_ns <= wall_ns + VALUE_VERSION_AHEAD_MAX_NS
                ? c->old
                : NULL;
 }
@@ -455,8 +458,6 @@ bool last_values_have_overtaken(struct account *account, const struct last_value
     struct change c = {.value = value};
     bool is_overtaken;
 
-    if (store == NULL)
-        return false;
     last_values_lock(store->all, now_ns);
     is_overtaken = begin_change(store, &c) && has_overtaken(store, &c, wall_ns);
     last_values_unlock(store->all);

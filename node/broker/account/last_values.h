@@ -93,7 +93,7 @@ uint64_t last_values_reloaded(const struct account *account);
 /* The circumstances and results of last_values_put() and last_values_merge(). */
 struct last_value_change {
     uint64_t now_ns;
-    uint64_t wall_ns; /* a present value whose version is not credible at this time always loses */
+    uint64_t wall_ns; /* a present value whose version is too far ahead of this time always loses */
     uint32_t raise;   /* put: the version gets at least this much more time than the present one */
     bool may_be_late; /* put: no fence keeps values from overtaking this message */
     uint64_t connected_ns; /* merge: all messages of the value's author have arrived since then */
@@ -110,7 +110,7 @@ struct last_value_change {
 bool last_values_put(struct account *account, const struct last_value *value,
                      struct last_value_change *change);
 
-/* Whether this message, or a later one of its author, was merged before the message itself arrived. */
+/* Whether this message, or a later one of its author, was merged already. The account must have had the option. */
 bool last_values_have_overtaken(struct account *account, const struct last_value *value,
                                 uint64_t now_ns, uint64_t wall_ns);
 

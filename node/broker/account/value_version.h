@@ -54,9 +54,4 @@ static inline bool value_version_is_higher(struct value_version a, struct value_
     return a.time_ns != b.time_ns ? a.time_ns > b.time_ns : (uint32_t)a.author > (uint32_t)b.author;
 }
 
-static inline bool value_version_is_credible(struct value_version version, uint64_t wall_ns)
-{
-    return version.time_ns <= wall_ns + VALUE_VERSION_AHEAD_MAX_NS;
-}
-
 #endif

@@ -127,12 +127,14 @@ void storable_clean_batch(struct shard *shard)
 }
 
 /* Does once, and without the store's lock, what each reader of the value would have to do otherwise. */
-static void clean_value(struct shard *shard, struct last_value *value)
+bool storable_clean_value(struct shard *shard, struct last_value *value)
 {
     static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER, NULL};
     struct bytes headers = bytes_of(value->payload.data, value->header_len);
     struct bytes body = bytes_after(value->payload, value->header_len);
-    char *text = writer_reserve(&shard->writer, headers_clean_room(headers) + body.len);
+    char *text = headers.len == 0
+                     ? NULL
+                     : writer_reserve(&shard->writer, headers_clean_room(headers) + body.len);
     size_t len = text == NULL ? 0 : headers_clean(headers, dropped, text);
 
     value->header_len = (uint32_t)len;
@@ -142,15 +144,7 @@ static void clean_value(struct shard *shard, struct last_value *value)
         memcpy(text + len, body.data, body.len);
         value->payload = bytes_of(text, len + body.len);
     }
-}
-
-bool storable_clean_value(struct shard *shard, struct last_value *value)
-{
-    if (is_inbox(value->subject))
-        return false;
-    if (value->header_len > 0)
-        clean_value(shard, value);
-    return true;
+    return !is_inbox(value->subject);
 }
 
 /* --- versions --------------------------------------------------------------------------------- */

@@ -169,25 +169,20 @@ static void plan_offer(struct value_exchange *x, enum offer offer)
     wake(x);
 }
 
-static void offer_all_accounts(const struct link_values *values)
-{
-    struct value_exchange *x;
-
-    for (uint32_t at = 0; (x = table_next(&values->exchanges, &at)) != NULL;)
-        plan_offer(x, OFFER_ALL);
-}
-
-/* The server at <link> sends no values, so this node has to get them from others. <account> NULL: all accounts. */
-static void compare_with_others(const struct link *link, const struct account *account)
+/* The server at <link> sends no more values, so others may need those of this node. <asks>: and this node may need
+ * theirs. <account> NULL: all accounts. */
+static void compare_with_others(const struct link *link, const struct account *account, bool asks)
 {
     struct value_exchange *x;
 
     for (struct link_values *v = all_of(link)->upstream; v != NULL; v = v->next) {
         for (uint32_t at = 0; (x = table_next(&v->exchanges, &at)) != NULL;) {
-            if ((account == NULL || x->account == account) && x->link != link && !x->was_refused) {
+            if ((account != NULL && x->account != account) || x->link == link ||
+                (asks && x->was_refused))
+                continue;
+            if (asks)
                 plan_ask(x);
-                plan_offer(x, OFFER_ALL);
-            }
+            plan_offer(x, OFFER_ALL);
         }
     }
 }
@@ -406,7 +401,8 @@ void value_exchange_written(struct link *link)
         return;
     if (values->has_dropped && !others_wait) {
         values->has_dropped = false;
-        offer_all_accounts(values);
+        for (uint32_t at = 0; (x = table_next(&values->exchanges, &at)) != NULL;)
+            plan_offer(x, OFFER_ALL);
     }
     if (values->sending == 0)
         return;
@@ -628,7 +624,7 @@ static enum status on_value(struct value_exchange *x, const struct event *m)
             wake(x);
         }
     } else if (result == LAST_VALUE_DEFENDED) {
-        compare_with_others(x->link, x->account);
+        compare_with_others(x->link, x->account, true);
         plan_offer(x, OFFER_MERGED);
     }
     return STATUS_OK;
@@ -647,7 +643,7 @@ static enum status on_request(struct value_exchange *x, struct bytes word, struc
         x->has_asked = false;
         x->was_refused = true;
         if (x->link->values.is_upstream)
-            compare_with_others(x->link, x->account);
+            compare_with_others(x->link, x->account, true);
     } else if (bytes_equal_str(word, "OFFER")) {
         st = x->in == IN_IDLE ? STATUS_OK : STATUS_PROTOCOL_ORDER;
         x->has_asked = false;
@@ -750,7 +746,7 @@ void value_exchange_open(struct link *link, const char *server_id)
     LIST_ADD(values->is_upstream ? &all->upstream : &all->below, values);
     value_exchange_options_changed(link, false);
     if (values->is_upstream && !values->has_versions)
-        compare_with_others(link, link->account);
+        compare_with_others(link, link->account, true);
 }
 
 /* The last messages of that server may have reached only this node. The exchanges stay until the link is freed, since a
@@ -763,12 +759,7 @@ void value_exchange_close(struct link *link)
         end_receiving(x);
     if (!link->values.is_upstream)
         return;
-    for (const struct link_values *v = all_of(link)->upstream; v != NULL; v = v->next) {
-        if (link->account == NULL)
-            offer_all_accounts(v);
-        else
-            plan_offer(find_exchange(v->link, link->account), OFFER_ALL);
-    }
+    compare_with_others(link, link->account, false);
     value_exchange_pong(link);
 }
 

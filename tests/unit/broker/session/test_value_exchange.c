@@ -617,6 +617,8 @@ Test(value_exchange, message_does_not_follow_its_stored_copy_after_that_is_gone)
     settle();
     time_ns = in(-SECOND);
     for (int i = 0; i < 3; i++) {
+        fake_route_say(b, "LVSYNC A END\r\nLVSYNC A OFFER\r\n");
+        settle();
         fake_route_sayf(b, "LVAL A %s %llu 8 0 0 1\r\n1\r\n", subjects[i], time_ns);
         if (i < 2)
             say(c, i == 0 ? "PUB p.replaced 1\r\n2\r\n" : "PUB p.a 1\r\n2\r\nPUB p.b 1\r\n2\r\n");
@@ -627,6 +629,13 @@ Test(value_exchange, message_does_not_follow_its_stored_copy_after_that_is_gone)
                         lver(subjects[i], time_ns, DEAD, 2), subjects[i], subjects[i]);
         cr_expect_str_eq(heard(c), text_of("MSG %s 1 1\r\n3\r\n", subjects[i]));
     }
+    say(c, "PUB p.a 1\r\n2\r\nPUB p.b 1\r\n2\r\n");
+    heard(c);
+    fake_route_say(b, "LVSYNC A END\r\nLVSYNC A OFFER\r\n");
+    settle();
+    fake_route_sayf(b, "LVAL A p.old %llu 8 %lld 0 1\r\n1\r\n%sRMSG A p.old 1\r\n1\r\n", time_ns,
+                    SECOND, lver("p.old", time_ns, DEAD, 1));
+    cr_expect_str_eq(heard(c), "MSG p.old 1 1\r\n1\r\n", "there was no room for the value");
 }
 
 Test(value_exchange, only_the_rest_of_a_batch_follows_a_value_from_its_middle)
