@@ -1,4 +1,4 @@
-/* last_value_store: how an account's last values are kept. Internal to last_values.c and last_value_cursor.c.
+/* last_value_store: how an account's last values are kept. Internal to last_values.c and last_value_*.c.
  *
  *     by_hash       finds the entry of a subject
  *     by_subject    all entries in the order of their subjects, for patterns such as prices.ACME.*
@@ -61,13 +61,6 @@ struct store_rule {
     uint64_t since;
 };
 
-/* A merged value that is gone. Its message may still be on its way. */
-#define GONE_VALUES 1024
-struct gone_value {
-    uint64_t subject; /* a digest */
-    struct value_version version;
-};
-
 struct last_value_store {
     struct last_values *all;
     struct account *account;
@@ -83,7 +76,7 @@ struct last_value_store {
     struct tree_node *by_subject;
     struct tree_node *values;
     struct tree_node *deletions;
-    struct gone_value *gone; /* by a hash of subject and author; NULL until there is one */
+    struct gone_value *gone; /* see stored_note_gone(); NULL until there is one */
     int64_t merged_ns;       /* the latest time of a merged entry */
     struct last_value_stats stats;
     uint32_t digests[LAST_VALUE_BUCKETS];
@@ -141,5 +134,12 @@ bool stored_is_valid(const struct last_value_store *store, const struct stored_v
 
 struct last_value stored_describe(const struct last_value_store *store,
                                   const struct stored_value *v);
+
+/* Call it before <v> is removed, or replaced by a value of another author. */
+void stored_note_gone(struct last_value_store *store, const struct stored_value *v);
+
+/* See last_values_have_overtaken(). <v> is the entry of the message's subject, or NULL. */
+bool stored_has_overtaken(const struct last_value_store *store, const struct stored_value *v,
+                          const struct last_value *message, uint64_t wall_ns);
 
 #endif

@@ -200,34 +200,11 @@ static void free_entry(struct last_value_store *store, struct stored_value *v)
     free(v);
 }
 
-static struct gone_value *gone_slot(const struct last_value_store *store, struct bytes subject,
-                                    uint64_t author)
-{
-    return &store->gone[(bytes_hash(subject) ^ author >> 1) % GONE_VALUES];
-}
-
-/* Call it before <v> is removed, or replaced by a value of another author. */
-static void note_gone(struct last_value_store *store, const struct stored_value *v)
-{
-    if (!v->is_merged || value_version_is_guessed(v->version) || rule_of(store, v) == NO_RULE)
-        return;
-    if (store->gone == NULL)
-        store->gone = calloc(GONE_VALUES, sizeof *store->gone);
-    if (store->gone != NULL)
-        *gone_slot(store, stored_subject(v), v->version.author) =
-            (struct gone_value){bytes_digest(stored_subject(v), 0), v->version};
-}
-
 static void remove_entry(struct last_value_store *store, struct stored_value *v)
 {
-    note_gone(store, v);
+    stored_note_gone(store, v);
     table_remove(&store->by_hash, bytes_hash(stored_subject(v)), v);
     free_entry(store, v);
-}
-
-static struct stored_value *oldest_of(struct tree_node *root)
-{
-    return stored_by_age(tree_after(root, stored_compare_age, &AGE_KEY_FIRST));
 }
 
 /* --- limits ---------------------------------------------------------------------------------- */
@@ -267,7 +244,8 @@ static bool evict_one(struct last_value_store *store)
         if (store->deletions == NULL && store->all->largest->stats.bytes > store->stats.bytes)
             store = store->all->largest;
     }
-    v = oldest_of(store->deletions != NULL ? store->deletions : store->values);
+    v = stored_by_age(tree_after(store->deletions != NULL ? store->deletions : store->values,
+                                 stored_compare_age, &AGE_KEY_FIRST));
     if (v == NULL)
         return false;
     log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
@@ -387,7 +365,7 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     const char *why = NULL;
 
     if (v != NULL && v->version.author != c->version.author)
-        note_gone(store, v);
+        stored_note_gone(store, v);
     if (v != NULL && fits_into(v, payload_len)) {
         remove_by_age(store, v);
         v->spare = (uint16_t)((size_t)v->payload_len + v->spare - payload_len);
@@ -433,37 +411,6 @@ static struct stored_value *rival_of(const struct last_value_store *store, const
                : NULL;
 }
 
-/* The author may have forgotten a value that is gone, and begun again with its clock. So such a value does not count
- * while its time is ahead. */
-static bool has_overtaken(const struct last_value_store *store, const struct change *c,
-                          uint64_t wall_ns)
-{
-    struct value_version sent = c->value->version;
-    const struct stored_value *v = c->old;
-    const struct gone_value *gone =
-        store->gone == NULL ? NULL : gone_slot(store, c->value->subject, sent.author);
-
-    if (v != NULL && v->is_merged && v->version.author == sent.author &&
-        sent.time_ns <= v->version.time_ns)
-        return v->version.time_ns <= wall_ns || rival_of(store, c, wall_ns) != NULL;
-    return gone != NULL && gone->version.author == sent.author &&
-           sent.time_ns <= gone->version.time_ns && gone->version.time_ns <= wall_ns &&
-           gone->subject == bytes_digest(c->value->subject, 0);
-}
-
-bool last_values_have_overtaken(struct account *account, const struct last_value *value,
-                                uint64_t now_ns, uint64_t wall_ns)
-{
-    const struct last_value_store *store = atomic_load(&account->last_values);
-    struct change c = {.value = value};
-    bool is_overtaken;
-
-    last_values_lock(store->all, now_ns);
-    is_overtaken = begin_change(store, &c) && has_overtaken(store, &c, wall_ns);
-    last_values_unlock(store->all);
-    return is_overtaken;
-}
-
 static bool put(struct last_value_store *store, struct change *c, struct last_value_change *change)
 {
     const struct stored_value *rival = rival_of(store, c, change->wall_ns);
@@ -471,7 +418,8 @@ static bool put(struct last_value_store *store, struct change *c, struct last_va
     if (rival != NULL && change->raise > 0 &&
         change->version.time_ns < rival->version.time_ns + change->raise)
         change->version.time_ns = rival->version.time_ns + change->raise;
-    change->was_overtaken = change->may_be_late && has_overtaken(store, c, change->wall_ns);
+    change->was_overtaken =
+        change->may_be_late && stored_has_overtaken(store, c->old, c->value, change->wall_ns);
     if (change->was_overtaken ||
         (rival != NULL && !value_version_is_higher(change->version, rival->version)))
         return true;
@@ -575,9 +523,7 @@ bool last_values_is_subscription(const struct subscription *sub)
 
 bool last_values_are_kept(const struct account *account)
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
-
-    return store != NULL && atomic_load(&store->rule_count) > 0;
+    return last_values_option_digest(account) != 0;
 }
 
 uint64_t last_values_option_digest(const struct account *account)
@@ -993,20 +939,11 @@ static uint64_t check_by_age(const struct last_value_store *store, bool are_dele
     return bytes;
 }
 
-static void check_digests(const struct last_value_store *store)
-{
-    uint32_t digests[LAST_VALUE_BUCKETS] = {0};
-    const struct stored_value *v;
-
-    for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
-        toggle_digest(digests, v);
-    assert(memcmp(digests, store->digests, sizeof digests) == 0);
-}
-
 void last_values_check(const struct account *account)
 {
     const struct last_value_store *store = atomic_load(&account->last_values);
     struct bytes before = bytes_of("", 0);
+    uint32_t digests[LAST_VALUE_BUCKETS] = {0};
     struct tree_node *node;
     struct tree_walk walk;
     uint64_t count = 0;
@@ -1018,8 +955,9 @@ void last_values_check(const struct account *account)
     for (; (node = tree_walk_next(&walk)) != NULL; count++) {
         assert(stored_compare_subject(&before, node) < 0);
         before = stored_subject(stored_by_subject(node));
+        toggle_digest(digests, stored_by_subject(node));
     }
     assert(count == table_count(&store->by_hash));
     assert(count == store->stats.values + store->stats.deletions);
-    check_digests(store);
+    assert(memcmp(digests, store->digests, sizeof digests) == 0);
 }

@@ -183,8 +183,8 @@ static struct value_version first_version(struct shard *shard, uint64_t wall_ns,
     return version;
 }
 
-/* Whether the batch comes over the route of its author. A fence keeps values from overtaking such messages. A value with
- * a later time only shows that the author's clock has gone back. */
+/* Whether the batch comes over the route of its author. A fence keeps values from overtaking such messages. A value
+ * with a later time only shows that the author's clock has gone back. */
 static bool comes_from_author(const struct source *from, struct value_version version)
 {
     return from->peer != NULL && from->peer->type == PEER_ROUTE &&
