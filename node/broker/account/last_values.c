@@ -465,6 +465,15 @@ static bool defend(struct last_value_store *store, struct stored_value *v,
     return true;
 }
 
+/* Two nodes can guess the same version for different messages. They must still agree. */
+static bool wins_tie(const struct last_value *value, const struct stored_value *rival)
+{
+    return value_version_is_guessed(value->version) &&
+           !value_version_is_higher(rival->version, value->version) &&
+           bytes_digest(bytes_after(value->payload, value->header_len), 0) >
+               bytes_digest(body_of(rival), 0);
+}
+
 static enum last_value_merge merge(struct last_value_store *store, const struct last_value *value,
                                    struct last_value_change *change)
 {
@@ -482,7 +491,8 @@ static enum last_value_merge merge(struct last_value_store *store, const struct 
                   ? !last_value_is_deletion(value)
                   : !bytes_equal(body_of(rival), bytes_after(value->payload, value->header_len));
     if (rival != NULL &&
-        (!value_version_is_higher(value->version, rival->version) || (is_guessed && !is_news)))
+        ((!value_version_is_higher(value->version, rival->version) && !wins_tie(value, rival)) ||
+         (is_guessed && !is_news)))
         return LAST_VALUE_KEPT;
     if (rival != NULL && is_guessed && defend(store, rival, value->version, change->connected_ns))
         return LAST_VALUE_DEFENDED;

@@ -305,6 +305,19 @@ Test(value_exchange, higher_version_wins)
     cr_expect_str_eq(value_of("other"), "");
 }
 
+Test(value_exchange, values_with_the_same_guessed_version_win_in_either_order)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = offering_node("b");
+    for (int i = 0; i < 2; i++) {
+        fake_route_say(b, lval("p.a", in(0), DEAD | VALUE_AUTHOR_GUESSED, i == 0 ? "1" : "2"));
+        fake_route_say(b, lval("p.b", in(0), DEAD | VALUE_AUTHOR_GUESSED, i == 0 ? "2" : "1"));
+    }
+    cr_expect_str_eq(value_of("p.a"), value_of("p.b"));
+}
+
 Test(value_exchange, route_permissions_hold_in_both_directions)
 {
     struct fake_route *b;
