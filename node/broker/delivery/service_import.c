@@ -371,8 +371,10 @@ static bool reject_reply(const struct source *from, struct bytes reply)
     return true;
 }
 
-/* Every account imports requests about itself from the system account. All nodes may respond. The work that this causes
- * there is charged to the account. */
+#define REQUEST_ELSEWHERE_NS (650 * CLOCK_NS_A_US)
+
+/* Every account imports requests about itself from the system account. All nodes may respond. The account pays for that
+ * in advance: each request is too little work to count as heavy there, but a flood of them fills the routes. */
 static uint32_t request_about_account(struct shard *shard, const struct source *from,
                                       const struct event *e)
 {
@@ -383,7 +385,7 @@ static uint32_t request_about_account(struct shard *shard, const struct source *
         .account = &shard->broker->system,
         .subject = system_service_account_subject(from->account, e->subject, text)};
 
-    step_charge(shard, from->account, 650 * CLOCK_NS_A_US);
+    step_charge(shard, from->account, REQUEST_ELSEWHERE_NS);
     return request_service(shard, from, e, &import, &target);
 }
 
