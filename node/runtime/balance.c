@@ -14,7 +14,7 @@
 #define TICKS_A_LOOK 8 /* between two looks at the processors that may be used */
 #define GROUP_ROUNDS 8
 
-/* Connections with more pending output stay: it would be copied while all workers are stopped. */
+/* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
 #define MOVE_PENDING_MAX ((size_t)256 << 10)
 
 /* Clients can move after their handshake. Routes always stay on worker 0. */
@@ -78,7 +78,8 @@ static size_t collect_candidates(struct worker *worker, struct placement_candida
     form_groups(worker);
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         if (!may_move(conn) || peer_is_closing(conn->peer) ||
-            conn->peer->outbox.pending > MOVE_PENDING_MAX)
+            conn->peer->outbox.pending + client_waiting_bytes(client_of(conn->peer)) >
+                MOVE_PENDING_MAX)
             continue;
         candidates[count++] =
             (struct placement_candidate){.connection = conn,

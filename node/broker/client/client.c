@@ -14,6 +14,7 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/protocol_log.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
@@ -253,7 +254,7 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
 {
     if (c->waiting != NULL) {
         replay_forget(c, sub);
-        waiting_forget(c, sub);
+        waiting_forget(c, sub, LOSS_NONE);
     }
     count_subscription_bytes(c, -(int64_t)subscription_bytes(sub));
     if (table_count(&c->stream_imports) > 0) {
@@ -300,14 +301,26 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 
 void client_limit_subscription(struct client *c, struct subscription *sub, uint32_t max)
 {
-    if (max == 0)
-        waiting_flush(c, sub);
+    if (max == 0 && !waiting_flush(c, sub)) {
+        replay_forget(c, sub); /* stored messages must not follow newer ones */
+        if (!peer_suspend_until(&c->peer, c->peer.shard->now_ns + 1))
+            peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        return;
+    }
     if (max == 0 || sub->delivered >= max) {
         client_drop_subscription(c, sub);
         return;
     }
     sub->deliver_max = max;
     client_touch_subscription(c, sub);
+}
+
+void client_resumed(struct peer *p)
+{
+    struct client *c = client_of(p);
+
+    if (c->waiting != NULL && c->waiting->unsubscribed != NULL)
+        client_limit_subscription(c, c->waiting->unsubscribed, 0);
 }
 
 bool client_may_receive(const struct subscription *sub, struct bytes subject)
@@ -509,7 +522,6 @@ bool client_shed(struct peer *p)
     if (table_count(&c->subs) <= SHED_COUNT)
         return true;
     record_closed(c);
-    client_drop_waiting(c);
     while (count < SHED_COUNT && bytes < SHED_BYTES) {
         struct subscription *sub = table_next(&c->subs, &c->shed_at);
 
@@ -523,8 +535,11 @@ bool client_shed(struct peer *p)
         shed[count++] = sub;
         bytes += subscription_pattern(sub).len;
     }
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
+        if (c->waiting != NULL)
+            waiting_forget(c, shed[i], lost_reason_of_closing(p));
         client_drop_subscription(c, shed[i]);
+    }
     return false;
 }
 

@@ -160,8 +160,10 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 enum status client_rebuild_imports(struct client *c);
 
 /* UNSUB: removes and frees the subscription once <max> messages have been delivered since it began.
- * Immediately if that is already so, or if <max> is 0: then the messages that wait for it are sent. */
+ * Immediately if that is already so, or if <max> is 0: then the messages that wait for it are sent. If that takes
+ * several steps, the client is suspended meanwhile, and client_resumed() continues. */
 void client_limit_subscription(struct client *c, struct subscription *sub, uint32_t max);
+void client_resumed(struct peer *p);
 
 /* Whether the client's permissions allow it to receive messages with this subject. It may have subscribed to a pattern
  * of which only a part is denied. Any shard, while the account is locked. */

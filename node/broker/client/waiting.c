@@ -17,11 +17,14 @@
 /* A message that was sent keeps at most this much room for the next one of its subject. */
 #define SPARE_BYTES_MAX 1024
 
+/* More messages do not fit into the last portion for a closing client. Entries without a message count, too. */
+#define LAST_ENTRIES_MAX (WAITING_PASS_BYTES / (sizeof "MSG a 1 0\r\n\r\n" - 1))
+
 /* A message as the client will receive it. With `every` it stays when it was sent, to take the next one of its
  * subject. */
-struct entry {
-    struct entry *older;
-    struct entry *newer;
+struct waiting_entry {
+    struct waiting_entry *older;
+    struct waiting_entry *newer;
     struct block *shared; /* ends with the payload and its CR LF; NULL: <text> has them */
     uint64_t due_ns;      /* it is delayed until then; 0: it is ready */
     uint32_t len;         /* of the message in <text>; 0: there is none to send */
@@ -32,8 +35,8 @@ struct entry {
 };
 
 struct entries {
-    struct entry *oldest;
-    struct entry *newest;
+    struct waiting_entry *oldest;
+    struct waiting_entry *newest;
 };
 
 /* The messages of one subscription and rule. It is freed when it is empty. */
@@ -51,6 +54,8 @@ struct waiting_queue {
     uint64_t every_ns;
     size_t bytes_max;
     size_t bytes;
+    size_t own_bytes;       /* the part of <bytes> that is not in blocks */
+    uint32_t message_count; /* entries that have one */
     struct entries ready;
     struct entries delayed;
     struct table by_subject; /* all entries, if it keeps the latest */
@@ -223,17 +228,17 @@ static void settle_queue(struct client *c, struct waiting_queue *q)
 
 /* --- entries ---------------------------------------------------------------------------------- */
 
-static struct bytes subject_of(const struct entry *e)
+static struct bytes subject_of(const struct waiting_entry *e)
 {
     return bytes_of(e->text, e->subject_len);
 }
 
-static size_t shared_bytes(const struct entry *e)
+static size_t shared_bytes(const struct waiting_entry *e)
 {
     return e->shared == NULL ? 0 : e->shared->capacity;
 }
 
-static size_t entry_bytes(const struct entry *e)
+static size_t entry_bytes(const struct waiting_entry *e)
 {
     return sizeof *e + e->subject_len + e->cap + OVERHEAD_BYTES + shared_bytes(e);
 }
@@ -243,14 +248,14 @@ static bool has_subject(const void *item, const void *key)
     return bytes_equal(subject_of(item), *(const struct bytes *)key);
 }
 
-static struct entry *find_entry(const struct waiting_queue *q, struct bytes subject)
+static struct waiting_entry *find_entry(const struct waiting_queue *q, struct bytes subject)
 {
     return q == NULL || !q->keeps_latest
                ? NULL
                : table_find(&q->by_subject, bytes_hash(subject), has_subject, &subject);
 }
 
-static struct entries *list_of(struct waiting_queue *q, const struct entry *e)
+static struct entries *list_of(struct waiting_queue *q, const struct waiting_entry *e)
 {
     return e->due_ns == 0 ? &q->ready : &q->delayed;
 }
@@ -268,11 +273,12 @@ static void count_bytes(struct waiting_queue *q, size_t before, size_t after)
 static void count_entry_bytes(struct waiting_queue *q, size_t before, size_t after)
 {
     count_bytes(q, before, after);
+    q->own_bytes += after - before;
     count_own_bytes(client_of_queue(q)->waiting, before, after);
 }
 
 /* Takes a reference to <shared>, which may be NULL. */
-static void set_shared(struct waiting_queue *q, struct entry *e, struct block *shared)
+static void set_shared(struct waiting_queue *q, struct waiting_entry *e, struct block *shared)
 {
     count_bytes(q, shared_bytes(e), shared == NULL ? 0 : shared->capacity);
     if (shared != NULL)
@@ -292,24 +298,49 @@ static struct block *copy_to_block(struct shard *shard, const char *data, size_t
     return block;
 }
 
-static struct entry *allocate_entry(struct bytes subject, size_t cap, uint64_t due_ns)
+static void free_discarded_entry(struct shard *shard)
 {
-    struct entry *e = malloc(sizeof *e + subject.len + cap);
+    struct waiting_entry *e = shard->discarded_entries;
+
+    shard->discarded_entries = e->newer;
+    shard->waiting_bytes -= entry_bytes(e) - shared_bytes(e);
+    if (e->shared != NULL)
+        block_unref(e->shared);
+    free(e);
+}
+
+bool waiting_free_discarded(struct shard *shard, bool may_pause)
+{
+    while (shard->discarded_entries != NULL) {
+        free_discarded_entry(shard);
+        if (may_pause && step_is_over(shard, 1))
+            break;
+    }
+    return shard->discarded_entries == NULL;
+}
+
+static struct waiting_entry *allocate_entry(struct bytes subject, size_t cap, uint64_t due_ns)
+{
+    struct waiting_entry *e = malloc(sizeof *e + subject.len + cap);
 
     if (e == NULL)
         return NULL;
-    *e = (struct entry){
+    *e = (struct waiting_entry){
         .due_ns = due_ns, .cap = (uint32_t)cap, .subject_len = (uint32_t)subject.len};
     memcpy(e->text, subject.data, subject.len);
     return e;
 }
 
 /* Adds an entry without a message as the newest. NULL when out of memory. */
-static struct entry *add_entry(struct waiting_queue *q, struct bytes subject, size_t cap,
-                               uint64_t due_ns)
+static struct waiting_entry *add_entry(struct waiting_queue *q, struct bytes subject, size_t cap,
+                                       uint64_t due_ns)
 {
-    struct entry *e = allocate_entry(subject, cap, due_ns);
+    struct shard *shard = client_of_queue(q)->waiting->shard;
+    struct waiting_entry *e = allocate_entry(subject, cap, due_ns);
 
+    if (shard->discarded_entries !=
+        NULL) /* so clients cannot discard them faster than they are freed */
+        free_discarded_entry(shard);
     if (e == NULL || (q->keeps_latest && !table_add(&q->by_subject, bytes_hash(subject), e))) {
         free(e);
         return NULL;
@@ -320,10 +351,11 @@ static struct entry *add_entry(struct waiting_queue *q, struct bytes subject, si
 }
 
 /* Puts an entry without a message in the place of <old>. NULL when out of memory: then nothing changes. */
-static struct entry *replace_entry(struct waiting_queue *q, struct entry *old, size_t cap)
+static struct waiting_entry *replace_entry(struct waiting_queue *q, struct waiting_entry *old,
+                                           size_t cap)
 {
     struct entries *list = list_of(q, old);
-    struct entry *e = allocate_entry(subject_of(old), cap, old->due_ns);
+    struct waiting_entry *e = allocate_entry(subject_of(old), cap, old->due_ns);
 
     if (e == NULL)
         return NULL;
@@ -332,13 +364,14 @@ static struct entry *replace_entry(struct waiting_queue *q, struct entry *old, s
     *(e->older == NULL ? &list->oldest : &e->older->newer) = e;
     *(e->newer == NULL ? &list->newest : &e->newer->older) = e;
     table_replace(&q->by_subject, bytes_hash(subject_of(e)), old, e);
+    q->message_count -= old->len > 0;
     set_shared(q, old, NULL);
     count_entry_bytes(q, entry_bytes(old), entry_bytes(e));
     free(old);
     return e;
 }
 
-static void remove_entry(struct waiting_queue *q, struct entry *e)
+static void remove_entry(struct waiting_queue *q, struct waiting_entry *e)
 {
     struct entries *list = list_of(q, e);
 
@@ -346,13 +379,14 @@ static void remove_entry(struct waiting_queue *q, struct entry *e)
     assert(q->ready.oldest != e && q->delayed.oldest != e); /* for clang-tidy */
     if (q->keeps_latest)
         table_remove(&q->by_subject, bytes_hash(subject_of(e)), e);
+    q->message_count -= e->len > 0;
     set_shared(q, e, NULL);
     count_entry_bytes(q, entry_bytes(e), 0);
     free(e);
 }
 
 /* Moves it to the end of the ready or the delayed ones. */
-static void set_due(struct waiting_queue *q, struct entry *e, uint64_t due_ns)
+static void set_due(struct waiting_queue *q, struct waiting_entry *e, uint64_t due_ns)
 {
     struct entries *list = list_of(q, e);
 
@@ -362,7 +396,7 @@ static void set_due(struct waiting_queue *q, struct entry *e, uint64_t due_ns)
     QUEUE_ADD(list, e);
 }
 
-static struct entry *oldest_entry(const struct waiting_queue *q)
+static struct waiting_entry *oldest_entry(const struct waiting_queue *q)
 {
     return q->ready.oldest != NULL ? q->ready.oldest : q->delayed.oldest;
 }
@@ -394,7 +428,7 @@ static bool is_too_long(const struct client *c, const struct waiting_queue *q)
 
 static void drop_beyond_limits(struct client *c, struct waiting_queue *q)
 {
-    struct entry *e;
+    struct waiting_entry *e;
 
     while ((e = oldest_entry(q)) != NULL && is_too_long(c, q)) {
         count_loss(c, LOSS_DROPPED_OLDEST, e->len > 0, subject_of(e));
@@ -411,7 +445,7 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
     bool is_shared = m->size >= BATCH_SHARE_BYTES;
     uint32_t copied = is_shared ? 0 : payload_bytes + 2;
     size_t room = batch_line_room(what->form, m) + copied;
-    struct entry *e = find_entry(q, what->subject);
+    struct waiting_entry *e = find_entry(q, what->subject);
     bool replaces = e != NULL && e->len > 0;
 
     if (is_shared && what->payloads[at] == NULL)
@@ -425,6 +459,7 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
         e = replace_entry(q, e, room + room / 8);
     if (e == NULL)
         return false;
+    q->message_count += e->len == 0;
     e->len = (uint32_t)batch_write_line(what->form, m, e->text + e->subject_len);
     memcpy(e->text + e->subject_len + e->len, end - copied, copied);
     e->len += copied;
@@ -434,7 +469,12 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
     return true;
 }
 
-void waiting_add(struct client *c, const struct waiting_messages *what)
+static bool is_unsubscribed(const struct client *c, const struct subscription *sub)
+{
+    return c->waiting != NULL && c->waiting->unsubscribed == sub;
+}
+
+static void add_messages(struct client *c, const struct waiting_messages *what)
 {
     struct waiting_queue *q = get_queue(c, what);
     uint32_t at = q != NULL && q->keeps_latest ? what->count - 1 : 0;
@@ -457,6 +497,12 @@ void waiting_add(struct client *c, const struct waiting_messages *what)
     } else if (c->waiting->held_bytes > client_pending_max(c)) {
         peer_close(&c->peer, STATUS_SLOW_PENDING);
     }
+}
+
+void waiting_add(struct client *c, const struct waiting_messages *what)
+{
+    if (!is_unsubscribed(c, what->sub))
+        add_messages(c, what);
 }
 
 /* The subject has a message now, so the next one has to wait. False when out of memory. */
@@ -488,6 +534,8 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
     const struct slow_rule *rule = what->rule;
     bool is_behind = state != NULL && (state->holds > 0 || (q != NULL && q->ready.oldest != NULL));
 
+    if (is_unsubscribed(c, what->sub))
+        return false;
     if (rule == NULL)
         return !is_behind;
     if (!waiting_begin(c))
@@ -502,7 +550,7 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
 /* --- sending them ----------------------------------------------------------------------------- */
 
 /* False when out of memory. Closes the client if that happens in the middle of the message. */
-static bool send_entry(struct client *c, struct waiting_queue *q, struct entry *e)
+static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting_entry *e)
 {
     struct shard *shard = c->peer.shard;
     char *text = c->waiting->is_broken ? NULL : writer_reserve(&shard->writer, e->len);
@@ -522,6 +570,7 @@ static bool send_entry(struct client *c, struct waiting_queue *q, struct entry *
     }
     set_shared(q, e, NULL);
     e->len = 0;
+    q->message_count--;
     return true;
 }
 
@@ -529,7 +578,7 @@ static bool send_entry(struct client *c, struct waiting_queue *q, struct entry *
 static bool send_next(struct client *c, struct waiting_queue *q)
 {
     struct subscription *sub = q->state->sub;
-    struct entry *e = q->ready.oldest;
+    struct waiting_entry *e = q->ready.oldest;
     bool ended_soon = subscription_ends_soon(sub);
 
     if (!send_entry(c, q, e))
@@ -548,57 +597,44 @@ static bool send_next(struct client *c, struct waiting_queue *q)
     return true;
 }
 
-/* Sends the messages of a queue at once, while the outbox stays within <pending_max>. Those after the subscription's
- * maximum are nobody's loss. */
-static void send_at_once(struct client *c, struct waiting_queue *q, size_t pending_max)
+/* Sends the oldest entry at once, unless the outbox would exceed <pending_max> or memory runs out. Messages after the
+ * subscription's maximum are nobody's loss. */
+static bool send_at_once(struct client *c, struct waiting_queue *q, size_t pending_max)
 {
-    struct subscription *sub = q->state->sub;
-    struct entry *e;
+    struct waiting_entry *e = oldest_entry(q);
 
-    while ((e = oldest_entry(q)) != NULL) {
-        if (e->len > 0 && !subscription_is_exhausted(sub) &&
-            (c->peer.outbox.pending + e->len + shared_bytes(e) > pending_max ||
-             !send_entry(c, q, e)))
-            break;
-        remove_entry(q, e);
-    }
-    update_turn(c->waiting, q);
+    if (e->len > 0 && !subscription_is_exhausted(q->state->sub) &&
+        (c->peer.outbox.pending + e->len + shared_bytes(e) > pending_max || !send_entry(c, q, e)))
+        return false;
+    remove_entry(q, e);
+    return true;
 }
 
-/* Empties and frees a queue, and counts its messages for <reason>; LOSS_NONE: does not count them. */
-static void discard_queue(struct client *c, struct waiting_queue *q, enum loss reason)
-{
-    uint64_t count = 0;
-
-    for (struct entry *e; (e = oldest_entry(q)) != NULL; remove_entry(q, e))
-        count += e->len > 0;
-    if (reason != LOSS_NONE)
-        count_loss(c, reason, count, subscription_pattern(q->state->sub));
-    free_queue(c->waiting, q);
-}
-
-/* If not all fit, the oldest are dropped. The outbox counts what the queue counts, less the overhead. */
-static void flush_queue(struct client *c, struct waiting_queue *q)
+/* Sends the oldest entry, or drops it if not all fit. The outbox counts what the queue counts, less the overhead. */
+static void flush_entry(struct client *c, struct waiting_queue *q)
 {
     size_t pending_max = client_pending_max(c) - client_pending_max(c) / 8;
-    struct entry *e;
+    bool fits = c->peer.outbox.pending + q->bytes <= pending_max;
+    struct waiting_entry *e = oldest_entry(q);
 
-    while ((e = oldest_entry(q)) != NULL && c->peer.outbox.pending + q->bytes > pending_max) {
-        count_loss(c, LOSS_DROPPED_OLDEST, e->len > 0, subject_of(e));
-        remove_entry(q, e);
-    }
-    send_at_once(c, q, pending_max);
-    discard_queue(c, q, LOSS_OUT_OF_MEMORY);
+    if (fits && send_at_once(c, q, pending_max))
+        return;
+    count_loss(c, fits ? LOSS_OUT_OF_MEMORY : LOSS_DROPPED_OLDEST, e->len > 0, subject_of(e));
+    remove_entry(q, e);
 }
 
 static void send_last(struct client *c)
 {
     size_t room = within_max_pending(c, WAITING_PASS_BYTES);
+    uint32_t left = LAST_ENTRIES_MAX;
     struct sub_state *state;
 
-    for (uint32_t at = 0; (state = table_next(&c->waiting->subs, &at)) != NULL;) {
-        for (struct waiting_queue *q = state->queues; q != NULL && state->holds == 0; q = q->next)
-            send_at_once(c, q, room);
+    for (uint32_t at = 0; left > 0 && (state = table_next(&c->waiting->subs, &at)) != NULL;) {
+        for (struct waiting_queue *q = state->queues; q != NULL && state->holds == 0; q = q->next) {
+            while (left > 0 && oldest_entry(q) != NULL && send_at_once(c, q, room))
+                left--;
+            update_turn(c->waiting, q);
+        }
     }
 }
 
@@ -639,7 +675,7 @@ static void on_due(struct deadline *deadline, uint64_t now_ns)
 {
     struct waiting_queue *q = (struct waiting_queue *)deadline;
     struct client *c = client_of_queue(q);
-    struct entry *e;
+    struct waiting_entry *e;
 
     if (c->peer.is_closing)
         return;
@@ -693,42 +729,74 @@ bool waiting_is_held(const struct client *c, const struct subscription *sub)
 {
     const struct sub_state *state = find_state(c, sub);
 
-    return state != NULL && (state->holds > 0 || find_queue(state, NULL) != NULL);
+    return is_unsubscribed(c, sub) ||
+           (state != NULL && (state->holds > 0 || find_queue(state, NULL) != NULL));
 }
 
 /* --- changes of the client -------------------------------------------------------------------- */
 
-static void flush_queues(struct client *c, struct sub_state *state)
+/* Returns false if <may_pause> and the step is over first. */
+static bool flush_queues(struct client *c, struct sub_state *state, bool may_pause)
 {
     for (struct waiting_queue *q = state->queues, *next; q != NULL; q = next) {
         next = q->next;
-        flush_queue(c, q);
+        while (oldest_entry(q) != NULL) {
+            flush_entry(c, q);
+            if (may_pause && oldest_entry(q) != NULL && step_is_over(c->peer.shard, 1)) {
+                settle_queue(c, q);
+                return false;
+            }
+        }
+        free_queue(c->waiting, q);
     }
+    return true;
 }
 
+static void discard_entries(struct shard *shard, struct entries *list)
+{
+    if (list->oldest == NULL)
+        return;
+    list->newest->newer = shard->discarded_entries;
+    shard->discarded_entries = list->oldest;
+    *list = (struct entries){0};
+}
+
+/* Frees the queues, and counts their messages for <reason>; LOSS_NONE: does not count them. */
 static void discard_queues(struct client *c, struct sub_state *state, enum loss reason)
 {
+    struct waiting *w = c->waiting;
+
     for (struct waiting_queue *q = state->queues, *next; q != NULL; q = next) {
         next = q->next;
-        discard_queue(c, q, reason);
+        if (reason != LOSS_NONE)
+            count_loss(c, reason, q->message_count, subscription_pattern(state->sub));
+        discard_entries(w->shard, &q->ready);
+        discard_entries(w->shard, &q->delayed);
+        w->own_bytes -= q->own_bytes; /* the shard counts them until they are freed */
+        count_bytes(q, q->bytes, 0);
+        free_queue(w, q);
     }
 }
 
-void waiting_flush(struct client *c, struct subscription *sub)
+bool waiting_flush(struct client *c, struct subscription *sub)
 {
     struct sub_state *state = find_state(c, sub);
 
-    if (state != NULL)
-        flush_queues(c, state);
+    if (state == NULL || flush_queues(c, state, true))
+        return true;
+    c->waiting->unsubscribed = sub;
+    return false;
 }
 
-void waiting_forget(struct client *c, struct subscription *sub)
+void waiting_forget(struct client *c, struct subscription *sub, enum loss reason)
 {
     struct sub_state *state = find_state(c, sub);
 
+    if (c->waiting->unsubscribed == sub)
+        c->waiting->unsubscribed = NULL;
     if (state == NULL)
         return;
-    discard_queues(c, state, LOSS_NONE);
+    discard_queues(c, state, reason);
     table_remove(&c->waiting->subs, hash_of(sub), state);
     free(state);
 }
@@ -742,6 +810,7 @@ void waiting_clear(struct client *c)
         free(state);
     }
     table_fini(&c->waiting->subs);
+    c->waiting->unsubscribed = NULL;
 }
 
 /* A subject may have another rule from now on, or none. Its newer messages must not overtake those that wait. */
@@ -757,15 +826,15 @@ void waiting_rules_changed(struct client *c)
     w->rule_id = 0;
     c->peer.has_slow_rule = false;
     for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;)
-        flush_queues(c, state);
+        flush_queues(c, state, false);
 }
 
 /* Blocks belong to one shard. When out of memory, drops messages and returns false. */
-static bool copy_shared(struct client *c, struct waiting_queue *q, struct entry *first)
+static bool copy_shared(struct client *c, struct waiting_queue *q, struct waiting_entry *first)
 {
     bool is_complete = true;
 
-    for (struct entry *e = first, *next; e != NULL; e = next) {
+    for (struct waiting_entry *e = first, *next; e != NULL; e = next) {
         struct block *copy;
 
         next = e->newer;
@@ -826,17 +895,19 @@ static size_t check_queue(const struct client *c, const struct waiting_queue *q)
 {
     size_t bytes = 0;
     uint32_t count = 0;
+    uint32_t without_message = 0;
 
-    for (const struct entry *e = q->ready.oldest; e != NULL; e = e->newer, count++) {
+    for (const struct waiting_entry *e = q->ready.oldest; e != NULL; e = e->newer, count++) {
         assert(e->due_ns == 0 && e->len > 0 && e->len <= e->cap);
         assert(e->shared == NULL || e->shared->pool == &c->peer.shard->blocks);
         bytes += entry_bytes(e);
     }
-    for (const struct entry *e = q->delayed.oldest; e != NULL; e = e->newer, count++) {
+    for (const struct waiting_entry *e = q->delayed.oldest; e != NULL; e = e->newer, count++) {
         assert(e->due_ns != 0 && (e->newer == NULL || e->newer->due_ns >= e->due_ns));
         bytes += entry_bytes(e);
+        without_message += e->len == 0;
     }
-    assert(bytes == q->bytes);
+    assert(bytes == q->bytes && q->message_count == count - without_message);
     assert(table_count(&q->by_subject) == (q->keeps_latest ? count : 0));
     assert(q->has_turn == (q->ready.oldest != NULL && q->state->holds == 0));
     assert(c->peer.is_closing ||

@@ -49,15 +49,16 @@ struct waiting {
     struct waiting_queue
         *oldest; /* the queues with messages to send, in the order of their turns */
     struct waiting_queue *newest;
-    struct shard *shard;     /* that has the timers and the blocks of the queues */
-    struct replays *replays; /* belongs to replay.c */
-    size_t bytes;            /* memory for all queues and messages */
-    size_t held_bytes;       /* the part of that for messages without a rule */
-    size_t own_bytes;        /* the part of <bytes> that is not in blocks */
-    bool is_broken;          /* the outbox ends with an incomplete message */
-    uint64_t dropped;        /* messages so far */
-    uint64_t refilled_bytes; /* where the last portion ends: see waiting_mark_outbox() */
-    uint64_t replayed_bytes; /* the same for stored messages */
+    struct shard *shard;               /* that has the timers and the blocks of the queues */
+    struct replays *replays;           /* belongs to replay.c */
+    struct subscription *unsubscribed; /* see waiting_flush(); NULL: none */
+    size_t bytes;                      /* memory for all queues and messages */
+    size_t held_bytes;                 /* the part of that for messages without a rule */
+    size_t own_bytes;                  /* the part of <bytes> that is not in blocks */
+    bool is_broken;                    /* the outbox ends with an incomplete message */
+    uint64_t dropped;                  /* messages so far */
+    uint64_t refilled_bytes;           /* where the last portion ends: see waiting_mark_outbox() */
+    uint64_t replayed_bytes;           /* the same for stored messages */
     uint64_t rules_digest;
     uint64_t rule_id; /* the rule of its last message that had one; 0: none */
 };
@@ -65,9 +66,13 @@ struct waiting {
 /* Gives the client a struct waiting, unless it has one. False when out of memory. */
 bool waiting_begin(struct client *c);
 
-/* Counts the messages that still wait as lost, and frees them. Call it when a closing client is about to lose its
+/* Counts the messages that still wait as lost, and discards them. Call it when a closing client is about to lose its
  * subscriptions. */
 void waiting_clear(struct client *c);
+
+/* Frees the messages that the shard's clients have discarded: all, or if <may_pause>, until the step (step.h) is over.
+ * True if none are left. */
+bool waiting_free_discarded(struct shard *shard, bool may_pause);
 
 /* Messages of one subject for one subscription. */
 struct waiting_messages {
@@ -112,11 +117,13 @@ bool waiting_came_before(const struct client *c, const struct subscription *sub,
 /* Whether messages for <sub> that have no rule must wait. Its plans are invalidated when that ends. */
 bool waiting_is_held(const struct client *c, const struct subscription *sub);
 
-/* Moves all messages for <sub> to the outbox, as far as max_pending allows, since the client unsubscribes. */
-void waiting_flush(struct client *c, struct subscription *sub);
+/* Moves all messages for <sub> to the outbox, as far as max_pending allows, since the client unsubscribes.
+ * Returns false if the step is over first. Then <sub> is the client's <unsubscribed> and gets no newer messages, and the
+ * caller continues in a later step, before it flushes another subscription. */
+bool waiting_flush(struct client *c, struct subscription *sub);
 
-/* Discards the messages for <sub>, which is about to be freed. */
-void waiting_forget(struct client *c, struct subscription *sub);
+/* Discards the messages for <sub>, which is about to be freed. Counts them for <reason>, unless that is LOSS_NONE. */
+void waiting_forget(struct client *c, struct subscription *sub, enum loss reason);
 
 /* Call this when the client has got another user or configuration. If its rules have changed, flushes their queues. */
 void waiting_rules_changed(struct client *c);

@@ -7,6 +7,7 @@
 #include "node/broker/account/account.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/replay.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/no_responders.h"
@@ -66,6 +67,7 @@ void delivery_fini(struct shard *shard)
 
     subject_mapping_clear(shard);
     service_replies_free(shard);
+    waiting_free_discarded(shard, false);
     closed_clients_fini(&d->closed_clients);
     plan_cache_fini(&d->plans);
     batch_fini(&d->batch);

@@ -632,6 +632,7 @@ static const struct peer_kind client_kind = {
     .has_interest = client_session_has_interest,
     .regroup = client_regroup,
     .refill = client_refill,
+    .resumed = client_resumed,
     .shed = client_shed,
     .free = client_session_free,
     .check = client_check,

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/delivery/delivery.h"
@@ -137,7 +138,10 @@ void turn_serve(struct shard *shard, const struct turn_callbacks *callbacks, boo
 
 bool turn_goes_on(struct shard *shard)
 {
-    return !shard_free_discarded(shard) || flows_next(&shard->ready) != NULL ||
+    bool is_freed = waiting_free_discarded(shard, true);
+
+    step_end(shard);
+    return !shard_free_discarded(shard) || !is_freed || flows_next(&shard->ready) != NULL ||
            shard->unwritten.oldest != NULL;
 }
 

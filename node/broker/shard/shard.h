@@ -37,6 +37,7 @@ struct delivery;
 struct message_trace;
 struct peer;
 struct traffic;
+struct waiting_entry;
 
 /* How a shard sends records to other shards. Provided by the runtime or by tests. Unused with one shard. */
 struct shard_callbacks {
@@ -98,9 +99,10 @@ struct shard {
     /* the same in the system account, or a client has joined or left an account: see system_account/system_account.h */
     bool has_system_changes;
     struct message_trace *trace; /* of the current message, or NULL: see delivery/tracing.h */
-    enum loss last_loss;      /* why this shard last lost a message: a message trace reports it */
-    size_t waiting_bytes;     /* memory for messages that wait (waiting.h), besides blocks */
-    uint64_t replayed_number; /* the highest number of waiting_hold() so far */
+    enum loss last_loss;  /* why this shard last lost a message: a message trace reports it */
+    size_t waiting_bytes; /* memory for messages that wait (waiting.h), besides blocks */
+    struct waiting_entry *discarded_entries; /* see waiting_free_discarded() */
+    uint64_t replayed_number;                /* the highest number of waiting_hold() so far */
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */
     struct traffic *traffic;        /* see traffic.h; NULL until the first message */

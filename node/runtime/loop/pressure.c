@@ -5,6 +5,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -399,6 +400,7 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     }
     if (client_of(conn->peer) != NULL)
         client_drop_waiting(client_of(conn->peer));
+    waiting_free_discarded(&conn->worker->shard, false);
     input_drop(conn);
 }
 
@@ -429,6 +431,8 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
                                end->budget.level >= MEMORY_SHORT);
     if (end->budget.bytes == MEMORY_BUDGET_NONE && end->logged == MEMORY_NORMAL)
         return;
+    if (end->budget.level == MEMORY_CRITICAL) /* rather than close another client */
+        waiting_free_discarded(shard, false);
     used = measure(end->pressure, shard);
     memory_budget_update(&end->budget, used);
     sample_accounts(end, worker);

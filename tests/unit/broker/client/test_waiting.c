@@ -1,6 +1,7 @@
 /* Subscribers with a rule of slow_subscribers. */
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
@@ -276,6 +277,64 @@ Test(waiting, unsubscribing_sends_what_waits_before_the_pong)
     publish("p.a", "2");
     say(reader, "UNSUB 1\r\nPING\r\n");
     cr_expect_str_eq(heard(reader), MSG("p.a", "1") MSG("p.a", "2") PONG);
+}
+
+#define MANY 10000 /* messages: more than a step can handle */
+
+static void begin_with_many_waiting(void)
+{
+    static char lines[MANY * sizeof "PUB p.a 1\r\n1\r\n"];
+    char *at = lines;
+
+    begin("slow_subscribers: [ { drop: oldest, max_pending: 10mb } ]");
+    stall(reader);
+    for (int i = 0; i < MANY; i++)
+        at = stpcpy(at, "PUB p.a 1\r\n1\r\n");
+    say(feed, lines);
+}
+
+Test(waiting, unsubscribing_sends_very_many_in_steps_and_no_newer_ones)
+{
+    const char *text;
+
+    begin_with_many_waiting();
+    say(reader, "UNSUB 1\r\nPING\r\n");
+    cr_expect_lt(reader->peer.out_msgs, MANY / 2);
+    publish("p.a", "2");
+    cr_assert(peer_move(&reader->peer, fixture.shards[0]));
+    for (int i = 0; i < MANY && reader->peer.is_suspended; i++)
+        pass(0.001);
+    say(reader, "");
+    text = heard(reader);
+    cr_expect_eq(count_of(text, MSG("p.a", "1")), MANY);
+    cr_expect_str_eq(text + strlen(PONG) + MANY * strlen(MSG("p.a", "1")), PONG);
+    cr_expect_eq(client_subscription_count(reader), 0);
+    cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
+}
+
+Test(waiting, client_that_closes_while_it_unsubscribes_loses_nothing_uncounted)
+{
+    unsigned got;
+
+    begin_with_many_waiting();
+    say(reader, "UNSUB 1\r\n");
+    peer_close(&reader->peer, STATUS_SHUTDOWN);
+    got = count_of(heard(reader), "MSG ");
+    leave(reader);
+    cr_expect_eq(lost(LOSS_SHUTDOWN), MANY - got);
+}
+
+Test(waiting, very_many_discarded_messages_are_freed_in_steps)
+{
+    struct shard *shard = fixture.shards[1];
+    unsigned turns = 0;
+
+    begin_with_many_waiting();
+    client_drop_subscription(reader, client_find_subscription(reader, bytes_of_str("1")));
+    cr_expect_eq(client_waiting_bytes(reader), 0);
+    for (; shard->waiting_bytes > 0 && turns < MANY; turns++)
+        turn_goes_on(shard);
+    cr_expect(turns > 2 && turns < MANY, "%u", turns);
 }
 
 Test(waiting, maximum_counts_the_messages_that_are_sent)
