@@ -3,24 +3,41 @@
 #include "lib/net/tls/libcrypto.h"
 
 #include <assert.h>
+#include <openssl/core_dispatch.h>
 #include <openssl/core_names.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 /* Up to this length, it is faster to copy the pieces of a record together than to encrypt each. */
 #define SHORT_BYTES 1024
 
 enum direction { SEAL, UNSEAL, DIRECTIONS };
 
-static EVP_CIPHER *ciphers[TLS_CIPHER_COUNT];
+/* The functions of a cipher in libcrypto's provider: see provider-cipher(7). EVP_CipherInit_ex2() and its relatives
+ * call the same, but those of OpenSSL 3.0 first look up the lengths of key and nonce by name. That takes longer than
+ * encrypting a short record. */
+struct cipher {
+    EVP_CIPHER *fetched; /* keeps the provider loaded */
+    void *provider;
+    OSSL_FUNC_cipher_newctx_fn *new_context;
+    OSSL_FUNC_cipher_freectx_fn *free_context;
+    OSSL_FUNC_cipher_encrypt_init_fn *init[DIRECTIONS];
+    OSSL_FUNC_cipher_update_fn *update;
+    OSSL_FUNC_cipher_final_fn *final;
+    OSSL_FUNC_cipher_get_ctx_params_fn *get;
+    OSSL_FUNC_cipher_set_ctx_params_fn *set;
+};
+
+static struct cipher ciphers[TLS_CIPHER_COUNT];
 static pthread_key_t contexts_key; /* frees a thread's contexts */
 static bool is_ready;
 
 /* A context of libcrypto, and the key that it was last given. */
 struct slot {
-    EVP_CIPHER_CTX *context; /* NULL: none yet */
+    void *context; /* NULL: none yet */
     unsigned char key[TLS_KEY_BYTES_MAX];
 };
 
@@ -32,17 +49,20 @@ struct contexts {
 static _Thread_local struct contexts *contexts;
 
 /* libcrypto overwrites a context when it frees it. */
-static void clear_slot(struct slot *slot)
+static void clear_slot(struct slot *slot, enum tls_cipher cipher)
 {
-    libcrypto.EVP_CIPHER_CTX_free(slot->context);
+    if (slot->context != NULL)
+        ciphers[cipher].free_context(slot->context);
     slot->context = NULL;
     sodium_memzero(slot->key, sizeof slot->key);
 }
 
 void tls_seal_forget_keys(void)
 {
-    for (int i = 0; contexts != NULL && i < DIRECTIONS * TLS_CIPHER_COUNT; i++)
-        clear_slot(&contexts->of[i / TLS_CIPHER_COUNT][i % TLS_CIPHER_COUNT]);
+    for (enum tls_cipher cipher = 0; contexts != NULL && cipher < TLS_CIPHER_COUNT; cipher++) {
+        clear_slot(&contexts->of[SEAL][cipher], cipher);
+        clear_slot(&contexts->of[UNSEAL][cipher], cipher);
+    }
 }
 
 static void free_contexts(void *mine)
@@ -50,6 +70,57 @@ static void free_contexts(void *mine)
     tls_seal_forget_keys();
     free(mine);
     contexts = NULL;
+}
+
+/* False if one is missing. */
+static bool take_functions(struct cipher *cipher, const OSSL_DISPATCH *function)
+{
+    for (; function->function_id != 0; function++) {
+        if (function->function_id == OSSL_FUNC_CIPHER_NEWCTX)
+            cipher->new_context = OSSL_FUNC_cipher_newctx(function);
+        else if (function->function_id == OSSL_FUNC_CIPHER_FREECTX)
+            cipher->free_context = OSSL_FUNC_cipher_freectx(function);
+        else if (function->function_id == OSSL_FUNC_CIPHER_ENCRYPT_INIT)
+            cipher->init[SEAL] = OSSL_FUNC_cipher_encrypt_init(function);
+        else if (function->function_id == OSSL_FUNC_CIPHER_DECRYPT_INIT)
+            cipher->init[UNSEAL] = OSSL_FUNC_cipher_decrypt_init(function);
+        else if (function->function_id == OSSL_FUNC_CIPHER_UPDATE)
+            cipher->update = OSSL_FUNC_cipher_update(function);
+        else if (function->function_id == OSSL_FUNC_CIPHER_FINAL)
+            cipher->final = OSSL_FUNC_cipher_final(function);
+        else if (function->function_id == OSSL_FUNC_CIPHER_GET_CTX_PARAMS)
+            cipher->get = OSSL_FUNC_cipher_get_ctx_params(function);
+        else if (function->function_id == OSSL_FUNC_CIPHER_SET_CTX_PARAMS)
+            cipher->set = OSSL_FUNC_cipher_set_ctx_params(function);
+    }
+    return cipher->new_context != NULL && cipher->free_context != NULL &&
+           cipher->init[SEAL] != NULL && cipher->init[UNSEAL] != NULL && cipher->update != NULL &&
+           cipher->final != NULL && cipher->get != NULL && cipher->set != NULL;
+}
+
+/* A provider lists the names of a cipher with colons between them. <name> must be the first. */
+static bool find_cipher(struct cipher *cipher, const char *name)
+{
+    const OSSL_PROVIDER *provider;
+    const OSSL_ALGORITHM *all;
+    bool is_found = false;
+    int is_temporary;
+
+    cipher->fetched = libcrypto.EVP_CIPHER_fetch(NULL, name, NULL);
+    if (cipher->fetched == NULL)
+        return false;
+    provider = libcrypto.EVP_CIPHER_get0_provider(cipher->fetched);
+    cipher->provider = libcrypto.OSSL_PROVIDER_get0_provider_ctx(provider);
+    all = libcrypto.OSSL_PROVIDER_query_operation(provider, OSSL_OP_CIPHER, &is_temporary);
+    if (all == NULL)
+        return false;
+    for (const OSSL_ALGORITHM *at = all; at->algorithm_names != NULL && !is_found; at++) {
+        is_found = strcspn(at->algorithm_names, ":") == strlen(name) &&
+                   strncasecmp(at->algorithm_names, name, strlen(name)) == 0 &&
+                   take_functions(cipher, at->implementation);
+    }
+    libcrypto.OSSL_PROVIDER_unquery_operation(provider, OSSL_OP_CIPHER, all);
+    return is_found;
 }
 
 /* libcrypto's configuration file could name other implementations: natter does not read it. */
@@ -61,10 +132,8 @@ static void init_once(void)
     bool has_all = libcrypto_load() == NULL &&
                    libcrypto.OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL) == 1;
 
-    for (int i = 0; i < TLS_CIPHER_COUNT && has_all; i++) {
-        ciphers[i] = libcrypto.EVP_CIPHER_fetch(NULL, names[i], NULL);
-        has_all = ciphers[i] != NULL;
-    }
+    for (int i = 0; i < TLS_CIPHER_COUNT && has_all; i++)
+        has_all = find_cipher(&ciphers[i], names[i]);
     is_ready =
         has_all && sodium_init() >= 0 && pthread_key_create(&contexts_key, free_contexts) == 0;
 }
@@ -111,33 +180,35 @@ static bool has_key(const struct slot *slot, const struct tls_sealing *how)
 }
 
 /* Returns this thread's context, with the key and nonce of <how>. NULL if out of memory. */
-static EVP_CIPHER_CTX *prepare(const struct tls_sealing *how, enum direction direction)
+static void *prepare(const struct tls_sealing *how, enum direction direction)
 {
-    const EVP_CIPHER *cipher = NULL; /* a context keeps its cipher and key if it is given NULL */
-    const unsigned char *key = NULL;
+    const struct cipher *cipher = &ciphers[how->cipher];
+    const unsigned char *key = NULL; /* a context keeps its key if it is given NULL */
+    size_t key_len = 0;
     struct slot *slot;
 
     if (!has_contexts())
         return NULL;
     slot = &contexts->of[direction][how->cipher];
-    if (slot->context == NULL) {
-        slot->context = libcrypto.EVP_CIPHER_CTX_new();
-        cipher = ciphers[how->cipher];
+    if (slot->context == NULL || !has_key(slot, how)) {
+        key_len = tls_seal_key_bytes(how->cipher);
+        key = memcpy(slot->key, how->key, key_len);
     }
-    if (cipher != NULL || !has_key(slot, how))
-        key = memcpy(slot->key, how->key, tls_seal_key_bytes(how->cipher));
-    if (slot->context == NULL ||
-        libcrypto.EVP_CipherInit_ex2(slot->context, cipher, key, how->nonce, direction == SEAL,
-                                     NULL) != 1)
-        clear_slot(slot);
+    if (slot->context == NULL)
+        slot->context = cipher->new_context(cipher->provider);
+    if (slot->context == NULL || cipher->init[direction](slot->context, key, key_len, how->nonce,
+                                                         TLS_NONCE_BYTES, NULL) != 1)
+        clear_slot(slot, how->cipher);
     return slot->context;
 }
 
-static bool update(EVP_CIPHER_CTX *context, unsigned char *out, const unsigned char *in, size_t len)
+/* Without <out>, the bytes are only authenticated. */
+static bool update(const struct cipher *cipher, void *context, unsigned char *out,
+                   const unsigned char *in, size_t len)
 {
-    int n;
+    size_t n;
 
-    return len == 0 || libcrypto.EVP_CipherUpdate(context, out, &n, in, (int)len) == 1;
+    return len == 0 || cipher->update(context, out, &n, len, in, len) == 1;
 }
 
 static void gather(const struct iovec *pieces, size_t count, unsigned char *out)
@@ -149,7 +220,7 @@ static void gather(const struct iovec *pieces, size_t count, unsigned char *out)
     }
 }
 
-/* Names the tag for libcrypto. EVP_CIPHER_CTX_ctrl() would do the same, but more slowly. */
+/* Names the tag for libcrypto. */
 #define TAG_AT(tag)                                                                                \
     (OSSL_PARAM[])                                                                                 \
     {                                                                                              \
@@ -160,8 +231,9 @@ bool tls_seal_encrypt(const struct tls_sealing *how, const struct iovec *pieces,
                       unsigned char *out)
 {
     struct iovec whole = {.iov_base = out};
-    EVP_CIPHER_CTX *context;
-    int n;
+    const struct cipher *cipher = &ciphers[how->cipher];
+    void *context;
+    size_t n;
 
     assert(is_ready);
     for (size_t i = 0; i < count; i++)
@@ -172,28 +244,27 @@ bool tls_seal_encrypt(const struct tls_sealing *how, const struct iovec *pieces,
         count = 1;
     }
     context = prepare(how, SEAL);
-    if (context == NULL || !update(context, NULL, how->more, how->more_len))
+    if (context == NULL || !update(cipher, context, NULL, how->more, how->more_len))
         return false;
     for (size_t i = 0; i < count; i++) {
-        if (!update(context, out, pieces[i].iov_base, pieces[i].iov_len))
+        if (!update(cipher, context, out, pieces[i].iov_base, pieces[i].iov_len))
             return false;
         out += pieces[i].iov_len;
     }
-    return libcrypto.EVP_CipherFinal_ex(context, out, &n) == 1 &&
-           libcrypto.EVP_CIPHER_CTX_get_params(context, TAG_AT(out)) == 1;
+    return cipher->final(context, out, &n, 0) == 1 && cipher->get(context, TAG_AT(out)) == 1;
 }
 
 bool tls_seal_decrypt(const struct tls_sealing *how, const unsigned char *in, size_t len,
                       unsigned char *out)
 {
     unsigned char *tag = (unsigned char *)in + len; /* libcrypto only reads it */
-    EVP_CIPHER_CTX *context;
-    int n;
+    const struct cipher *cipher = &ciphers[how->cipher];
+    void *context;
+    size_t n;
 
     assert(is_ready);
     context = prepare(how, UNSEAL);
-    return context != NULL && update(context, NULL, how->more, how->more_len) &&
-           update(context, out, in, len) &&
-           libcrypto.EVP_CIPHER_CTX_set_params(context, TAG_AT(tag)) == 1 &&
-           libcrypto.EVP_CipherFinal_ex(context, out + len, &n) == 1;
+    return context != NULL && update(cipher, context, NULL, how->more, how->more_len) &&
+           update(cipher, context, out, in, len) && cipher->set(context, TAG_AT(tag)) == 1 &&
+           cipher->final(context, out + len, &n, 0) == 1;
 }
