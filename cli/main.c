@@ -4,6 +4,7 @@
 #include "cli/client/connection.h"
 #include "cli/client/context.h"
 #include "cli/client/credentials.h"
+#include "cli/client/server_names.h"
 #include "cli/commands/local/completion.h"
 #include "cli/help.h"
 #include "cli/man.h"
@@ -282,5 +283,9 @@ int main(int argc, char **argv)
         return COMMAND_FAILED;
     }
     secret_keep_from_cores();
+    if (!server_names_ignore_subject()) {
+        fputs("natter: out of memory\n", stderr);
+        return COMMAND_FAILED;
+    }
     return (int)run_program(argc, argv);
 }

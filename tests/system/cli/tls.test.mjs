@@ -162,3 +162,44 @@ test('with a TLS option nothing is sent to a lookup daemon at http://', async ()
     server.close()
     assert.equal(server.received(), '')
 })
+
+/** A server that shows a certificate of make_keys, and notes whether it has received anything over TLS. */
+async function serverWith(name, hasInfo) {
+    const shown = { cert: fs.readFileSync(key(`chains/${name}.pem`)), key: fs.readFileSync(key('chains/leaf.key')) }
+    let hasHeard = false
+    const server = await listen((socket) => {
+        if (hasInfo) socket.write(info({ tls_required: true }))
+        const secure = new tls.TLSSocket(socket, { isServer: true, ...shown })
+        secure.on('error', () => {})
+        secure.once('data', () => {
+            hasHeard = true
+            secure.destroy()
+        })
+    })
+    return { ...server, hasHeard: () => hasHeard }
+}
+
+const diallers = {
+    libnats: [true, (address) => ['pub', 'a', 'x', '-s', `tls://${address}`]],
+    bench: [true, (address) => ['bench', 'pub', 'a', '-n', '1', '-s', `tls://${address}`]],
+    'lookup daemons': [false, (address) => ['nodes', '--lookupd', `https://${address}`]],
+    'monitoring ports': [false, (address) => ['server', 'list', '--http', `https://${address}`]],
+}
+
+for (const [kind, [hasInfo, args]] of Object.entries(diallers)) {
+    test(`${kind}: nothing is sent to a server whose certificate only seems to name it`, async () => {
+        const cases = [['good-critical-constraints', 'localhost'], ['good-sub-ca', '127.0.0.1'],
+            ['bad-constraints', 'localhost'], ['bad-ca-purpose', 'localhost'], ['name-subject', 'localhost'],
+            ['name-uri', 'localhost'], ['name-wildcard-address', '127.0.0.1']]
+        for (const [name, host] of cases) {
+            const server = await serverWith(name, hasInfo)
+            const isGood = name.startsWith('good-')
+            const command = [...args(server.address.replace('127.0.0.1', host)), '--tlsca', key('chains/roots.pem')]
+            let result = await run(command)
+            // On a busy machine, the command can give up before the handshake ends.
+            for (let tries = 1; isGood && !server.hasHeard() && tries < 5; tries++) result = await run(command)
+            server.close()
+            assert.equal(server.hasHeard(), isGood, `${name}: ${result.stderr}`)
+        }
+    })
+}
