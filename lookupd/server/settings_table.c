@@ -105,7 +105,7 @@ static const struct option options_table[] = {
      .default_number = 1000000, .min = 1, .max = INT32_MAX, .zero_is_default = true,
      .is_reloadable = true,
      .help = "Maximum number of subjects per node, counted once for each queue group. Further "
-             "subjects are ignored and counted"},
+             "subjects are ignored and counted, except a tenth more for small accounts"},
     {"max_memory", NULL, "max_memory", "<size>", SECTION_NODES, OPTION_SIZE,
      FIELD(max_memory_bytes), .min = 0, .max = INT64_MAX,
      .default_label = "3/4 of the cgroup's limit, if there is one", .is_reloadable = true,

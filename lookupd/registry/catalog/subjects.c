@@ -102,7 +102,7 @@ static void account_drop_if_empty(struct subjects *subjects, struct subjects_acc
 {
     if (account->places != NULL)
         return;
-    assert(account->order.count == 0);
+    assert(account->order.count == 0 && account->bytes == 0 && account->holding_count == 0);
     table_remove(&subjects->accounts, bytes_hash(subjects_account_name(account)), account);
     subjects->bytes -= account_bytes(subjects_account_name(account));
     free(account);
@@ -267,6 +267,7 @@ static struct subject *subject_add(struct subjects *subjects, struct subjects_pl
         return NULL;
     }
     subjects->bytes += subject_bytes(pattern);
+    place->account->bytes += subject_bytes(pattern);
     place->subject_count++;
     return subject;
 }
@@ -317,6 +318,7 @@ static void free_subject_if_unused(struct subjects *subjects, struct subject *su
     if (subject->has_wildcard)
         interest_remove(&subjects->wildcards, entry_of(subject));
     subjects->removed_bytes += subject_bytes(key.pattern);
+    account->bytes -= subject_bytes(key.pattern);
     order_leave(&account->order, subject);
     account_drop_if_empty(subjects, account);
 }
@@ -503,6 +505,8 @@ static enum subjects_change add_holding(struct subjects *subjects,
     change = add_to_subject(subjects, holding);
     if (change != SUBJECTS_FAILED) {
         subjects->bytes += holding_bytes(want->queue);
+        holding->subject->place->account->bytes += holding_bytes(want->queue);
+        holding->subject->place->account->holding_count++;
         return change;
     }
     table_remove(want->holdings, hash, holding);
@@ -516,6 +520,10 @@ free_it:
 /* The holding is already unlinked. */
 static void free_holding(struct subjects *subjects, struct holding *holding)
 {
+    struct subjects_account *account = holding->subject->place->account;
+
+    account->bytes -= holding_bytes(holding_queue(holding));
+    account->holding_count--;
     free_subject_if_unused(subjects, holding->subject);
     subjects->bytes -= holding_bytes(holding_queue(holding));
     free(holding);
@@ -550,25 +558,42 @@ void subjects_reclaim(struct subjects *subjects)
         order_free_removed(&account->order);
 }
 
+/* Whether all accounts together may grow to <total>, for one that has <own>. Beyond <common> there is a reserve up to
+ * <max>. The more an account has, the more of the reserve it must leave to others. */
+static bool may_grow(uint64_t own, uint64_t total, uint64_t common, uint64_t max)
+{
+    return total <= common || (total <= max && own <= SUBJECTS_RESERVE_FACTOR * (max - total));
+}
+
+static bool has_place(const struct interest_update *want, const struct subjects_account *account)
+{
+    return may_grow(account == NULL ? 0 : account->holding_count,
+                    (uint64_t)table_count(want->holdings) + 1, want->max,
+                    (uint64_t)want->max + want->max / 10);
+}
+
 /* Whether there is memory for one more holding, with a subject and an account of its own. Frees that of removed
  * subjects only if it is worth the time. */
-static bool has_room(struct subjects *subjects, const struct interest_update *want)
+static bool has_room(struct subjects *subjects, const struct interest_update *want,
+                     const struct subjects_account *account)
 {
+    uint64_t own = account == NULL ? 0 : account->bytes;
+    uint64_t common = subjects_common_bytes(want->max_bytes);
     uint64_t needed = account_bytes(want->subject.account) + place_bytes(want->subject.cluster) +
                       subject_bytes(want->subject.pattern) + holding_bytes(want->queue);
 
     if (want->max_bytes == 0)
         return true;
-    if (subjects->bytes + needed > want->max_bytes &&
-        subjects->removed_bytes > subjects->bytes / 16)
+    if (subjects->bytes + needed > common && subjects->removed_bytes > subjects->bytes / 16)
         subjects_reclaim(subjects);
-    return subjects->bytes + needed <= want->max_bytes;
+    return may_grow(own, subjects->bytes + needed, common, want->max_bytes);
 }
 
 enum subjects_change subjects_take(struct subjects *subjects, const struct interest_update *want)
 {
     uint32_t hash = interest_hash(&want->subject, want->queue);
     struct holding *holding = table_find(want->holdings, hash, is_same_interest, want);
+    const struct subjects_account *account;
 
     if (holding == NULL && want->weight == 0)
         return SUBJECTS_SAME;
@@ -580,9 +605,10 @@ enum subjects_change subjects_take(struct subjects *subjects, const struct inter
     }
     if (!is_valid_interest(want))
         return SUBJECTS_BAD;
-    if (table_count(want->holdings) >= want->max)
+    account = subjects_find_account(subjects, want->subject.account);
+    if (!has_place(want, account))
         return SUBJECTS_OVER;
-    if (!has_room(subjects, want))
+    if (!has_room(subjects, want, account))
         return SUBJECTS_FULL;
     return add_holding(subjects, want, hash);
 }

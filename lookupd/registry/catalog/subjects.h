@@ -63,6 +63,8 @@ struct subjects_account {
     struct order order;
     struct subjects *subjects;
     struct subjects_place *places; /* its clusters */
+    uint64_t bytes;                /* of its subjects and holdings, without removed ones */
+    uint64_t holding_count;        /* of all members */
     uint32_t name_len;
     char name[];
 };
@@ -157,13 +159,24 @@ enum subjects_change {
     SUBJECTS_FAILED   /* out of memory; nothing has changed */
 };
 
+/* Both limits have a reserve, so that one account cannot hide the new subjects of others: a tenth beyond <max>, and the
+ * last tenth of <max_bytes>. An account may use a reserve while it has at most so many times what it leaves there.
+ * Nothing is removed to make room, because events would report subjects as gone that still have subscribers. */
+#define SUBJECTS_RESERVE_FACTOR 8
+
+/* The part of <max_bytes> that any account may use. */
+static inline uint64_t subjects_common_bytes(uint64_t max_bytes)
+{
+    return max_bytes - max_bytes / 10;
+}
+
 struct interest_update {
     struct member *member;
     struct table *holdings; /* all of this member; updated by subjects_take() */
     struct subject_name subject;
     struct bytes queue; /* empty: none */
     uint32_t weight;    /* 0: no longer interested */
-    uint32_t max;       /* limit of holdings for one member */
+    uint32_t max;       /* limit of holdings for one member, without the reserve */
     uint64_t max_bytes; /* limit of memory for all members; 0: none */
     uint64_t now_wall_ns;
 };

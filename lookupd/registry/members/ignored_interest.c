@@ -62,7 +62,8 @@ static bool has_room(const struct member *member)
         return false;
     if (options->max_subject_bytes == 0)
         return true;
-    if (!has_tenth_free(subjects->bytes - subjects->removed_bytes, options->max_subject_bytes))
+    if (!has_tenth_free(subjects->bytes - subjects->removed_bytes,
+                        subjects_common_bytes(options->max_subject_bytes)))
         return false;
     subjects_reclaim(subjects);
     return true;

@@ -51,12 +51,54 @@ Test(ignored_interest, subjects_never_take_more_memory_than_allowed)
 
     announce(a, "RS+", 0, 1000);
     cr_expect_leq(fixture.registry.subjects.bytes, 20000);
-    cr_expect_gt(fixture.registry.subjects.bytes, 19000);
+    cr_expect_gt(fixture.registry.subjects.bytes, 17000); /* all but the reserve */
     cr_expect_eq(fixture.registry.counts.interest_over, 1000 - member_subject_count(member_of(a)));
     says(a, "RS+ $G orders.0 q 1\r\nRS+ other orders.*.*.*.*.*.*.* q 1\r\n");
     cr_expect_leq(fixture.registry.subjects.bytes, 20000);
     server_leaves(a);
     cr_expect_eq(fixture.registry.subjects.bytes, 0);
+}
+
+/* $G subscribes to more than fits, before and after another account starts a service. */
+static void expect_service_beside_greedy_account(void)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    uint32_t count;
+
+    announce(a, "RS+", 0, 1000);
+    count = member_subject_count(member_of(a));
+    says(a, "RS+ other $SRV.PING.sum.1\r\n");
+    announce(a, "RS+", 1000, 2000);
+    says(a, "RS+ other sum\r\n");
+    cr_expect_eq(member_subject_count(member_of(a)), count + 2);
+    expect_part("/services?account=other", "total", "1");
+    cr_expect_not(is_asked_within(a, 30), "the reserve is no room for the greedy account");
+}
+
+Test(ignored_interest, account_that_fills_the_memory_does_not_hide_the_services_of_others)
+{
+    expect_service_beside_greedy_account();
+}
+
+Test(ignored_interest, account_that_reaches_max_subjects_does_not_hide_the_services_of_others)
+{
+    fixture.options.max_subjects = 50;
+    expect_service_beside_greedy_account();
+}
+
+Test(ignored_interest, many_accounts_cannot_exceed_the_reserves)
+{
+    struct server *a = server_registers("a");
+
+    fixture.options.max_subjects = 20;
+    for (unsigned i = 0; i < 100; i++)
+        says(a, "RS+ account%u orders\r\n", i);
+    cr_expect_eq(member_subject_count(member_of(a)), 22);
+    fixture.options.max_subjects = 1000;
+    for (unsigned i = 0; i < 100; i++)
+        says(a, "RS+ account%u orders\r\n", i);
+    cr_expect_leq(fixture.registry.subjects.bytes, 20000);
+    cr_expect_gt(fixture.registry.subjects.bytes, 19000);
 }
 
 Test(ignored_interest, removed_subjects_make_room_for_new_ones)
