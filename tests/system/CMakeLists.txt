@@ -172,6 +172,11 @@ if(NATS_LIBRARY)
             COMMAND $<TARGET_FILE:test_${name}> --jobs 2)
     endforeach()
 
+    natter_system_criterion(test_bursts ${NATS_LIBRARY} natter_net natter_tls_keys)
+    target_sources(test_bursts PRIVATE tls_node.c secure.c)
+    natter_add_test(system/bursts LABELS system slow COMMAND $<TARGET_FILE:test_bursts> --jobs 1)
+    set_property(TEST system/bursts APPEND PROPERTY ENVIRONMENT NATTER_SHARDS=2)
+
     # Clusters on one machine, with the clients of mixed.h.
     foreach(name messages members load hostile)
         natter_system_criterion(test_cluster_${name} ${NATS_LIBRARY})

@@ -94,8 +94,9 @@ void node_print_log(struct node *node);
  * garbage collector. Set NATTER_SANITIZED=1 if only the node is built with a sanitizer. */
 bool node_has_steady_memory(void);
 
-/* Resident memory, and number of open files. */
+/* Resident memory now and at its highest, and number of open files. */
 int64_t node_resident_kib(const struct node *node);
+int64_t node_peak_kib(const struct node *node);
 int node_open_files(const struct node *node);
 
 /* Waits until the node no longer accepts clients. False: it still does after the deadline. */

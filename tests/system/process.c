@@ -524,7 +524,8 @@ void process_abandon(struct process *process)
     free(process);
 }
 
-int64_t process_resident_kib(const struct process *process)
+/* <field> is such as "VmRSS:". */
+static int64_t read_status_kib(const struct process *process, const char *field)
 {
     char path[64], line[256];
     int64_t kib = 0;
@@ -532,12 +533,23 @@ int64_t process_resident_kib(const struct process *process)
     snprintf(path, sizeof path, "/proc/%d/status", (int)process->pid);
     FILE *file = fopen(path, "re");
     while (file != NULL && fgets(line, sizeof line, file) != NULL) {
-        if (sscanf(line, "VmRSS: %" SCNd64, &kib) == 1)
+        if (strncmp(line, field, strlen(field)) == 0 &&
+            sscanf(line + strlen(field), "%" SCNd64, &kib) == 1)
             break;
     }
     if (file != NULL)
         fclose(file);
     return kib;
+}
+
+int64_t process_resident_kib(const struct process *process)
+{
+    return read_status_kib(process, "VmRSS:");
+}
+
+int64_t process_peak_kib(const struct process *process)
+{
+    return read_status_kib(process, "VmHWM:");
 }
 
 int process_open_files(const struct process *process)

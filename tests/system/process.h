@@ -69,6 +69,7 @@ int process_log_count(struct process *process, const char *text);
 void process_print_log(struct process *process);
 
 /* Resident memory, and number of open files. */
+int64_t process_peak_kib(const struct process *process); /* the highest resident memory so far */
 int64_t process_resident_kib(const struct process *process);
 int process_open_files(const struct process *process);
 

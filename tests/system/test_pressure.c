@@ -30,23 +30,6 @@ static void stop_node(void)
 
 TestSuite(pressure, .init = start_node, .fini = stop_node, .timeout = 300);
 
-/* The highest resident memory of the process so far. */
-static long peak_kib(void)
-{
-    char path[64];
-    char line[256];
-    long kib = 0;
-    FILE *file;
-
-    snprintf(path, sizeof path, "/proc/%d/status", (int)node_pid(node));
-    file = fopen(path, "r");
-    cr_assert_not_null(file);
-    while (fgets(line, sizeof line, file) != NULL)
-        sscanf(line, "VmHWM: %ld", &kib);
-    fclose(file);
-    return kib;
-}
-
 static void add_slow_consumer(struct wire *wire, int number)
 {
     char text[64];
@@ -100,7 +83,7 @@ Test(pressure, memory_stays_below_limit_and_slow_consumers_are_dropped)
     cr_expect(node_logs(node, "memory.pressure"));
     cr_expect(node_logs(node, "memory.closed"));
     cr_expect(node_logs(node, "message.lost reason=out_of_memory"));
-    cr_expect_leq(peak_kib(), LIMIT_KIB, "peak: %ld KiB", peak_kib());
+    cr_expect_leq(node_peak_kib(node), LIMIT_KIB, "peak: %lld KiB", (long long)node_peak_kib(node));
     report = pair_stop(pair);
     cr_expect(report.undisturbed, "the pair was disturbed after %d messages", report.exchanged);
     for (int i = 0; i < SLOW_CONSUMERS; i++)
@@ -130,7 +113,7 @@ Test(pressure, clients_with_unfinished_messages_are_closed_first)
         wire_send(&hogs[i], start, sizeof start);
     }
     cr_expect(node_logs(node, "memory.unfinished"));
-    cr_expect_leq(peak_kib(), LIMIT_KIB, "peak: %ld KiB", peak_kib());
+    cr_expect_leq(node_peak_kib(node), LIMIT_KIB, "peak: %lld KiB", (long long)node_peak_kib(node));
     wait_for_pong(&idle);
     report = pair_stop(pair);
     cr_expect(report.undisturbed, "the pair was disturbed after %d messages", report.exchanged);
