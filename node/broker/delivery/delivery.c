@@ -862,8 +862,10 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
         struct message m;
         struct block *block = shard_messages_take_message(record, &m);
 
-        if (block != NULL)
+        if (block != NULL) {
             block_adopt(block, &shard->blocks);
+            shard->shard_messages.transit_bytes -= block->capacity;
+        }
         if (m.tail_len > 0) {
             is_behind = receive_message(shard, record, &m, block) || is_behind;
         } else {

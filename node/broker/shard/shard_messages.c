@@ -169,7 +169,7 @@ static size_t message_room(const struct message *m)
     return sizeof(struct record_message) + (travels_in_block(m) ? 0 : padded(m->tail_len));
 }
 
-static char *put_message(char *at, const struct message *m)
+static char *put_message(struct shard *shard, char *at, const struct message *m)
 {
     struct record_message head = {.tail_len = m->tail_len,
                                   .size = m->size,
@@ -182,6 +182,7 @@ static char *put_message(char *at, const struct message *m)
             memcpy(head.block->data, m->tail, m->tail_len);
         else
             head.tail_len = 0; /* out of memory: the other shard counts the loss */
+        shard->shard_messages.transit_bytes += head.tail_len;
         memcpy(at, &head, sizeof head);
         return at + sizeof head;
     }
@@ -296,7 +297,7 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
             message_trace_ref(shard->trace);
         to = put_names(room, shard, batch, at, count);
         for (uint32_t i = 0; i < count; i++, at = next_message(batch, at))
-            to = put_message(to, &batch->messages[at]);
+            to = put_message(shard, to, &batch->messages[at]);
         commit_record(shard, batch->to, len, waits);
         if (waits && batch->source.peer != NULL)
             peer_pause(batch->source.peer);

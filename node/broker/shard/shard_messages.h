@@ -43,6 +43,8 @@ struct shard_messages {
     unsigned count;           /* number of shards */
     uint32_t waiting;         /* records */
     uint32_t accounts_done;   /* how often the last waiting record of an account was sent */
+    /* of blocks that this shard has sent, less those that it has received; the runtime collects and resets it */
+    int64_t transit_bytes;
 };
 
 /* Routes, which carry messages of all accounts, are read until this many bytes wait. */

@@ -77,13 +77,26 @@ void pressure_attach(struct pressure_end *end, struct pressure *pressure)
 
 /* --- the memory in use -------------------------------------------------------------------------- */
 
+/* A block leaves <transit_bytes> before it joins <block_bytes>, and this reads them the other way round. So no block
+ * counts twice. */
 static uint64_t sum_block_bytes(struct pressure *pressure)
 {
     uint64_t sum = 0;
+    int64_t transit;
 
     for (unsigned i = 0; i < pressure->shard_count; i++)
-        sum += atomic_load_explicit(&pressure->block_bytes[i], memory_order_relaxed);
-    return sum;
+        sum += atomic_load_explicit(&pressure->block_bytes[i], memory_order_acquire);
+    transit = atomic_load_explicit(&pressure->transit_bytes, memory_order_relaxed);
+    return sum + (transit > 0 ? (uint64_t)transit : 0);
+}
+
+/* While a shard waits for a processor, 1024 records with large messages can pile up in each ring to it. */
+static void report_transit(struct pressure *pressure, struct shard *shard)
+{
+    if (shard->shard_messages.transit_bytes == 0)
+        return;
+    atomic_fetch_add(&pressure->transit_bytes, shard->shard_messages.transit_bytes);
+    shard->shard_messages.transit_bytes = 0;
 }
 
 uint64_t pressure_used_bytes(struct pressure *pressure)
@@ -121,10 +134,11 @@ static uint64_t measure(struct pressure *pressure, struct shard *shard)
 {
     uint64_t blocks;
 
+    report_transit(pressure, shard);
     atomic_store_explicit(&pressure->block_bytes[shard->index],
                           shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled +
                               shard->waiting_bytes,
-                          memory_order_relaxed);
+                          memory_order_release);
     blocks = sum_block_bytes(pressure);
     if (blocks > atomic_load_explicit(&pressure->block_bytes_peak, memory_order_relaxed))
         atomic_store(&pressure->block_bytes_peak, blocks);
@@ -425,6 +439,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     uint64_t used;
 
     end->budget.bytes = atomic_load(&end->pressure->budget_bytes);
+    report_transit(end->pressure, shard); /* also without a budget: a reload can set one */
     share_sockets(end, shard);
     if (shard->index == SHARD_HOME)
         last_values_set_memory(&shard->broker->accounts.last_values, end->budget.bytes,

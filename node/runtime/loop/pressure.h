@@ -1,7 +1,8 @@
 /* pressure: keeps the node within its memory budget.
  *
- * Workers count the bytes in their blocks. Several times a second, one of them reads the rest of the process's memory
- * from the system, and what the kernel holds in sockets. The sum decides (memory_budget.h):
+ * Workers count the bytes in their blocks, and in those that are on their way to another shard. Several times a second,
+ * one of them reads the rest of the process's memory from the system, including the rings between shards, and what the
+ * kernel holds in sockets. The sum decides (memory_budget.h):
  *
  *     from 85 %   clients that publish are read only every PRESSURE_PAUSE_MS, if their account uses much memory
  *     from 95 %   routes too, and the node closes connections that hold much of it: the unfinished part of a message,
@@ -60,6 +61,8 @@ struct pressure {
     _Atomic uint64_t kernel_bytes;   /* mostly in sockets; 0 if it does not count */
     _Atomic uint64_t sampled_ns;     /* when the last three were read */
     _Atomic uint64_t block_bytes[SHARDS_MAX];
+    /* of blocks between two shards; briefly negative if the receiver reports first */
+    _Atomic int64_t transit_bytes;
     _Atomic uint64_t trimmed_ns; /* when free memory was last returned to the system; 0: never */
     _Atomic uint64_t block_bytes_peak; /* most since then */
     _Atomic bool follows_cgroup;       /* the budget is the default for the control group's limit */

@@ -1,4 +1,4 @@
-/* Commands that other threads post to a worker. */
+/* Commands that other threads post to a worker, and messages that wait for one. */
 #include "tests/unit/runtime/running_node.h"
 
 #include "lib/base/clock.h"
@@ -39,5 +39,45 @@ Test(worker, runs_all_commands_in_order_however_long_they_take, .timeout = 300)
     }
     wait_until(&all_done);
     cr_expect(is_in_order);
+    stop_node();
+}
+
+enum { LARGE_MESSAGES = 100, LARGE_BYTES = 65536 };
+
+static void do_nothing(struct worker *worker, void *arg)
+{
+    (void)worker, (void)arg;
+}
+
+/* Samples of the process's memory come too late for these: a publisher can send 100 MB between two. */
+Test(worker, large_messages_count_as_memory_while_their_shard_is_blocked, .timeout = 300)
+{
+    static char message[LARGE_BYTES + 64];
+    const uint64_t all_bytes = (uint64_t)LARGE_MESSAGES * LARGE_BYTES;
+    uint64_t end_ns = clock_now_ns() + TIMEOUT_MS * CLOCK_NS_A_MS;
+    size_t len = (size_t)snprintf(message, 64, "PUB large %d\r\n", LARGE_BYTES);
+    struct stream subscriber, publisher;
+
+    memcpy(message + len + LARGE_BYTES, "\r\n", 2);
+    start_node_with("max_memory: 64gb\n");
+    join(&subscriber, "SUB large 1\r\n");
+    join(&publisher, "");
+    move_client(1, 1);
+    move_client(2, 0);
+    block_worker(1);
+    for (unsigned i = 0; i < LARGE_MESSAGES; i++)
+        say_bytes(&publisher, message, len + LARGE_BYTES + 2);
+    while (atomic_load(&node.pressure.transit_bytes) < (int64_t)all_bytes &&
+           clock_now_ns() < end_ns)
+        run_on_worker(0, do_nothing, NULL);
+    while (atomic_load(&node.pressure.block_bytes_peak) < all_bytes && clock_now_ns() < end_ns)
+        run_on_worker(0, do_nothing, NULL);
+    cr_expect_geq(atomic_load(&node.pressure.block_bytes_peak), all_bytes);
+    unblock_worker();
+    while (atomic_load(&node.pressure.transit_bytes) != 0 && clock_now_ns() < end_ns)
+        run_on_worker(1, do_nothing, NULL);
+    cr_expect_eq(atomic_load(&node.pressure.transit_bytes), 0, "they count only once");
+    stream_close(&subscriber);
+    stream_close(&publisher);
     stop_node();
 }
