@@ -15,7 +15,8 @@ struct interest_node {
     uint32_t child_count;          /* <star>, and the others, which are in <edges> */
     uint32_t hash;                 /* of the parent and the first token, in <edges> */
     uint32_t label_len;
-    char label[]; /* "orders.*.paid" */
+    uint32_t visits; /* that a match counts for it */
+    char label[];    /* "orders.*.paid" */
 };
 
 struct edge {
@@ -127,12 +128,20 @@ static struct interest_node *node_child(const struct interest *in, const struct 
     return table_find(&in->edges, edge_hash(&edge), edge_is, &edge);
 }
 
+static uint32_t visits_for(struct bytes label)
+{
+    return label.len < INTEREST_TOKENS_A_VISIT
+               ? 1
+               : 1 + (uint32_t)(subject_token_count(label) / INTEREST_TOKENS_A_VISIT);
+}
+
 static struct interest_node *node_new(struct bytes label)
 {
     struct interest_node *node = calloc(1, sizeof *node + label.len);
 
     if (node != NULL) {
         node->label_len = (uint32_t)label.len;
+        node->visits = visits_for(label);
         memcpy(node->label, label.data, label.len);
     }
     return node;
@@ -187,6 +196,7 @@ static struct interest_node *node_split(struct interest *in, struct interest_nod
     node->hash = hash;
     node->label_len -= (uint32_t)at;
     memmove(node->label, node->label + at, node->label_len);
+    node->visits = visits_for(label_of(node));
     return upper;
 }
 
@@ -449,7 +459,8 @@ static bool visit_child(struct search *search, const struct interest_node *child
 {
     if (child == NULL)
         return true;
-    if (++search->visited > search->visited_max)
+    search->visited += child->visits;
+    if (search->visited > search->visited_max)
         return false;
     return !take_label(label_of(child), &rest) || visit_subtree(search, child, rest);
 }

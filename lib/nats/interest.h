@@ -42,8 +42,10 @@ struct interest_entry {
 /* Limit for patterns with wildcards. Matching recurses as deep. */
 #define INTEREST_TOKENS_MAX 4096
 
-/* A match gives up after this many tree nodes, which take several milliseconds. */
+/* A match gives up after this many tree nodes, which take several milliseconds. A node counts once more for each
+ * INTEREST_TOKENS_A_VISIT of its tokens. */
 #define INTEREST_VISITS_MAX 16384
+#define INTEREST_TOKENS_A_VISIT 16
 
 #define INTEREST_STAMPS_FULL 1024
 #define INTEREST_STAMPS_FIRST 256

@@ -149,7 +149,7 @@ static void end_batch(struct delivery *d)
 
     d->current.plan = NULL;
     batch_clear(&d->batch);
-    if (p->delivers_singly)
+    if (p->has_ending)
         deliver_drop_exhausted(p);
 }
 
@@ -301,7 +301,7 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     }
     d->current.subject = plan_subject(d->current.plan);
     d->current.subject_len = 0;
-    d->current.limit = d->current.plan->delivers_singly ? 1 : BATCH_MAX;
+    d->current.limit = d->current.plan->batch_max;
     return true;
 }
 

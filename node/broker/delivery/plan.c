@@ -87,7 +87,8 @@ void plan_cache_fini(struct plan_cache *cache)
 #define RECENT_NAMES 16
 #define RECENT_LEAFS 16
 
-#define COPIES_MIN 1000 /* fewer deliveries are never heavy work */
+#define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
+#define COPIES_MIN 1000          /* fewer deliveries are never heavy work */
 #define COPIES_SEEN_BITS 65536
 
 /* State while a plan is built. */
@@ -420,7 +421,9 @@ static bool append_route_prefix(struct plan *p)
  * maximum that is near, messages must be delivered one by one. */
 static void note_client(struct plan *p, struct plan_cache *cache, const struct subscription *sub)
 {
-    if (sub->peer->last_plan_serial == cache->serial || subscription_ends_soon(sub))
+    if (subscription_ends_soon(sub))
+        p->has_ending = p->delivers_singly = true;
+    if (sub->peer->last_plan_serial == cache->serial)
         p->delivers_singly = true;
     sub->peer->last_plan_serial = cache->serial;
 }
@@ -658,13 +661,18 @@ static bool add_queues(struct plan *p, struct plan_cache *cache, uint32_t from)
 {
     struct bytes before = {0};
     uint64_t shard_weight = 0;
+    bool is_last_queue = false;
 
     for (uint32_t i = from; i < cache->match_count; i++) {
         const struct plan_match *match = &cache->matches[i];
         struct bytes name = subscription_queue(match->sub);
 
-        if (!bytes_equal(before, name) && !add_queue(p, name, match->tier))
-            return false;
+        if (!is_last_queue && !bytes_equal(before, name)) {
+            if (!add_queue(p, name, match->tier))
+                return false;
+            is_last_queue =
+                bytes_equal(name, subscription_queue(cache->matches[cache->match_count - 1].sub));
+        }
         if (!add_queue_match(p, cache, match))
             return false;
         shard_weight += p->queues[p->queue_count - 1].shard_weight;
@@ -676,6 +684,31 @@ static bool add_queues(struct plan *p, struct plan_cache *cache, uint32_t from)
     return true;
 }
 
+/* Limits the time that one batch takes, and lets a step end after it. The members of a group share the rendered
+ * messages, but a client with allow_responses notes each reply subject. */
+static void limit_batches(struct plan *p)
+{
+    uint32_t one_by_one = p->group_count + p->queue_count + p->link_count;
+    uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
+                         (p->has_ending ? p->queue_member_count : 0);
+
+    p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
+    p->batch_visits = 0;
+    if (receivers < RECEIVERS_COUNTED_MIN)
+        return;
+    /* However many they are, that is ordinary work. */
+    p->batch_visits =
+        (uint16_t)(receivers < STEP_VISITS_A_READING ? receivers : STEP_VISITS_A_READING);
+    if (p->delivers_singly)
+        return;
+    for (uint32_t i = 0; i < p->member_count; i++)
+        one_by_one += p->members[i]->peer->allows_responses;
+    if (one_by_one > PLAN_BATCH_WORK_MAX / PLAN_BATCH_MIN)
+        p->batch_max = PLAN_BATCH_MIN;
+    else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
+        p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
+}
+
 static void plan_clear(struct plan *p)
 {
     p->group_count = p->queue_count = p->queue_member_count = p->remote_count = 0;
@@ -683,7 +716,7 @@ static void plan_clear(struct plan *p)
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
     p->copies = 0;
-    p->delivers_singly = false;
+    p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = false;
     p->is_stored = p->may_wait = p->is_held_back = false;
     p->depends_on_left_accounts = false;
@@ -757,6 +790,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         note_copies(p, cache, (uint32_t)plain_count);
     if (plain_count < 0 || !add_queues(p, cache, (uint32_t)plain_count))
         return false;
+    limit_batches(p);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly &&
                     p->plain_shards == 0 && p->remote_count == 0;
     return true;

@@ -42,6 +42,11 @@ struct subscription;
 /* Maximum length of each array in a plan, in items. A message that needs more is lost, as if memory had run out. */
 #define PLAN_ITEMS_MAX (UINT32_C(1) << 26)
 
+/* Delivering a batch cannot stop at the step's deadline. So a plan limits the length of its batches: it handles about
+ * this many messages one by one, which takes two milliseconds. Shorter batches than the minimum would save no time. */
+#define PLAN_BATCH_WORK_MAX (UINT32_C(1) << 17)
+#define PLAN_BATCH_MIN 16
+
 /* The subject as a subscriber knows it: see plan_subject_for(). */
 struct plan_name {
     uint32_t end; /* into <text>, behind its last byte */
@@ -116,6 +121,8 @@ struct plan {
     uint64_t plain_shards; /* bit set of other shards with plain subscriptions */
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
+    uint16_t batch_max;    /* messages */
+    uint16_t batch_visits; /* to count for each batch (step.h); 0: it has few receivers */
     uint32_t group_count;
     uint32_t queue_count;
     uint32_t link_count;
@@ -134,6 +141,7 @@ struct plan {
     /* deliver each message before the next one: a client receives several copies of each, which
      * must arrive in order, or a subscription ends soon */
     bool delivers_singly;
+    bool has_ending; /* a subscription on this shard ends soon */
     bool is_stored;  /* the node keeps the last value of the subject: see last_values.h */
     bool may_wait;   /* messages may have to wait at a subscription: see waiting.h */
     bool is_special; /* one of these two */

@@ -524,11 +524,12 @@ static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t c
  * before they have measured any. */
 #define COPY_ELSEWHERE_NS UINT64_C(100)
 
-static void count_copies(struct shard *shard, struct tally tally)
+static void count_work(struct shard *shard, struct tally tally)
 {
-    uint32_t copies = shard->delivery->current.plan->copies;
+    const struct plan *p = shard->delivery->current.plan;
+    uint32_t copies = p->copies;
 
-    step_count(shard, tally.reached);
+    step_count(shard, copies > 0 ? tally.reached : p->batch_visits);
     if (tally.asked > 0 && copies > tally.reached && shard->step.payer != NULL)
         step_charge(shard, shard->step.payer, (copies - tally.reached) * COPY_ELSEWHERE_NS);
 }
@@ -539,8 +540,8 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
     struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
 
-    if (p->copies > 0)
-        count_copies(shard, tally);
+    if (p->batch_visits > 0)
+        count_work(shard, tally);
     if (tally.reached == 0 && p->has_too_many_wildcards)
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
     if (tally.reached == 0 && tally.asked > 0)

@@ -149,6 +149,74 @@ Test(work_budget, subject_with_too_many_matches_is_not_delivered)
     cr_expect_eq(received(), 0);
 }
 
+Test(work_budget, long_patterns_count_for_the_limit_of_a_match)
+{
+    char rest[2 * 110 + 1] = {0};
+
+    for (size_t at = 0; at < sizeof rest - 1; at += 2)
+        memcpy(rest + at, ".d", 2);
+    for (int i = 0; i < 1 << 12; i++) {
+        for (int bit = 0; bit < 12; bit++)
+            add_line("%s%c", bit == 0 ? "SUB " : ".", i >> bit & 1 ? '*' : 'a');
+        add_line("%s.z %d\r\n", rest, i);
+    }
+    say(subscriber, lines);
+    pass(1);
+    say(publisher, text_of("PUB a.a.a.a.a.a.a.a.a.a.a.a%s.x 0\r\n\r\n", rest));
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_TOO_MANY_WILDCARDS], 1);
+    pass(1);
+    say(publisher, text_of("PUB b.b.b.b.b.b.b.b.b.b.b.b%s.z 0\r\n\r\n", rest));
+    cr_expect_eq(received(), 1);
+}
+
+/* --- very many receivers ---------------------------------------------------------------------- */
+
+#define CROWD 256
+
+/* Sends <lines>, with a step's time between two readings of the clock. Checks that the input stops early, and that
+ * <subscriber> receives <count> messages in the end, whose payloads count up. */
+static void expect_several_steps(int count)
+{
+    uint64_t before = subscriber->peer.out_msgs;
+    size_t taken;
+    const char *at;
+
+    fixture.work_ns_a_reading = STEP_NS;
+    taken = turn_input(&publisher->peer, bytes_of(lines, lines_len), NULL, fixture.now_ns);
+    fixture.work_ns_a_reading = 0;
+    cr_expect_lt(taken, lines_len);
+    pass(1);
+    say(publisher, lines + taken);
+    at = heard(subscriber);
+    for (int i = 0; i < count; i++) {
+        at = strstr(at, text_of("\n%04d\r", i));
+        cr_assert_not_null(at, "message %d", i);
+    }
+    cr_expect_eq(subscriber->peer.out_msgs - before, (uint64_t)count);
+}
+
+Test(work_budget, step_ends_between_batches_for_many_receivers)
+{
+    say(subscriber, "SUB a 1\r\nSUB b 2\r\n");
+    for (int i = 0; i < CROWD; i++)
+        say(join(0), "SUB a 1\r\nSUB b 2\r\n");
+    say(publisher, "PUB a 0\r\n\r\nPUB b 0\r\n\r\n"); /* builds the plans */
+    for (int i = 0; i < 10; i++)
+        add_line("PUB %c 4\r\n%04d\r\n", "ab"[i % 2], i);
+    expect_several_steps(10);
+}
+
+Test(work_budget, batch_is_shorter_if_it_is_rendered_for_many_receivers)
+{
+    say(subscriber, "SUB a first\r\n");
+    for (int i = 0; i < CROWD; i++)
+        say(join(0), text_of("SUB a %d\r\n", i));
+    say(publisher, "PUB a 0\r\n\r\n");
+    for (int i = 0; i < 600; i++)
+        add_line("PUB a 4\r\n%04d\r\n", i);
+    expect_several_steps(600);
+}
+
 /* --- names that collide ----------------------------------------------------------------------- */
 
 /* Without a secret it is easy to find long names that have the same hash: see test_bytes.c. */
