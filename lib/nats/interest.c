@@ -282,9 +282,8 @@ struct interest_entry *interest_find_literal(const struct interest *in, struct b
     return find_literal(in, pattern, bytes_hash(pattern));
 }
 
-static enum status literal_add(struct interest *in, struct interest_entry *entry)
+static enum status literal_add(struct interest *in, struct interest_entry *entry, uint32_t hash)
 {
-    uint32_t hash = bytes_hash(pattern_of(in, entry));
     struct interest_entry *head = find_literal(in, pattern_of(in, entry), hash);
 
     if (head == NULL && !table_add(&in->literals, hash, entry))
@@ -293,9 +292,8 @@ static enum status literal_add(struct interest *in, struct interest_entry *entry
     return STATUS_OK;
 }
 
-static void literal_remove(struct interest *in, struct interest_entry *entry)
+static void literal_remove(struct interest *in, struct interest_entry *entry, uint32_t hash)
 {
-    uint32_t hash = bytes_hash(pattern_of(in, entry));
     struct interest_entry *head = find_literal(in, pattern_of(in, entry), hash);
     struct interest_entry *ring = head;
 
@@ -333,7 +331,8 @@ static void wildcard_remove(struct interest *in, struct interest_entry *entry)
 
 static uint16_t first_token_at(struct bytes subject)
 {
-    return (uint16_t)(bytes_hash(first_token(subject)) % INTEREST_STAMPS_FIRST);
+    return (uint16_t)(INTEREST_STAMPS_FULL +
+                      bytes_hash(first_token(subject)) % INTEREST_STAMPS_FIRST);
 }
 
 struct interest_stamp_at interest_stamp_at(struct bytes subject, uint32_t subject_hash)
@@ -342,65 +341,67 @@ struct interest_stamp_at interest_stamp_at(struct bytes subject, uint32_t subjec
                                       .full = (uint16_t)(subject_hash % INTEREST_STAMPS_FULL)};
 }
 
-static void count_change(_Atomic uint64_t *changes)
+static void count_change(struct interest *in, uint32_t counter)
 {
-    atomic_fetch_add_explicit(changes, 1, memory_order_release);
+    atomic_fetch_add_explicit(&in->changes[counter], 1, memory_order_release);
 }
 
-static void count_pattern_change(struct interest *in, const struct interest_entry *entry,
-                                 bool has_wildcard)
+static uint32_t wildcard_counter(struct bytes pattern)
 {
-    struct bytes first = first_token(pattern_of(in, entry));
+    struct bytes first = first_token(pattern);
 
-    if (!has_wildcard)
-        count_change(&in->changes_full[bytes_hash(pattern_of(in, entry)) % INTEREST_STAMPS_FULL]);
-    else if (subject_is_star(first) || subject_is_tail(first))
-        count_change(&in->changes_all);
-    else
-        count_change(&in->changes_first[bytes_hash(first) % INTEREST_STAMPS_FIRST]);
+    return subject_is_star(first) || subject_is_tail(first) ? INTEREST_COUNTER_ALL
+                                                            : first_token_at(first);
+}
+
+uint32_t interest_counter_of(struct bytes pattern)
+{
+    return subject_has_wildcard(pattern) ? wildcard_counter(pattern)
+                                         : bytes_hash(pattern) % INTEREST_STAMPS_FULL;
 }
 
 enum status interest_add(struct interest *in, struct interest_entry *entry)
 {
     struct bytes pattern = pattern_of(in, entry);
     bool has_wildcard = subject_has_wildcard(pattern);
+    uint32_t hash = has_wildcard ? 0 : bytes_hash(pattern);
     enum status st = subject_check_subscription(pattern);
 
     if (st != STATUS_OK)
         return st;
     if (has_wildcard && subject_token_count(pattern) > INTEREST_TOKENS_MAX)
         return STATUS_BAD_SUBJECT;
-    st = has_wildcard ? wildcard_add(in, entry) : literal_add(in, entry);
+    st = has_wildcard ? wildcard_add(in, entry) : literal_add(in, entry, hash);
     if (st != STATUS_OK)
         return st;
     in->entry_count++;
     in->added_count++;
-    count_pattern_change(in, entry, has_wildcard);
+    count_change(in, has_wildcard ? wildcard_counter(pattern) : hash % INTEREST_STAMPS_FULL);
     return STATUS_OK;
 }
 
 void interest_remove(struct interest *in, struct interest_entry *entry)
 {
-    bool has_wildcard = subject_has_wildcard(pattern_of(in, entry));
+    struct bytes pattern = pattern_of(in, entry);
+    bool has_wildcard = subject_has_wildcard(pattern);
+    uint32_t hash = has_wildcard ? 0 : bytes_hash(pattern);
 
     if (has_wildcard)
         wildcard_remove(in, entry);
     else
-        literal_remove(in, entry);
+        literal_remove(in, entry, hash);
     in->entry_count--;
-    count_pattern_change(in, entry, has_wildcard);
+    count_change(in, has_wildcard ? wildcard_counter(pattern) : hash % INTEREST_STAMPS_FULL);
 }
 
 void interest_touch(struct interest *in, const struct interest_entry *entry)
 {
-    bool has_wildcard = subject_has_wildcard(pattern_of(in, entry));
-
-    count_pattern_change(in, entry, has_wildcard);
+    count_change(in, interest_counter_of(pattern_of(in, entry)));
 }
 
 void interest_touch_all(struct interest *in)
 {
-    count_change(&in->changes_all);
+    count_change(in, INTEREST_COUNTER_ALL);
 }
 
 struct search {

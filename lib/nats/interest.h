@@ -47,8 +47,11 @@ struct interest_entry {
 #define INTEREST_VISITS_MAX 16384
 #define INTEREST_TOKENS_A_VISIT 16
 
+/* The counters of changes: by the hash of a whole subject, by that of its first token, and one for all subjects. */
 #define INTEREST_STAMPS_FULL 1024
 #define INTEREST_STAMPS_FIRST 256
+#define INTEREST_COUNTER_ALL (INTEREST_STAMPS_FULL + INTEREST_STAMPS_FIRST)
+#define INTEREST_COUNTERS (INTEREST_COUNTER_ALL + 1)
 
 struct interest_node;
 
@@ -59,9 +62,7 @@ struct interest {
     struct interest_node *root;
     uint64_t entry_count;
     uint64_t added_count; /* entries added so far, including removed ones */
-    _Atomic uint64_t changes_all;
-    _Atomic uint64_t changes_first[INTEREST_STAMPS_FIRST];
-    _Atomic uint64_t changes_full[INTEREST_STAMPS_FULL];
+    _Atomic uint64_t changes[INTEREST_COUNTERS];
 };
 
 /* Prepares a table for entries whose patterns are <text_at> bytes after their start. Returns
@@ -111,7 +112,10 @@ struct interest_patterns {
 bool interest_find_patterns(const struct interest *in, struct bytes subject,
                             struct interest_patterns *patterns, uint32_t *visited);
 
-/* Identifies the stamp of one subject. */
+/* Returns the counter that a change of <pattern> increases. */
+uint32_t interest_counter_of(struct bytes pattern);
+
+/* Identifies the stamp of one subject: the sum of these two counters and INTEREST_COUNTER_ALL. */
 struct interest_stamp_at {
     uint16_t first;
     uint16_t full;
@@ -124,9 +128,9 @@ struct interest_stamp_at interest_stamp_at(struct bytes subject, uint32_t subjec
  * stamp is the same. */
 static inline uint64_t interest_stamp(const struct interest *in, struct interest_stamp_at at)
 {
-    return atomic_load_explicit(&in->changes_all, memory_order_acquire) +
-           atomic_load_explicit(&in->changes_first[at.first], memory_order_acquire) +
-           atomic_load_explicit(&in->changes_full[at.full], memory_order_acquire);
+    return atomic_load_explicit(&in->changes[INTEREST_COUNTER_ALL], memory_order_acquire) +
+           atomic_load_explicit(&in->changes[at.first], memory_order_acquire) +
+           atomic_load_explicit(&in->changes[at.full], memory_order_acquire);
 }
 
 /* Calls <visit> for all entries, in no particular order, until it returns false. The table must not change

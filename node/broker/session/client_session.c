@@ -470,11 +470,11 @@ static void throttle(struct client *c, uint64_t wait_ns)
     peer_suspend_until(&c->peer, shard->now_ns + wait_ns);
 }
 
-/* Lets the client wait if its step is over: until its account is no longer throttled, at least until
+/* Lets the client wait, since its step is over: until its account is no longer throttled, at least until
  * others have had their turn. */
-static void suspend_if_step_is_over(struct client *c)
+static void suspend_after_step(struct client *c)
 {
-    if (c->peer.shard->step.is_over)
+    if (!c->peer.is_closing && !c->peer.is_suspended)
         throttle(c, account_wait_ns(c));
 }
 
@@ -511,8 +511,8 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
         }
         if (st != STATUS_OK)
             reject_operation(p, st);
-        if (!p->is_closing && !p->is_suspended)
-            suspend_if_step_is_over(c);
+        if (p->shard->step.is_over)
+            suspend_after_step(c);
         if (p->is_suspended || p->has_delaying_limit != has_delaying_limit || p->awaited_shards > 0)
             break;
     }

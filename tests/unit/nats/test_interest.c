@@ -369,7 +369,7 @@ Test(interest, stamp_does_not_wrap_after_many_changes)
     uint64_t before = stamp_of("orders.paid");
 
     for (int i = 0; i < INTEREST_STAMPS_FULL; i++)
-        table.changes_full[i] += UINT64_C(1) << 32;
+        table.changes[i] += UINT64_C(1) << 32;
     cr_expect_neq(stamp_of("orders.paid"), before);
 }
 
