@@ -32,6 +32,7 @@ void account_fini(struct account *account)
     leaf_interest_fini(&account->leaf_interest);
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
+    free(account->import_changes);
     free(account->name);
 }
 

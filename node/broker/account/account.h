@@ -21,6 +21,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct import_change;
 struct imports;
 struct last_value_store;
 struct last_values;
@@ -163,6 +164,10 @@ struct account {
     _Atomic(struct rate_limit *) rate_limit;   /* shared by all its clients */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
+
+    /* Changes of <interest> by accounts that import its streams: see stream_import_who_changed(). Under <lock>. */
+    struct import_change *import_changes; /* INTEREST_COUNTERS of them; NULL until the first */
+    _Atomic uint64_t import_change_count;
 
     /* Patterns of the requests that the node answers itself, ended by NULL; or NULL. Set before the shards run. */
     const char *const *node_services;

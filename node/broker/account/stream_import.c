@@ -40,6 +40,51 @@ static void count_bytes(const struct importer *importer, const struct stream_imp
     atomic_fetch_add_explicit(&importer->account->subscription_bytes, bytes, memory_order_relaxed);
 }
 
+/* --- the importers' last changes ------------------------------------------------------------- */
+
+/* The last change of one of an exporter's counters (interest.h) by an importer. */
+struct import_change {
+    struct account *importer;
+    uint64_t number; /* import_change_count after it */
+    uint64_t at_ns;
+};
+
+/* The accounts are locked. Without memory, the change stays anonymous. */
+static void note_change(const struct importer *importer, const struct stream_import *imported)
+{
+    struct account *exporter = imported->account;
+
+    if (exporter->import_changes == NULL)
+        exporter->import_changes = calloc(INTEREST_COUNTERS, sizeof *exporter->import_changes);
+    if (exporter->import_changes == NULL)
+        return;
+    exporter->import_changes[interest_counter_of(subscription_pattern(imported->sub))] =
+        (struct import_change){.importer = importer->account,
+                               .number = ++exporter->import_change_count,
+                               .at_ns = importer->now_ns};
+}
+
+struct account *stream_import_who_changed(struct account *exporter, struct interest_stamp_at at,
+                                          uint64_t count, uint64_t since_ns)
+{
+    const uint32_t counters[] = {at.full, at.first, INTEREST_COUNTER_ALL};
+    struct account *importer = NULL;
+
+    if (atomic_load(&exporter->import_change_count) == count)
+        return NULL;
+    account_read(exporter);
+    for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++) {
+        const struct import_change *change = &exporter->import_changes[counters[i]];
+
+        if (change->number > count && change->at_ns >= since_ns) {
+            importer = change->importer;
+            count = change->number;
+        }
+    }
+    account_read_end(exporter);
+    return importer;
+}
+
 /* --- adding ---------------------------------------------------------------------------------- */
 
 /* A subscription as it appears in one account of the import chain. */
@@ -77,6 +122,7 @@ static struct stream_import *add_imported(const struct chain_step *step, struct 
     source = source_of(importer, sub);
     if (account_add_from(account, sub, &source) == STATUS_OK) {
         count_bytes(importer, imported, 1);
+        note_change(importer, imported);
         return imported;
     }
     table_remove(importer->imported, hash_of(step->original), imported);
@@ -137,8 +183,10 @@ enum status stream_import_add(const struct importer *importer, struct subscripti
 
 static bool follow_weight(const struct stream_import *imported, void *arg)
 {
-    struct interest_source source = source_of(arg, imported->sub);
+    const struct importer *importer = arg;
+    struct interest_source source = source_of(importer, imported->sub);
 
+    note_change(importer, imported);
     account_change_weight(imported->account, imported->sub, &source, imported->original->weight);
     return false;
 }
@@ -163,6 +211,7 @@ static void remove_imported(const struct importer *importer, struct stream_impor
     struct interest_source source = source_of(importer, imported->sub);
 
     count_bytes(importer, imported, -1);
+    note_change(importer, imported);
     account_remove_from(imported->account, imported->sub, &source);
     subscription_free(imported->sub);
     free(imported);
@@ -261,29 +310,31 @@ uint64_t stream_import_id(const struct stream_import *imported)
 
 /* --- invalidating plans ---------------------------------------------------------------------- */
 
-static void invalidate_plans(const struct stream_import *imported)
+static void invalidate_plans(const struct importer *importer, const struct stream_import *imported)
 {
+    note_change(importer, imported);
     interest_touch(&imported->account->interest, &imported->sub->entry);
 }
 
 static bool invalidate_and_go_on(const struct stream_import *imported, void *arg)
 {
-    (void)arg;
-    invalidate_plans(imported);
+    invalidate_plans(arg, imported);
     return false;
 }
 
-void stream_import_touch(const struct table *table, const struct subscription *original)
+void stream_import_touch(const struct importer *importer, const struct subscription *original)
 {
-    stream_import_find(table, original, invalidate_and_go_on, NULL);
+    struct importer copy = *importer;
+
+    stream_import_find(importer->imported, original, invalidate_and_go_on, &copy);
 }
 
-void stream_import_touch_all(const struct table *table)
+void stream_import_touch_all(const struct importer *importer)
 {
     const struct stream_import *imported;
 
-    for (uint32_t at = 0; (imported = table_next(table, &at)) != NULL;)
-        invalidate_plans(imported);
+    for (uint32_t at = 0; (imported = table_next(importer->imported, &at)) != NULL;)
+        invalidate_plans(importer, imported);
 }
 
 struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,

@@ -20,6 +20,7 @@
 #define NATTER_NODE_BROKER_ACCOUNT_STREAM_IMPORT_H
 
 #include "lib/base/table.h"
+#include "lib/nats/interest.h"
 #include "lib/nats/status.h"
 #include "lib/nats/subject_transform.h"
 
@@ -47,6 +48,7 @@ struct importer {
     struct table *imported;               /* struct stream_import by original */
     uint64_t *subscription_bytes;         /* also charged to <account> */
     const struct interest_source *source; /* of a leaf node or hub; NULL: a client */
+    uint64_t now_ns;
 };
 
 /* Adds the imported subscriptions of a new subscription. STATUS_OUT_OF_MEMORY: none were added. */
@@ -66,8 +68,13 @@ enum status stream_import_rebuild(const struct importer *importer, const struct 
 
 /* Invalidate the plans that contain the imported subscriptions of one subscription, or of all. The
  * accounts must be locked for writing. */
-void stream_import_touch(const struct table *table, const struct subscription *original);
-void stream_import_touch_all(const struct table *table);
+void stream_import_touch(const struct importer *importer, const struct subscription *original);
+void stream_import_touch_all(const struct importer *importer);
+
+/* Returns an importer that has changed the stamp <at> of <exporter> since its import_change_count was <count>, and not
+ * before <since_ns>; or NULL. Locks the accounts for reading. */
+struct account *stream_import_who_changed(struct account *exporter, struct interest_stamp_at at,
+                                          uint64_t count, uint64_t since_ns);
 
 /* Returns the first imported subscription of <original> for which <accepts> returns true, or NULL. */
 const struct stream_import *

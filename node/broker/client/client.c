@@ -239,7 +239,8 @@ static struct importer importer_of(struct client *c)
                              .account = c->account,
                              .accounts = &c->peer.shard->broker->accounts,
                              .imported = &c->stream_imports,
-                             .subscription_bytes = &c->subscription_bytes};
+                             .subscription_bytes = &c->subscription_bytes,
+                             .now_ns = c->peer.shard->now_ns};
 }
 
 enum status client_rebuild_imports(struct client *c)
@@ -335,7 +336,11 @@ void client_touch_subscription(struct client *c, const struct subscription *sub)
 {
     account_write(c->account);
     interest_touch(&c->account->interest, &sub->entry);
-    stream_import_touch(&c->stream_imports, sub);
+    if (table_count(&c->stream_imports) > 0) {
+        struct importer importer = importer_of(c);
+
+        stream_import_touch(&importer, sub);
+    }
     account_write_end(c->account);
 }
 
@@ -343,6 +348,7 @@ void client_touch_subscription(struct client *c, const struct subscription *sub)
 void client_regroup(struct peer *p)
 {
     struct client *c = client_of(p);
+    struct importer importer = importer_of(c);
     struct subscription *sub;
 
     account_write(c->account);
@@ -352,7 +358,7 @@ void client_regroup(struct peer *p)
         for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
             interest_touch(&c->account->interest, &sub->entry);
     }
-    stream_import_touch_all(&c->stream_imports);
+    stream_import_touch_all(&importer);
     account_write_end(c->account);
     if (c->waiting != NULL) {
         waiting_follow_client(c);

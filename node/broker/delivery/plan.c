@@ -1,6 +1,7 @@
 #include "node/broker/delivery/plan.h"
 
 #include "lib/base/array.h"
+#include "lib/base/clock.h"
 #include "node/auth/permissions.h"
 #include "node/auth/slow_rules.h"
 #include "node/broker/account/account.h"
@@ -775,6 +776,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     cache->serial++;
     cache->built++;
     p->stamp = interest_stamp(&account->interest, p->stamp_at);
+    p->import_change_count = atomic_load(&account->import_change_count);
     if (!collect_matches(&builder, account))
         return false;
     p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
@@ -884,6 +886,46 @@ static struct plan *find_slot(struct plan_cache *cache, const struct account *ac
     return &pair[0];
 }
 
+/* One change can invalidate thousands of plans, and the publisher decides when they are built again. So an importer
+ * pays only for a while after its change, and only up to a certain pause. Otherwise a publisher could keep an importer
+ * throttled, and nothing would slow down the publisher's heavy messages. */
+#define IMPORTER_PAYS_NS CLOCK_NS_A_SECOND
+#define IMPORTER_PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS * 3 / 4)
+
+/* Returns the account that pays for replacing the outdated plan <p>. */
+static struct account *payer_of_rebuild(const struct plan *p, const struct shard *shard,
+                                        struct account *account)
+{
+    uint64_t now_ns = step_now_ns(shard);
+    struct account *importer =
+        stream_import_who_changed(account, p->stamp_at, p->import_change_count,
+                                  now_ns > IMPORTER_PAYS_NS ? now_ns - IMPORTER_PAYS_NS : 0);
+
+    return importer != NULL &&
+                   work_budget_throttled_ns(&importer->work_budget, now_ns) < IMPORTER_PAUSE_MAX_NS
+               ? importer
+               : shard->step.payer;
+}
+
+/* Builds the plan in the slot <p>, whose subject is set. False when out of memory, or if it is not cheap. Not inlined, to keep find_plan() small. */
+__attribute__((noinline)) static bool build_for_payer(struct plan *p, struct shard *shard,
+                                                      struct account *account, bool is_outdated,
+                                                      bool is_cheap)
+{
+    struct account *payer = shard->step.payer;
+    bool is_built;
+
+    if (is_outdated && !is_cheap &&
+        atomic_load(&account->import_change_count) != p->import_change_count)
+        step_set_payer(shard, payer_of_rebuild(p, shard, account));
+    account_read(account);
+    is_built = plan_build(p, shard, account, is_cheap);
+    account_read_end(account);
+    step_count(shard, shard->delivery->plans.visits);
+    step_set_payer(shard, payer);
+    return is_built;
+}
+
 static struct plan *find_plan(struct shard *shard, struct account *account, struct bytes subject,
                               struct bytes left_accounts, bool is_cheap)
 {
@@ -906,12 +948,7 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
     bytes_before = plan_bytes(p);
     is_built = (is_found && bytes_equal(plan_left_accounts(p), left_accounts)) ||
                plan_set_subject(p, account, subject, left_accounts, hash);
-    if (is_built) {
-        account_read(account);
-        is_built = plan_build(p, shard, account, is_cheap);
-        account_read_end(account);
-        step_count(shard, cache->visits);
-    }
+    is_built = is_built && build_for_payer(p, shard, account, is_found, is_cheap);
     cache->bytes += plan_bytes(p) - bytes_before;
     if (cache->bytes > PLAN_CACHE_BYTES_MAX)
         free_all_except(cache, p);

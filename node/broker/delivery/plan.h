@@ -13,7 +13,8 @@
  *
  * Owns      its arrays, which the next plan in the same slot reuses.
  * Threads   one shard's. Building a plan reads the account's interest under its lock (account_read()).
- * Cost      Building a plan with very many matches is heavy work: see step.h.
+ * Cost      Building a plan with very many matches is heavy work: see step.h. The publisher pays, unless an account
+ *           that imports the subject has just invalidated the plan.
  * Limits    A subject that matches wildcards in more than INTEREST_VISITS_MAX ways has no receivers.
  *           PLAN_CACHE_SLOTS plans in a shard; a new subject replaces an older one. PLAN_CACHE_BYTES_MAX for
  *           all plans of a shard; beyond that, all but the newest are freed. */
@@ -112,6 +113,7 @@ struct plan {
     const struct account *account; /* NULL: the slot is empty */
     struct interest_stamp_at stamp_at;
     uint64_t stamp;
+    uint64_t import_change_count; /* of the account, when the stamp was read */
     uint32_t hash;
     uint32_t subject_len;
     uint32_t left_accounts_len;

@@ -4,12 +4,12 @@
 #include "lib/nats/route_url.h"
 #include "lib/nats/trace_headers.h"
 #include "node/auth/auth.h"
-#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/leafnode/leaf_handover.h"
+#include "node/broker/link/link_interest.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
@@ -501,7 +501,7 @@ void leaf_set_rules(struct leaf *leaf, struct leaf_rules *rules)
         if (before.listed_bytes[LEAF_INWARD] > 0 || rules->listed_bytes[LEAF_INWARD] > 0)
             leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
         interest_touch_all(&leaf->account->interest);
-        stream_import_touch_all(&leaf->link.stream_imports);
+        link_touch_imports(&leaf->link);
         account_write_end(leaf->account);
     }
     *rules = (struct leaf_rules){0};

@@ -110,7 +110,15 @@ static struct importer importer_of(struct link *link)
                              .accounts = &link->peer.shard->broker->accounts,
                              .imported = &link->stream_imports,
                              .subscription_bytes = &link->subscription_bytes,
-                             .source = &link->source};
+                             .source = &link->source,
+                             .now_ns = link->peer.shard->now_ns};
+}
+
+void link_touch_imports(struct link *link)
+{
+    struct importer importer = importer_of(link);
+
+    stream_import_touch_all(&importer);
 }
 
 static void drop_interest(struct link *link, struct account *account, struct subscription *sub,

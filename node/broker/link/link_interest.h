@@ -30,6 +30,9 @@ enum status link_set_interest(struct link *link, struct account *account,
 /* Call it after a reload. Errors are those of stream_import_rebuild(). */
 enum status link_rebuild_imports(struct link *link);
 
+/* Invalidates the plans that contain its imported subscriptions. The accounts must be locked for writing. */
+void link_touch_imports(struct link *link);
+
 /* Ends all its interest for good: no plan contains it any more. If it is much, link_shed() has to remove it. Other
  * servers learn of the end only then, and their messages find no subscriber here meanwhile. */
 void link_end_interest(struct link *link);

@@ -710,6 +710,94 @@ Test(measuring, interest_of_a_route_costs_no_account_anything)
     cr_expect_eq(heavy_ns_of("$G"), 0);
 }
 
+/* --- importers -------------------------------------------------------------------------------- */
+
+static struct client *importer;
+
+/* WEB has very many subscriptions to a stream of SHOP, which has paid for finding them once. */
+static void begin_import(unsigned shards)
+{
+    fixture_open(shards);
+    configure(
+        "accounts { SHOP { users: [ {user: a, password: x} ], exports: [ {stream: \"st.*\"} ] },"
+        "WEB { users: [ {user: b, password: x} ], "
+        "imports: [ {stream: {account: SHOP, subject: \"st.*\"}} ] } }");
+    publisher = join_as(0, "a");
+    subscriber = join_as(shards - 1, "b");
+    importer = join_as(0, "b");
+    add_members();
+    fixture_share();
+    say(publisher, "PUB st.a 0\r\n\r\n");
+    pass(2);
+    cr_assert_eq(received(), 1);
+    atomic_store(&account_named("SHOP")->work_budget.heavy_ns, 0);
+    atomic_store(&account_named("WEB")->work_budget.heavy_ns, 0);
+}
+
+TestSuite(importers, .fini = fixture_close);
+
+static void expect_importer_to_pay(void)
+{
+    static const char *const changes[] = {"SUB st.a 1\r\n", "UNSUB 1 100000\r\n", "UNSUB 1\r\n",
+                                          "SUB st.* 2\r\n"};
+
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        uint64_t before_ns = heavy_ns_of("WEB");
+
+        say(importer, changes[i]);
+        say(publisher, "PUB st.a 0\r\n\r\nPUB st.a 0\r\n\r\n");
+        cr_expect_eq(received(), 2, "%s", changes[i]);
+        cr_expect_geq(heavy_ns_of("WEB") - before_ns, MEMBERS * FIXTURE_NS_A_VISIT);
+        pass(2);
+    }
+    cr_expect_eq(heavy_ns_of("SHOP"), 0);
+}
+
+Test(importers, pay_for_the_plans_that_they_invalidate)
+{
+    begin_import(1);
+    expect_importer_to_pay();
+}
+
+Test(importers, pay_on_each_shard)
+{
+    begin_import(2);
+    expect_importer_to_pay();
+}
+
+Test(importers, do_not_pay_for_the_changes_of_the_exporter)
+{
+    uint64_t paid_ns;
+
+    begin_import(1);
+    say(importer, "SUB st.a 1\r\n");
+    say(publisher, "PUB st.a 0\r\n\r\n");
+    pass(0.5);
+    paid_ns = heavy_ns_of("WEB");
+    say(importer, "SUB st.other 2\r\n");
+    say(publisher, "SUB st.a 1\r\nPUB st.a 0\r\n\r\n");
+    cr_expect_eq(heavy_ns_of("WEB"), paid_ns);
+    cr_expect_geq(heavy_ns_of("SHOP"), MEMBERS * FIXTURE_NS_A_VISIT);
+}
+
+Test(importers, do_not_pay_long_after_their_change)
+{
+    begin_import(1);
+    say(importer, "SUB st.a 1\r\n");
+    pass(2);
+    say(publisher, "PUB st.a 0\r\n\r\n");
+    cr_expect_eq(heavy_ns_of("WEB"), 0);
+}
+
+Test(importers, do_not_pay_if_that_would_slow_nobody_down)
+{
+    begin_import(1);
+    say(importer, "SUB st.a 1\r\n");
+    work_budget_charge(&importer->account->work_budget, fixture.now_ns, CLOCK_NS_A_SECOND);
+    say(publisher, "PUB st.a 0\r\n\r\n");
+    cr_expect_geq(heavy_ns_of("SHOP"), MEMBERS * FIXTURE_NS_A_VISIT);
+}
+
 /* --- requests to nobody ----------------------------------------------------------------------- */
 
 static void begin_requests(void)
