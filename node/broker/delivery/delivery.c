@@ -340,11 +340,15 @@ static inline bool continue_batch(struct client *c, const struct event *e)
 
 bool delivery_begin(struct client *c, const struct event *event, struct block *holder)
 {
-    struct source from = {.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT};
+    /* For an initializer, gcc clears the whole struct by a slow instruction. */
+    static const struct source of_client = {.kind = SOURCE_CLIENT};
+    struct source from = of_client;
     bool has_plan;
 
     if (continue_batch(c, event))
         return true;
+    from.peer = &c->peer;
+    from.account = c->account;
     has_plan = begin_batch(c->peer.shard, &from, event->subject, holder);
 
     if (c->verbose) /* its own subscriptions receive a message before the +OK of the next one */

@@ -524,9 +524,8 @@ static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t c
  * before they have measured any. */
 #define COPY_ELSEWHERE_NS UINT64_C(100)
 
-static void count_work(struct shard *shard, struct tally tally)
+static void count_work(struct shard *shard, const struct plan *p, struct tally tally)
 {
-    const struct plan *p = shard->delivery->current.plan;
     uint32_t copies = p->copies;
 
     step_count(shard, copies > 0 ? tally.reached : p->batch_visits);
@@ -541,7 +540,7 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
     const struct plan *p = d->current.plan;
 
     if (p->batch_visits > 0)
-        count_work(shard, tally);
+        count_work(shard, p, tally);
     if (tally.reached == 0 && p->has_too_many_wildcards)
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
     if (tally.reached == 0 && tally.asked > 0)
