@@ -532,7 +532,7 @@ void sim_node_end(struct sim_node *node)
             sim_fail("a turn of %s does not end", node->host.name);
     }
     if (node->ways.waiting > 0 && !timer_is_set(&node->deliver.timer))
-        sim_set(sim, &node->deliver, sim_between(sim, 0, DELIVER_NS_MAX));
+        sim_set(sim, &node->deliver, sim_between(sim, 0, DELIVER_NS_MAX + node->way_delay_ns));
     set_wake(node);
     node->is_in_turn = false;
     node->turns++;

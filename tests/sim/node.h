@@ -45,6 +45,7 @@ struct sim_node {
     struct ways ways;
     struct deadline wake;    /* the next timer of any shard */
     struct deadline deliver; /* delivers the next record between shards */
+    uint64_t way_delay_ns;   /* the most that a busy node adds before that */
     bool info_is_due;
     bool is_in_turn;
     struct deadline leave; /* while it stops in order: checks whether all output is written */

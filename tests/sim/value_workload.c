@@ -258,9 +258,16 @@ static void run_burst(struct run *run)
     struct sim_node *node = sim_pick_node(sim, HOST_UP);
 
     for (unsigned i = 0; i < 2; i++) {
+        struct sim_node *from = sim_pick_node(sim, HOST_UP);
+
         remove_and_add_option(run, node);
+        for (unsigned account = 0; account < VALUE_ACCOUNTS; account++)
+            value_oracle_subscribe(node, account);
         sim_run(sim, sim_between(sim, sim->network.latency_ns, 3 * sim->network.latency_ns));
-        publish_at(sim, sim_pick_node(sim, HOST_UP), 250, i == 0 ? 10 : 2000);
+        from->way_delay_ns = 2 * sim->network.latency_ns;
+        publish_at(sim, from, 250, i == 0 ? 10 : 2000);
+        sim_run(sim, 50 * sim->network.latency_ns);
+        from->way_delay_ns = 0;
         wait_until_agreed(run);
     }
 }
