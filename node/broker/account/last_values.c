@@ -45,15 +45,10 @@ void last_values_unlock(struct last_values *all)
 
 /* --- digests --------------------------------------------------------------------------------- */
 
-static uint32_t bucket_of(struct value_version version, struct bytes subject)
+uint32_t last_value_bucket(struct value_version version, struct bytes subject)
 {
     return (value_version_is_guessed(version) ? bytes_digest(subject, 0) : version.time_ns >> 30) %
            LAST_VALUE_BUCKETS;
-}
-
-uint32_t last_value_bucket(const struct last_value *value)
-{
-    return bucket_of(value->version, value->subject);
 }
 
 /* Routes to some servers remove the headers, so only bodies are compared. */
@@ -69,7 +64,7 @@ static void toggle_digest(uint32_t digests[LAST_VALUE_BUCKETS], const struct sto
                         ? bytes_digest(body_of(v), 0)
                         : v->version.time_ns ^ (uint32_t)v->version.author;
 
-    digests[bucket_of(v->version, stored_subject(v))] ^= (uint32_t)bytes_digest(
+    digests[last_value_bucket(v->version, stored_subject(v))] ^= (uint32_t)bytes_digest(
         bytes_of((const char *)&seed, sizeof seed), bytes_digest(stored_subject(v), 0));
 }
 

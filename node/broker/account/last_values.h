@@ -158,7 +158,7 @@ struct last_value_cursor *last_values_open_all(struct account *account, uint64_t
 /* Nodes compare their values in buckets. The bucket depends on the second of the version, so the messages that are on
  * their way change only a few digests. Guessed versions differ between nodes, so subject and body count instead. */
 #define LAST_VALUE_BUCKETS 256
-uint32_t last_value_bucket(const struct last_value *value);
+uint32_t last_value_bucket(struct value_version version, struct bytes subject);
 
 /* The account must have had the option. */
 void last_values_copy_digests(const struct account *account, uint32_t out[LAST_VALUE_BUCKETS]);

@@ -298,7 +298,7 @@ static bool is_wanted(const struct value_exchange *x, const struct last_value *v
     struct bytes patterns = bytes_of_str(x->patterns);
     struct bytes pattern;
 
-    if (!x->differs[last_value_bucket(value)] ||
+    if (!x->differs[last_value_bucket(value->version, value->subject)] ||
         (x->since != 0 && (!value->is_merged || value->change <= x->since)) ||
         value->payload.len > x->link->sent_payload_max)
         return false;
