@@ -13,8 +13,8 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/lost.h"
+#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
