@@ -1,6 +1,7 @@
 #include "node/broker/account/local_interest.h"
 
 #include "lib/base/buffer.h"
+#include "lib/base/list.h"
 
 #include <assert.h>
 #include <stddef.h>
@@ -9,6 +10,8 @@
 struct local_interest_entry {
     /* in the ring of changed entries; NULL: not changed */
     struct local_interest_entry *next_changed;
+    struct local_interest_entry *older; /* among the announced entries */
+    struct local_interest_entry *newer;
     uint32_t count;      /* subscriptions with this origin */
     uint32_t announced;  /* the weight that other nodes were told last */
     uint32_t total;      /* subscriptions with any origin; only in the entry without one */
@@ -101,6 +104,8 @@ void local_interest_init(struct local_interest *interest)
     interest->changed = NULL;
     interest->spent = NULL;
     interest->announced_count = 0;
+    interest->oldest = interest->newest = NULL;
+    interest->walks = NULL;
     atomic_init(&interest->has_changed, false);
     table_init(&interest->entries);
 }
@@ -266,6 +271,18 @@ static struct local_interest_entry *take_first_changed(struct local_interest *in
     return first;
 }
 
+static void remove_announced(struct local_interest *interest, struct local_interest_entry *e)
+{
+    for (struct local_interest_walk *walk = interest->walks; walk != NULL; walk = walk->next) {
+        if (walk->entry == e)
+            walk->entry = e->older;
+    }
+    QUEUE_REMOVE(interest, e);
+    interest->announced_count--;
+    table_remove(&interest->entries, hash_of_entry(e), e);
+    interest->spent = e;
+}
+
 bool local_interest_take_change(struct local_interest *interest, struct interest_change *out)
 {
     struct local_interest_entry *e;
@@ -276,38 +293,46 @@ bool local_interest_take_change(struct local_interest *interest, struct interest
             drop_if_unused(interest, e);
             continue;
         }
-        interest->announced_count -= is_announced(e);
+        if (!is_announced(e)) {
+            QUEUE_ADD(interest, e);
+            interest->announced_count++;
+        }
         *out = name_of(e);
         out->told = e->announced;
         out->total_told = e->total_told;
         out->entry = e;
         out->weight = e->announced = weight_of(e, e->count);
         out->total = e->total_told = weight_of(e, e->total);
-        interest->announced_count += is_announced(e);
-        if (!is_announced(e)) {
-            table_remove(&interest->entries, hash_of_entry(e), e);
-            interest->spent = e;
-        }
+        if (!is_announced(e))
+            remove_announced(interest, e);
         return true;
     }
     atomic_store_explicit(&interest->has_changed, false, memory_order_release);
     return false;
 }
 
-bool local_interest_next(const struct local_interest *interest, uint32_t *at,
-                         struct interest_change *out)
+void local_interest_begin_walk(struct local_interest *interest, struct local_interest_walk *walk)
 {
-    const struct local_interest_entry *e;
+    walk->entry = interest->newest;
+    LIST_ADD(&interest->walks, walk);
+}
 
-    while ((e = table_next(&interest->entries, at)) != NULL) {
-        if (is_announced(e)) {
-            *out = name_of(e);
-            out->weight = e->announced;
-            out->total = e->total_told;
-            return true;
-        }
-    }
-    return false;
+bool local_interest_next(struct local_interest_walk *walk, struct interest_change *out)
+{
+    const struct local_interest_entry *e = walk->entry;
+
+    if (e == NULL)
+        return false;
+    *out = name_of(e);
+    out->weight = e->announced;
+    out->total = e->total_told;
+    walk->entry = e->older;
+    return true;
+}
+
+void local_interest_end_walk(struct local_interest_walk *walk)
+{
+    LIST_REMOVE(walk);
 }
 
 void local_interest_check(const struct local_interest *interest)
@@ -323,5 +348,8 @@ void local_interest_check(const struct local_interest *interest)
         announced_count += is_announced(e);
     }
     assert(announced_count == interest->announced_count);
+    for (e = interest->oldest; e != NULL; e = e->newer)
+        announced_count -= is_announced(e);
+    assert(announced_count == 0);
     assert((interest->changed != NULL) <= local_interest_has_changed(interest));
 }

@@ -13,7 +13,7 @@
  * Ownership  Owns its entries.
  * Threads    The shard of the subscriber changes it, and the shard with the routes reads it, both under the
  *            account's write lock. local_interest_has_changed() needs no lock.
- * Cost       About 40 bytes and the text for each entry, and a table slot. */
+ * Cost       About 60 bytes and the text for each entry, and a table slot. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LOCAL_INTEREST_H
 #define NATTER_NODE_BROKER_ACCOUNT_LOCAL_INTEREST_H
 
@@ -42,12 +42,22 @@ struct interest_change {
     struct local_interest_entry *entry; /* for local_interest_keep() */
 };
 
+/* A position among the entries that other nodes know of. It stays valid while they change. */
+struct local_interest_walk {
+    struct local_interest_entry *entry; /* the next one; NULL: the end */
+    struct local_interest_walk *next;
+    struct local_interest_walk **back; /* see list.h */
+};
+
 struct local_interest {
     struct table entries;
     struct local_interest_entry *changed; /* the last entry of a ring, in order of change */
     /* the entry returned last, if it was removed from the table */
     struct local_interest_entry *spent;
-    uint64_t announced_count; /* entries that other nodes know of */
+    uint64_t announced_count;            /* entries that other nodes know of */
+    struct local_interest_entry *oldest; /* the same entries: see list.h */
+    struct local_interest_entry *newest;
+    struct local_interest_walk *walks;
     _Atomic bool has_changed;
 };
 
@@ -90,10 +100,12 @@ void local_interest_release(struct local_interest_entry *entry);
 /* Returns the subject, queue group and origin of an entry. */
 struct interest_change local_interest_entry_name(const struct local_interest_entry *entry);
 
-/* Iterates over everything that other nodes were told, for a new route. Begin with *at = 0 and stop
- * at false. Do not change the table meanwhile. */
-bool local_interest_next(const struct local_interest *interest, uint32_t *at,
-                         struct interest_change *out);
+/* Iterate over everything that other nodes were told, until local_interest_next() returns false. The walk finds each
+ * entry once that they know of from its beginning until its turn, and no other. Only the shard that takes the changes
+ * may walk, and it needs no lock for that. End each walk. */
+void local_interest_begin_walk(struct local_interest *interest, struct local_interest_walk *walk);
+bool local_interest_next(struct local_interest_walk *walk, struct interest_change *out);
+void local_interest_end_walk(struct local_interest_walk *walk);
 
 void local_interest_check(const struct local_interest *interest);
 

@@ -192,7 +192,8 @@ static void charge_changes(const struct cluster *cluster, struct account *accoun
 
 /* --- changes ---------------------------------------------------------------------------------- */
 
-/* Decides how each route learns of an account's changes. True if some do not get lines: too many wait there already. */
+/* Decides how each route learns of an account's changes. True if some do not get lines: too many wait there already.
+ * A route that is still getting all interest needs lines: an RS- and an RS+ do not cancel out if it knew nothing. */
 static bool choose_forms(struct cluster *cluster, const struct account *account)
 {
     bool some_are_slow = false;
@@ -202,7 +203,8 @@ static bool choose_forms(struct cluster *cluster, const struct account *account)
             continue;
         if (!r->link.is_registered || r->peer.is_closing) {
             r->interest_form = INTEREST_NOT_SENT;
-        } else if (route_queue_takes_lines(&r->queue, &r->peer, account,
+        } else if (r->synced_account != NULL ||
+                   route_queue_takes_lines(&r->queue, &r->peer, account,
                                            cluster->interest_lines_max)) {
             r->interest_form = INTEREST_AS_LINES;
         } else {
@@ -291,14 +293,17 @@ static void update_interest(struct interest_lines *lines, const struct cluster *
 
 static void update_account(struct cluster *cluster, struct account *account)
 {
+    struct local_interest_walk walk;
     struct interest_lines lines;
     struct interest_change change;
 
     init_lines(&lines, NULL);
     while (local_interest_take_change(&account->local_interest, &change))
         update_interest(&lines, cluster, account, &change);
-    for (uint32_t at = 0; local_interest_next(&account->local_interest, &at, &change);)
+    local_interest_begin_walk(&account->local_interest, &walk);
+    while (local_interest_next(&walk, &change))
         update_interest(&lines, cluster, account, &change);
+    local_interest_end_walk(&walk);
     send_lines(cluster, account, &lines);
 }
 
@@ -314,24 +319,75 @@ void interest_sync_permissions(struct cluster *cluster)
     close_lost_routes(cluster, NULL);
 }
 
-static void send_all_interest(struct cluster *cluster, struct route *route, struct account *account)
+/* --- all interest, for one route --------------------------------------------------------------- */
+
+#define BYTES_A_VISIT 256 /* of lines: see step.h */
+#define FIRST_VISITS                                                                               \
+    1024 /* so that a route never waits for little interest, even if the step is over */
+
+static void walk_account(struct route *route, struct account *account)
 {
+    if (route->synced_account != NULL)
+        local_interest_end_walk(&route->synced);
+    route->synced_account = account;
+    if (account != NULL)
+        local_interest_begin_walk(&account->local_interest, &route->synced);
+}
+
+/* Counts <visits> towards the *least_visits of this step, and returns whether it goes on. */
+static bool goes_on(struct shard *home, int64_t *least_visits, size_t visits)
+{
+    *least_visits -= (int64_t)visits;
+    return !step_is_over(home, visits) || *least_visits > 0;
+}
+
+/* Sends the next interest of one account. False if the step is over. */
+static bool send_next_interest(struct cluster *cluster, struct route *route, int64_t *least_visits)
+{
+    struct account *account = route->synced_account;
     struct interest_lines lines;
     struct interest_change change;
+    bool has_time = true;
 
     init_lines(&lines, route);
-    account_read(account);
-    for (uint32_t at = 0; !lines.to[ALL_NODES][ANY_ORIGINS].has_failed &&
-                          local_interest_next(&account->local_interest, &at, &change);)
+    while (has_time && local_interest_next(&route->synced, &change)) {
         write_interest(&lines, cluster, account, &change);
-    account_read_end(account);
+        has_time = goes_on(cluster->home, least_visits,
+                           1 + (change.pattern.len + change.queue.len) / BYTES_A_VISIT);
+    }
     send_lines(cluster, account, &lines);
+    if (route->synced.entry == NULL)
+        walk_account(route, accounts_next(account));
+    return has_time && goes_on(cluster->home, least_visits, 1);
+}
+
+static void send_for_a_step(struct cluster *cluster, struct route *route, int64_t least_visits)
+{
+    begin_with_lines(cluster, route);
+    while (route->synced_account != NULL && route->interest_form == INTEREST_AS_LINES &&
+           send_next_interest(cluster, route, &least_visits))
+        continue;
+    if (route->interest_form != INTEREST_AS_LINES)
+        interest_sync_stop(route);
+    else if (route->synced_account != NULL &&
+             !peer_suspend_until(&route->peer, cluster->home->now_ns + 1))
+        route->interest_form = INTEREST_LOST;
+    close_lost_routes(cluster, route);
 }
 
 void interest_sync_all(struct cluster *cluster, struct route *route)
 {
-    begin_with_lines(cluster, route);
-    for (struct account *a = cluster->home->broker->accounts.first; a != NULL; a = accounts_next(a))
-        send_all_interest(cluster, route, a);
-    close_lost_routes(cluster, route);
+    walk_account(route, cluster->home->broker->accounts.first);
+    send_for_a_step(cluster, route, FIRST_VISITS);
+}
+
+void interest_sync_continue(struct cluster *cluster, struct route *route)
+{
+    if (route->synced_account != NULL)
+        send_for_a_step(cluster, route, 0);
+}
+
+void interest_sync_stop(struct route *route)
+{
+    walk_account(route, NULL);
 }

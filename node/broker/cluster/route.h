@@ -80,7 +80,9 @@ struct route {
     bool has_left; /* the other node has announced that it stops, so its clients do not count */
     uint32_t info_number; /* cluster->info_number when it received this node's INFO */
     uint64_t registered_ns;
-    enum interest_form interest_form; /* while interest_sync.c sends something */
+    enum interest_form interest_form;  /* while interest_sync.c sends something */
+    struct account *synced_account;    /* see interest_sync_all(); NULL: it has all interest */
+    struct local_interest_walk synced; /* in that account */
 };
 
 static inline struct route *route_of(struct peer *p)

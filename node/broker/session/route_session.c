@@ -7,6 +7,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/gossip.h"
+#include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
@@ -51,6 +52,16 @@ static enum status on_route_connect(struct route *route, const struct route_even
     return st;
 }
 
+/* The other node must know the interest first. Otherwise it would not forward the messages that follow its values. */
+static void open_value_exchange(struct route *route)
+{
+    if (!cluster_has_node(route) || route->synced_account != NULL ||
+        route->link.values.link != NULL)
+        return;
+    route->link.values.has_versions = route->info.value_versions;
+    value_exchange_open(&route->link, route->info.server_id);
+}
+
 static enum status on_route_info(struct route *route, const struct route_event *e)
 {
     struct server_info info;
@@ -72,10 +83,7 @@ static enum status on_route_info(struct route *route, const struct route_event *
     route->info = info;
     st = membership_register(route->cluster, route);
     set_limits(route);
-    if (cluster_has_node(route)) {
-        route->link.values.has_versions = info.value_versions;
-        value_exchange_open(&route->link, route->info.server_id);
-    }
+    open_value_exchange(route);
     return st;
 }
 
@@ -303,10 +311,19 @@ static bool route_session_has_waiting(const struct peer *p)
     return ((const struct route *)p)->queue.pending > 0;
 }
 
+static void route_session_resumed(struct peer *p)
+{
+    struct route *route = route_of(p);
+
+    interest_sync_continue(route->cluster, route);
+    open_value_exchange(route);
+}
+
 static void route_session_closed(struct peer *p)
 {
     struct route *route = route_of(p);
 
+    interest_sync_stop(route);
     account_connections_forget(route);
     link_end_interest(&route->link);
     value_exchange_close(&route->link);
@@ -363,8 +380,8 @@ static const struct link_kind route_kind = {
              .options_changed = route_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = route_session_refill, .has_waiting = route_session_has_waiting,
-             .closed = route_session_closed, .shed = link_shed, .free = route_session_free,
-             .check = route_session_check},
+             .resumed = route_session_resumed, .closed = route_session_closed, .shed = link_shed,
+             .free = route_session_free, .check = route_session_check},
     .parse = route_parser_next,
     .on_message = on_route_message,
     .on_interest = on_route_interest,

@@ -310,6 +310,17 @@ void fake_route_introduces_itself(struct fake_route *n)
     if (n->has_dialled)
         fake_route_say(n, connect_of(n));
     fake_route_say(n, info_of(n));
+    if (!n->is_impatient)
+        fake_route_awaits_interest(n);
+}
+
+void fake_route_awaits_interest(struct fake_route *n)
+{
+    if (n->route == NULL || n->route->synced_account == NULL)
+        return;
+    while (n->route->synced_account != NULL)
+        pass(1e-6);
+    fake_route_say(n, "");
 }
 
 struct fake_route *natter_dials_in(const char *name)

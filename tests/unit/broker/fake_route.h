@@ -39,6 +39,7 @@ struct fake_route {
     const char *connect;  /* further members of its CONNECT: ",\"user\":\"u\"" */
     const char *more;     /* further members of its INFO */
     bool refuses_headers; /* supports no headers */
+    bool is_impatient;    /* does not wait until the node has rendered all its interest */
 };
 
 extern struct cluster test_cluster;
@@ -65,6 +66,9 @@ struct fake_route *fake_route_is_reached(const char *name);
 
 /* Sends INFO, after CONNECT if the fake node has dialled. */
 void fake_route_introduces_itself(struct fake_route *n);
+
+/* Lets some microseconds pass, until the node has rendered all its interest for this route. */
+void fake_route_awaits_interest(struct fake_route *n);
 
 /* The same as fake_route_dials_in() for a natter node; the others are nats-servers. */
 struct fake_route *natter_dials_in(const char *name);

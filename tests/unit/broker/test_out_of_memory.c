@@ -202,8 +202,9 @@ static unsigned expect_account_is_known(struct node *node, const struct account 
     unsigned due = 0;
     struct interest_change interest_change;
 
-    for (uint32_t at = 0; local_interest_next(&account->local_interest, &at, &interest_change);
-         due++) {
+    /* A walk that nothing interrupts need not be listed. */
+    for (struct local_interest_walk walk = {.entry = account->local_interest.newest};
+         local_interest_next(&walk, &interest_change); due++) {
         char line[LINE_SIZE];
         bool is_known = false;
 

@@ -81,10 +81,13 @@ static const char *take_changes(void)
 static int count_all(void)
 {
     struct interest_change interest_change;
+    struct local_interest_walk walk;
     int count = 0;
 
-    for (uint32_t at = 0; local_interest_next(&local_interest, &at, &interest_change);)
+    local_interest_begin_walk(&local_interest, &walk);
+    while (local_interest_next(&walk, &interest_change))
         count++;
+    local_interest_end_walk(&walk);
     return count;
 }
 
@@ -255,7 +258,7 @@ Test(local_interest, changes_are_announced_in_order)
 Test(local_interest, new_route_is_told_what_others_know)
 {
     char text[1024] = "";
-    uint32_t at = 0;
+    struct local_interest_walk walk;
     struct interest_change interest_change;
 
     add("foo", "");
@@ -267,8 +270,10 @@ Test(local_interest, new_route_is_told_what_others_know)
     remove_one("gone", "");
     take_changes();
     add("new", "");
-    while (local_interest_next(&local_interest, &at, &interest_change))
+    local_interest_begin_walk(&local_interest, &walk);
+    while (local_interest_next(&walk, &interest_change))
         add_to(text, sizeof text, &interest_change);
+    local_interest_end_walk(&walk);
     cr_expect(strcmp(text, "foo 1; foo q 2") == 0 || strcmp(text, "foo q 2; foo 1") == 0,
               "\"%s\": pending changes are announced separately", text);
 }

@@ -290,3 +290,64 @@ Test(interest_sync_over_shards, full_ring_delays_changes_but_loses_none)
     fixture_carry();
     cr_expect_str_eq(fake_route_heard(b), "RS+ $G foo\r\n");
 }
+
+/* --- much interest for a new route ------------------------------------------------------------ */
+
+#define MANY 8000 /* subjects: more than a step can send */
+#define NUMBERED "$G a.rather.long.subject.of.number."
+
+/* Returns a route that has begun to learn of the client's MANY subjects. */
+static struct fake_route *dial_in_beside_many(struct client *c)
+{
+    struct fake_route *late;
+
+    say(c, numbered_subscriptions(MANY));
+    pass(0.1); /* its account may be throttled */
+    fake_route_heard(b);
+    late = fake_route_connects("c");
+    late->is_impatient = true;
+    fake_route_introduces_itself(late);
+    return late;
+}
+
+Test(interest_sync, much_interest_is_sent_in_steps_and_before_any_request)
+{
+    struct client *c = join(0);
+    struct fake_route *late = dial_in_beside_many(c);
+    unsigned first = count_of(fake_route_heard(late), "RS+ " NUMBERED);
+    const char *text;
+
+    cr_expect(first > 0 && first < MANY / 2, "%u", first);
+    fake_route_say(late, "RS+ $G service\r\nPING\r\n");
+    say(c, "PUB service inbox 0\r\n\r\n");
+    cr_expect_str_eq(fake_route_heard(late), "");
+    fake_route_awaits_interest(late);
+    text = fake_route_heard(late);
+    cr_expect_eq(first + count_of(text, "RS+ " NUMBERED), MANY);
+    cr_expect_eq(count_of(text, "PONG"), 1);
+    say(c, "PUB service inbox 0\r\n\r\n");
+    cr_expect_str_eq(fake_route_heard(late), "RMSG $G service inbox 0\r\n\r\n");
+}
+
+Test(interest_sync, interest_that_ends_between_the_steps_is_not_sent)
+{
+    struct client *c = join(0);
+    struct fake_route *late = dial_in_beside_many(c);
+    const char *text;
+
+    fake_route_heard(late);
+    leave(c);
+    fake_route_awaits_interest(late);
+    text = fake_route_heard(late);
+    cr_expect_eq(count_of(text, "RS- " NUMBERED), MANY);
+    cr_expect_eq(count_of(text, "RS+ " NUMBERED), 0);
+}
+
+Test(interest_sync, route_may_close_between_the_steps)
+{
+    struct client *c = join(0);
+
+    fake_route_leaves(dial_in_beside_many(c));
+    leave(c);
+    cr_expect_eq(count_of(fake_route_heard(b), "RS- " NUMBERED), MANY);
+}
