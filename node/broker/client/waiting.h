@@ -118,8 +118,8 @@ bool waiting_came_before(const struct client *c, const struct subscription *sub,
 bool waiting_is_held(const struct client *c, const struct subscription *sub);
 
 /* Moves all messages for <sub> to the outbox, as far as max_pending allows, since the client unsubscribes.
- * Returns false if the step is over first. Then <sub> is the client's <unsubscribed> and gets no newer messages, and the
- * caller continues in a later step, before it flushes another subscription. */
+ * Returns false if the step is over first. Then <sub> is the client's <unsubscribed> and gets no newer messages, and
+ * the caller continues in a later step, before it flushes another subscription. */
 bool waiting_flush(struct client *c, struct subscription *sub);
 
 /* Discards the messages for <sub>, which is about to be freed. Counts them for <reason>, unless that is LOSS_NONE. */

@@ -283,13 +283,14 @@ Test(waiting, unsubscribing_sends_what_waits_before_the_pong)
 
 static void begin_with_many_waiting(void)
 {
-    static char lines[MANY * sizeof "PUB p.a 1\r\n1\r\n"];
+    static const char line[] = "PUB p.a 1\r\n1\r\n";
+    static char lines[MANY * sizeof line];
     char *at = lines;
 
     begin("slow_subscribers: [ { drop: oldest, max_pending: 10mb } ]");
     stall(reader);
     for (int i = 0; i < MANY; i++)
-        at = stpcpy(at, "PUB p.a 1\r\n1\r\n");
+        at = mempcpy(at, line, sizeof line - 1);
     say(feed, lines);
 }
 
