@@ -85,6 +85,8 @@ void plan_cache_fini(struct plan_cache *cache)
 #define CHEAP_VISITS_MAX 40
 #define CHEAP_MATCHES_MAX 100
 
+#define PREFETCH_MATCHES 32
+
 #define RECENT_NAMES 16
 #define RECENT_LEAFS 16
 
@@ -395,13 +397,23 @@ static int compare_matches(const void *left, const void *right)
     return order;
 }
 
+/* Returns match <i>. Very many subscriptions do not fit into the processor's cache, so a later one is fetched now. */
+static inline const struct plan_match *next_match(const struct plan_cache *cache, uint32_t i)
+{
+    if (i + PREFETCH_MATCHES < cache->match_count) {
+        __builtin_prefetch(cache->matches[i + PREFETCH_MATCHES].sub);
+        __builtin_prefetch(cache->matches[i + PREFETCH_MATCHES].sub->text);
+    }
+    return &cache->matches[i];
+}
+
 /* The members of one large queue group are usually in order already. */
 static void sort_matches(struct plan_cache *cache)
 {
     uint32_t i = 1;
 
     while (i < cache->match_count &&
-           compare_matches(&cache->matches[i - 1], &cache->matches[i]) <= 0)
+           compare_matches(&cache->matches[i - 1], next_match(cache, i)) <= 0)
         i++;
     if (i < cache->match_count)
         qsort(cache->matches, cache->match_count, sizeof *cache->matches, compare_matches);
@@ -665,7 +677,7 @@ static bool add_queues(struct plan *p, struct plan_cache *cache, uint32_t from)
     bool is_last_queue = false;
 
     for (uint32_t i = from; i < cache->match_count; i++) {
-        const struct plan_match *match = &cache->matches[i];
+        const struct plan_match *match = next_match(cache, i);
         struct bytes name = subscription_queue(match->sub);
 
         if (!is_last_queue && !bytes_equal(before, name)) {
