@@ -919,7 +919,8 @@ static struct account *payer_of_rebuild(const struct plan *p, const struct shard
                : shard->step.payer;
 }
 
-/* Builds the plan in the slot <p>, whose subject is set. False when out of memory, or if it is not cheap. Not inlined, to keep find_plan() small. */
+/* Builds the plan in the slot <p>, whose subject is set. False when out of memory, or if it is not cheap. Not
+ * inlined, to keep find_plan() small. */
 __attribute__((noinline)) static bool build_for_payer(struct plan *p, struct shard *shard,
                                                       struct account *account, bool is_outdated,
                                                       bool is_cheap)
