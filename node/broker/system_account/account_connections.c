@@ -207,13 +207,15 @@ static void on_report_due(struct deadline *deadline, uint64_t now_ns)
         (struct system_account *)((char *)deadline -
                                   offsetof(struct system_account, connections.report));
     struct account_report *report = &system->connections.current;
-    unsigned count = 0;
+    unsigned events;
 
     if (report->next == NULL)
         begin_report(system, now_ns);
-    for (; report->next != NULL && count < ACCOUNT_CONNECTIONS_A_TURN;
-         report->next = accounts_next(report->next))
-        count += report_account(system, report->next);
+    do {
+        events = report_account(system, report->next);
+        report->next = accounts_next(report->next);
+    } while (report->next != NULL &&
+             !step_is_over(system->home, events > 0 ? STEP_VISITS_A_READING : 1));
     if (report->next == NULL)
         end_report(system, now_ns);
     else

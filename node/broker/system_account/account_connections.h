@@ -35,9 +35,6 @@ struct system_account;
 #define ACCOUNT_CONNECTIONS_REPEAT_NS (UINT64_C(30) * 1000 * 1000 * 1000)
 #define ACCOUNT_CONNECTIONS_SURPLUS_NS (UINT64_C(1000) * 1000 * 1000)
 
-/* At most so many numbers are published in one turn of the loop: together they take about a millisecond. */
-#define ACCOUNT_CONNECTIONS_A_TURN 25
-
 /* The traffic of each account, counted when it is first needed. */
 struct account_sums {
     struct shard_stats *items; /* by account index; NULL: not counted */

@@ -123,26 +123,26 @@ Test(account_connections, numbers_are_repeated_every_thirty_seconds)
 
 Test(account_connections, many_numbers_are_published_in_several_turns)
 {
+    enum { ACCOUNTS = 50 };
     char text[4096] = "accounts {\n";
     char name[8];
     unsigned first;
 
-    for (unsigned i = 0; i < 2 * ACCOUNT_CONNECTIONS_A_TURN; i++)
+    for (unsigned i = 0; i < ACCOUNTS; i++)
         snprintf(text + strlen(text), sizeof text - strlen(text),
                  "A%u {users: [{user: u%u, password: x}]}\n", i, i);
     snprintf(text + strlen(text), sizeof text - strlen(text), "}");
     configure(text);
-    for (unsigned i = 0; i < 2 * ACCOUNT_CONNECTIONS_A_TURN; i++) {
+    for (unsigned i = 0; i < ACCOUNTS; i++) {
         snprintf(name, sizeof name, "u%u", i);
         join_as(0, name);
     }
     fake_route_say(b, COUNTS_INTEREST);
     turn_tick(fixture.shards[0], timers_next_due(&fixture.shards[0]->timers));
     first = count_of(fake_route_heard(b), "\"conns\":1,");
-    cr_expect_leq(first, ACCOUNT_CONNECTIONS_A_TURN);
+    cr_expect_leq(first, ACCOUNTS / 2);
     pass(0.2);
-    cr_expect_eq(first + count_of(fake_route_heard(b), "\"conns\":1,"),
-                 2 * ACCOUNT_CONNECTIONS_A_TURN);
+    cr_expect_eq(first + count_of(fake_route_heard(b), "\"conns\":1,"), ACCOUNTS);
 }
 
 /* Adds the traffic of connected clients. */
