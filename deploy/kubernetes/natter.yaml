@@ -20,7 +20,7 @@ spec:
   ingress:
     # Clients, and leaf nodes of other clusters.
     - ports:
-        - port: 4222
+        - {port: 4222, protocol: TCP}
       from:
         - podSelector: {} # this namespace
     # Other nodes.
@@ -75,7 +75,7 @@ spec:
   ingress:
     # Clients at the gate.
     - ports:
-        - port: 4162
+        - {port: 4162, protocol: TCP}
       from:
         - podSelector: {} # this namespace
     # Nodes.
@@ -238,7 +238,7 @@ spec:
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
   ports:
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: nats, port: 4222, targetPort: nats, protocol: TCP}
 ---
 # For clients: the gate of the lookup daemons, which sends them to the best node.
 apiVersion: v1
@@ -256,7 +256,7 @@ spec:
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
   ports:
-    - {name: nats, port: 4222, targetPort: gate}
+    - {name: nats, port: 4222, targetPort: gate, protocol: TCP}
 ---
 # For nodes: the addresses of all lookup daemons. Nodes register even with a daemon that is not ready yet.
 apiVersion: v1
@@ -401,7 +401,7 @@ spec:
           ports:
             - {name: cluster, containerPort: 4160}
             - {name: http, containerPort: 4161}
-            - {name: gate, containerPort: 4162}
+            - {name: gate, containerPort: 4162, protocol: TCP}
           livenessProbe:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
@@ -536,7 +536,7 @@ spec:
         - name: node
           args: [-c, /etc/natter/configuration/node.conf]
           ports:
-            - {name: nats, containerPort: 4222}
+            - {name: nats, containerPort: 4222, protocol: TCP}
             - {name: cluster, containerPort: 6222}
             - {name: monitoring, containerPort: 8222}
           startupProbe:

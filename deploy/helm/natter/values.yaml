@@ -42,7 +42,8 @@ autoscaling:
 
 ## Cluster
 
-# Name of the cluster. The default is the name of the release.
+# Name of the cluster. The default is the name of the release. Required with `leafnodes.remotes`: it has to differ from
+# the names of the hub and its other leaf nodes.
 clusterName: ""
 # Existing Secret with the keys `cluster-password`, for nodes and lookup daemons, and `operator-password`, for the
 # daemons' HTTP API. Without it, the first installation generates one. Required where Helm cannot ask Kubernetes for it,
@@ -68,14 +69,20 @@ lookupd:
 external:
   # `LoadBalancer` or `NodePort`: create another Service, for clients outside the Kubernetes cluster.
   type: ""
+  # Ports of this Service: `nats` for clients, `leafnodes`, `websocket`. Empty: `[nats]`, but a hub has to choose.
+  publish: []
+  # Ports that this Service or an Ingress may publish although anybody can log in there, such as `[websocket]`.
+  allowAnonymous: []
   # Host name or address that leads to the Service from outside. Nodes tell it to their clients. Without it, clients
   # behind a LoadBalancer only know the address that they connected to, and those of a NodePort are told the addresses
   # of the machines.
   host: ""
-  # Port of the load balancer.
+  # Port of the load balancer for `nats`. The other ports have the same number as inside.
   port: 4222
-  # Port on each machine, 30000 to 32767. Required for the type `NodePort`.
+  # Port on each machine for `nats`, 30000 to 32767. Required for the type `NodePort`.
   nodePort: 0
+  # The same for the other ports, such as `{leafnodes: 30742}`.
+  nodePorts: {}
   # Annotations of the Service, for the cloud's load balancer.
   annotations: {}
   # Class of the load balancer.
@@ -105,7 +112,7 @@ leafnodes:
   # Hubs that the nodes connect to as leaf nodes, as in the option `leafnodes.remotes`, such as
   # `[{url: << $HUB_URL >>, account: SHOP}]`.
   remotes: []
-  # Port for leaf nodes of other clusters, usually 7422, at the Services for clients inside and outside. 0: none.
+  # Port for leaf nodes of other clusters, usually 7422. `external.publish` opens it to the outside. 0: none.
   port: 0
   # Who may connect there, as in the option `leafnodes.authorization`, such as
   # `{user: site, password: << $SITE_PASSWORD >>}`.
@@ -134,6 +141,15 @@ tls:
     # Existing Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate has to contain the name of the lookup
     # daemons' Service.
     secretName: ""
+  leafnodes:
+    # Use TLS at `leafnodes.port`, and for those of `leafnodes.remotes` that have no `tls` of their own.
+    enabled: false
+    # Existing Secret. A hub needs `tls.crt` and `tls.key`, and a leaf node `ca.crt`. With `verify`, both need all.
+    secretName: ""
+    # More host names for the certificate from cert-manager.
+    hosts: []
+    # A hub requires certificates signed by `ca.crt`, and a leaf node shows its certificate.
+    verify: false
 
 ## Network policies
 
@@ -141,8 +157,11 @@ networkPolicy:
   # Restrict who can connect to each port, and where nodes can connect to. This needs a network plugin that supports it.
   enabled: true
   # Namespaces whose pods may connect as clients, such as `[shop, web]`, or sources as in a NetworkPolicy. Empty: only
-  # the namespace of natter, but everybody if `external.type` or `websocket.host` is set.
+  # the namespace of natter. This also holds for leaf nodes.
   clients: []
+  # More sources for the ports that `external` or an Ingress publishes, such as `[{ipBlock: {cidr: 0.0.0.0/0}}]`. If
+  # both lists are empty, everybody may connect to these ports.
+  published: []
   # The same for the monitoring ports: the namespace of your Prometheus. Empty: nobody.
   monitoring: []
   # The same for other nodes, such as nats-servers. Nodes may connect to their port 6222, too.
@@ -197,6 +216,8 @@ global:
   image:
     # Registry of all images whose `repository` has none.
     registry: ""
+    # Names of more Secrets like those in `imagePullSecrets`.
+    pullSecretNames: []
 # Secrets with the registry's passwords, such as `[{name: registry}]`.
 imagePullSecrets: []
 
@@ -209,20 +230,20 @@ toolbox: false
 # Required if clients have to log in.
 testSecret: ""
 
-## Pods of nodes and lookup daemons
+## Pods
 
 podDisruptionBudget:
   # Number of nodes, and of lookup daemons, that may be away while machines are drained.
   # `merge: {PodDisruptionBudget/node: null}` removes this limit.
   maxUnavailable: 1
-# Spread of the pods over machines. The default spreads them over zones and hosts as evenly as possible. `[]`: none.
-# Entries without a `labelSelector` get that of the pods.
+# Spread of nodes and lookup daemons over machines. The default spreads them over zones and hosts as evenly as possible.
+# `[]`: none. Entries without a `labelSelector` get that of the pods.
 topologySpreadConstraints: null
 # Machines that the pods may use, by label.
 nodeSelector: {}
 # Taints that the pods tolerate.
 tolerations: []
-# Affinity of the pods.
+# Affinity of the pods. Jobs, the toolbox and `helm test` get only `nodeAffinity`.
 affinity: {}
 # Priority class of the pods.
 priorityClassName: ""
@@ -230,7 +251,7 @@ priorityClassName: ""
 serviceAccountName: ""
 # More labels of the pods.
 podLabels: {}
-# More annotations of the pods.
+# More annotations of the pods, except that of `helm test`.
 podAnnotations: {}
 # Security context of the pods. The default satisfies the *restricted* Pod Security Standard. On OpenShift, set
 # `runAsUser` and `runAsGroup` to null.
@@ -239,7 +260,7 @@ podSecurityContext:
   runAsUser: 10001
   runAsGroup: 10001
   seccompProfile: {type: RuntimeDefault}
-# More volumes of the pods.
+# More volumes of nodes and lookup daemons.
 extraVolumes: []
 # Where to mount them.
 extraVolumeMounts: []

@@ -2,13 +2,14 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, describe, it } from "node:test";
 import { stringify } from "yaml";
+import { freePort, until } from "../../system/support.js";
 import { chart, environment, find, here, manifests, mount, parse, pods, render, sets, template } from "./render.js";
 
 const work = mkdtempSync(join(tmpdir(), "natter-chart-"));
@@ -132,6 +133,25 @@ describe("manifests", () => {
     assert.match(refusal("--set", "leafnodes.remotes[0].url=nats-leaf://site:hunter2@hub"), /leafnodes: contains a password/);
   });
 
+  it("require a leaf node to have a name of its own", () => {
+    const remote = ["--set", "leafnodes.remotes[0].url=tls://hub"];
+    assert.match(refusal(...remote), /clusterName: a leaf node needs a name that differs from that of its hub.* its name is "shop"/);
+    assert.match(refusal(...remote, "--set", "clusterName=workshop"), /name: "workshop"/);
+  });
+
+  it("give all pods the same machines, labels and passwords of registries", () => {
+    const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions: [{ key: "pool", operator: "Exists" }] }] } };
+    const all = pods(render("autoscaling", ...withValues(stringify({ toolbox: true, affinity: { nodeAffinity },
+      imagePullSecrets: [{ name: "own" }], global: { image: { pullSecretNames: ["common", "own"] } } }))));
+    assert.equal(all.length, 6);
+    for (const { name, metadata, spec } of all) {
+      assert.deepEqual([spec.nodeSelector, spec.tolerations?.[0].key, spec.affinity?.nodeAffinity, spec.serviceAccountName, metadata.labels.team],
+        [{ pool: "messaging" }, "pool", nodeAffinity, "natter", "shop"], name);
+      assert.deepEqual(spec.imagePullSecrets, [{ name: "own" }, { name: "common" }], name);
+      assert.equal("podAntiAffinity" in spec.affinity, ["shop-natter", "shop-natter-lookupd"].includes(name), name);
+    }
+  });
+
   it("have an Ingress for each host name", () => {
     const { rules, tls } = find(rendered.websocket, "Ingress", "shop-natter-websocket").spec;
     assert.deepEqual(rules.map(({ host }) => host), ["ws.example.org", "ws.example.com"]);
@@ -240,9 +260,9 @@ describe("manifests", () => {
     for (const port of [4222, 4162]) {
       assert.deepEqual(sources(port), [{ podSelector: {} }]);
       assert.deepEqual(sources(port, "--set", "networkPolicy.clients={trade,web}").slice(0, 2), [namespace("trade"), namespace("web")]);
-      assert.equal(sources(port, "--set", "external.type=LoadBalancer"), undefined);
-      assert.equal(sources(port, "--set", "websocket.enabled=true,websocket.host=ws.example.org"), undefined);
+      assert.equal(sources(port, "--set", "external.type=LoadBalancer,accessSecret=users"), undefined);
     }
+    assert.equal(sources(8080, "--set", "websocket.enabled=true,websocket.host=ws.example.org,accessSecret=users"), undefined);
     for (const port of [8222, 4161])
       assert.deepEqual(sources(port, "--set", "networkPolicy.monitoring={prometheus}"), [namespace("prometheus")]);
   });
@@ -264,6 +284,119 @@ describe("manifests", () => {
     assert.notDeepEqual(template("--set", "config.max_pending=32mb"), template("--set", "config.max_pending=64mb"));
     assert.notDeepEqual(template("--set", "config.websocket.host=a"), template("--set", "config.websocket.host=b"));
   });
+});
+
+/** What Helm prints after an installation. */
+const notes = (values) => execFileSync("helm", ["install", "shop", chart, "--dry-run=client", ...withSecret, ...withValues(stringify(values))],
+  { encoding: "utf8" }).split("\nNOTES:\n")[1];
+
+describe("published ports", () => {
+  const ali = { user: "ali", password: "hunter2" };
+  const site = { user: "site", password: "<< $SITE_PASSWORD >>" };
+  const external = (...publish) => ({ type: "LoadBalancer", publish });
+  const ingress = { enabled: true, host: "ws.example.org" };
+  const certificates = { enabled: true, secretName: "certificate", verify: true };
+
+  it("are only those in the values, also in the policies", () => {
+    const all = { accessSecret: "users", leafnodes: { port: 7422 }, websocket: { enabled: true } };
+    const open = (values) => {
+      const objects = render("default", ...withValues(stringify({ ...all, ...values })));
+      const service = objects.find(({ metadata }) => metadata.name === "shop-natter-external");
+      const rules = objects.filter(({ kind }) => kind === "NetworkPolicy").flatMap(({ spec }) => spec.ingress);
+      return [service?.spec.ports.map(({ port }) => port), rules.filter(({ from }) => !from).flatMap(({ ports }) => ports.map(({ port }) => port))];
+    };
+    assert.deepEqual(open({ external: external("nats") }), [[4222], [4222, 4162]]);
+    assert.deepEqual(open({ external: external("leafnodes") }), [[7422], [7422]]);
+    assert.deepEqual(open({ external: external("websocket", "leafnodes") }), [[7422, 8080], [7422, 8080, 8080]]);
+    assert.deepEqual(open({ websocket: ingress }), [undefined, [8080, 8080]]);
+  });
+
+  it("have sources of their own", () => {
+    const outside = { ipBlock: { cidr: "192.0.2.0/24" } };
+    const objects = render("leafnodes", ...withValues(stringify({ networkPolicy: { clients: ["web"], published: [outside] } })));
+    const rules = find(objects, "NetworkPolicy", "shop-natter-node").spec.ingress.filter(({ from }) => from.some(({ ipBlock }) => ipBlock));
+    assert.deepEqual(rules.map(({ ports }) => ports), [[{ port: 7422, protocol: "TCP" }]]);
+  });
+
+  it("change only the addresses of their own clients", () => {
+    const text = (values) => JSON.stringify(render("default", ...withValues(stringify({ accessSecret: "users", ...values }))));
+    const hub = text({ leafnodes: { port: 7422 }, external: { ...external("leafnodes"), host: "hub.example.org" } });
+    assert.doesNotMatch(hub, /hub\.example\.org/);
+    assert.match(hub, /shop-natter-gate\.trade:4222/);
+    const websocket = { enabled: true };
+    assert.match(text({ websocket, external: { ...external("websocket"), host: "ws.example.org" } }), /advertise: ..ws\.example\.org:8080/);
+    assert.match(text({ websocket, external: { type: "NodePort", publish: ["websocket"], nodePorts: { websocket: 30808 } } }),
+      /advertise: \$WEBSOCKET_ADVERTISE.*"WEBSOCKET_ADVERTISE","value":"\$\(HOST_IP\):30808"/);
+  });
+
+  const verdict = (values) => /the port (\w+) would be published without a login: (.*?)\. Require|^Error.*/m
+    .exec(refusal(...withValues(stringify(values))).replace(/^Error.*(?=the port \w+ would)/, ""))?.slice(1).join(": ") ?? "accepted";
+
+  it("are refused if anybody can log in", () => {
+    const hub = { leafnodes: { port: 7422 }, external: external("leafnodes") };
+    for (const [expected, values] of [
+      ["nats: there are no users", {}],
+      ["nats: there are no users", { config: { authorization: { timeout: 3, users: [] }, accounts: { SHOP: {} } } }],
+      ["nats: the user bo has no password", { config: { authorization: { users: [ali, { user: "bo" }] } } }],
+      ["nats: config.no_auth_user admits everybody", { accessSecret: "users", config: { no_auth_user: "ali" } }],
+      ["nats: only the system account has users", { config: { system_account: "OPS", accounts: { OPS: { users: [ali] } } } }],
+      ["nats: there are no users", { tls: { clients: { ...certificates, verify: false } } }],
+      ["nats: there are no users", { tls: { clients: certificates }, config: { allow_non_tls: true } }],
+      ["nats: there are no users", { leafnodes: { port: 7422, authorization: site }, external: external("nats", "leafnodes") }],
+      ["leafnodes: there are no users", hub],
+      ["leafnodes: there are no users", { ...hub, tls: { clients: certificates } }],
+      ["websocket: there are no users", { websocket: ingress, external: { allowAnonymous: ["nats"] } }],
+      ["websocket: there are no users", { websocket: ingress, external: {}, tls: { clients: certificates } }],
+    ]) assert.equal(verdict({ external: external(), ...values }), expected, JSON.stringify(values));
+  });
+
+  it("are accepted with each kind of login, or if the values allow guests", () => {
+    for (const values of [
+      { config: { authorization: ali } },
+      { config: { authorization: { token: "hunter2" } } },
+      { config: { accounts: { SHOP: { users: [{ nkey: "UD" }] }, $SYS: { users: [ali] } } } },
+      { accessSecret: "users" },
+      { tls: { clients: certificates }, websocket: { enabled: true }, external: external("nats", "websocket") },
+      { leafnodes: { port: 7422, authorization: site }, external: external("leafnodes") },
+      { leafnodes: { port: 7422 }, config: { authorization: ali }, external: external("leafnodes") },
+      { leafnodes: { port: 7422 }, tls: { leafnodes: certificates }, external: external("leafnodes") },
+      { external: { ...external(), allowAnonymous: ["nats"] } },
+    ]) assert.equal(verdict({ external: external(), ...values }), "accepted", JSON.stringify(values));
+  });
+
+  it("are refused if they are unknown, off, or not chosen", () => {
+    const refused = (values) => refusal("--set", `accessSecret=users,${values}`);
+    assert.match(refused("external.type=LoadBalancer,external.publish={http}"), /there is no port http, only nats, leafnodes, websocket/);
+    assert.match(refused("external.type=LoadBalancer,external.publish={leafnodes}"), /the port leafnodes is off/);
+    assert.match(refused("external.type=LoadBalancer,leafnodes.port=7422"), /external\.publish: name the ports/);
+    assert.match(refused("external.type=NodePort,leafnodes.port=7422,external.publish={leafnodes}"), /external\.nodePorts\.leafnodes: choose a port/);
+  });
+
+  it("get a warning if they have no TLS or no login", () => {
+    const hub = { leafnodes: { port: 7422, authorization: site }, external: external("leafnodes") };
+    assert.match(notes(hub), /WARNING: The port leafnodes is published without requiring TLS.* Set tls\.leafnodes/);
+    assert.doesNotMatch(notes({ ...hub, tls: { leafnodes: { ...certificates, verify: false } } }), /WARNING/);
+    assert.match(notes({ accessSecret: "users", websocket: ingress }), /WARNING: The Ingress .* Set websocket\.tlsSecret/);
+    assert.match(notes({ external: { ...external(), allowAnonymous: ["nats"] } }), /WARNING: The port nats is published without a login/);
+  });
+
+  it("of the guide's hub are the one for leaf nodes, with TLS", () => {
+    const hub = examples.find((objects) => objects.some(({ kind, metadata }) => kind === "Certificate" && metadata.name === "shop-natter-leafnodes"));
+    assert.deepEqual(find(hub, "Service", "shop-natter-external").spec.ports.map(({ name }) => name), ["leafnodes"]);
+    assert.ok(find(hub, "Certificate", "shop-natter-leafnodes").spec.dnsNames.includes("hub.example.org"));
+  });
+});
+
+it("the guides name only events that the programs log", () => {
+  const top = join(here, "../../..");
+  const read = (file) => readFileSync(join(top, file), "utf8");
+  const texts = execFileSync("grep", ["-rhoE", "--include=*.[ch]", '"[a-z_]+(\\.[a-z_0-9]+)+"', "node", "lookupd", "lib"], { cwd: top, encoding: "utf8" });
+  const known = new Set(texts.replaceAll('"', "").split("\n")); // events, and options
+  const areas = new Set([...known].map((name) => name.split(".")[0]));
+  const unknown = readdirSync(join(top, "docs/guides")).filter((file) => file.endsWith(".md")).flatMap((file) =>
+    [...read(`docs/guides/${file}`).matchAll(/(?:\blogs?|\blog has)\s+`([a-z_]+\.[a-z_]+)[` ]|^\| `([a-z_]+\.[a-z_]+)[` ]/gm)]
+      .map(([, inText, inTable]) => inText ?? inTable).filter((name) => areas.has(name.split(".")[0]) && !known.has(name)));
+  assert.deepEqual(unknown, []);
 });
 
 describe("merge and patch", () => {
@@ -369,7 +502,7 @@ function runChecks(objects) {
 
 describe("configuration", () => {
   execFileSync("sh", ["-ec", `mkdir "$1" && cd "$1" && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes \
-    -keyout tls.key -out tls.crt -days 2 -subj /CN=natter 2>/dev/null && cp tls.crt ca.crt`, "sh", keys]);
+    -keyout tls.key -out tls.crt -days 2 -subj /CN=natter -addext subjectAltName=DNS:localhost 2>/dev/null && cp tls.crt ca.crt`, "sh", keys]);
 
   it("passes the checks of new pods, and those before an upgrade", () => {
     for (const [set, objects] of Object.entries(rendered)) {
@@ -393,6 +526,15 @@ describe("configuration", () => {
     assert.equal(jobs("default", "--is-upgrade"), 2);
     assert.equal(jobs("default", "--is-upgrade", "--set", "checkConfig=never"), 0);
     assert.equal(jobs("certificates", "--is-upgrade"), 0, "the upgrade creates the certificates");
+  });
+
+  it("is checked without objects that are optional, but not without others", () => {
+    const jobs = (values) => parse(template("default", ...withSecret, "--is-upgrade", ...withValues(stringify(values)))).filter(({ kind }) => kind === "Job").length;
+    for (const optional of [true, false]) {
+      const volumes = [{ configMap: { name: "a", optional } }, { secret: { secretName: "a", optional } }, { projected: { sources: [{ secret: { name: "a", optional } }] } }];
+      for (const volume of volumes) assert.equal(jobs({ extraVolumes: [{ name: "a", ...volume }] }), optional ? 2 : 0, JSON.stringify(volume));
+      assert.equal(jobs({ envFrom: [{ secretRef: { name: "a", optional } }] }), optional ? 2 : 1);
+    }
   });
 
   it("is checked after the init containers that come before", () => {
@@ -437,6 +579,31 @@ describe("configuration", () => {
       await exit;
     }
   }
+
+  it("connects a leaf node with its hub by TLS, and shows if the hub refuses its name", async (test) => {
+    const port = await freePort();
+    const tls = { leafnodes: { enabled: true, secretName: "certificate", verify: true } };
+    const start = async (values) => {
+      const objects = render("default", ...withValues(stringify({ tls, ...values })));
+      const { root, env } = prepare(objects, pods(objects).find(({ name }) => name === "shop-natter"));
+      const file = `${root}/etc/natter/configuration/node.conf`;
+      writeFileSync(file, readFileSync(file, "utf8").replace("port: 7422", `port: ${port}`));
+      const node = spawn(process.env.NATTER_NODE, ["-c", file, "--port", "-1", "-m", "-1", "--cluster", "nats://127.0.0.1:-1"],
+        { env, stdio: ["ignore", "ignore", "pipe"] });
+      test.after(() => node.kill("SIGKILL"));
+      let log = "";
+      node.stderr.on("data", (text) => { log += text; });
+      const logged = (pattern) => until(() => pattern.exec(log), String(pattern));
+      const [, monitoring] = await logged(/ listener\.open for=monitoring .*port=(\d+)\s/);
+      return { logged, page: async (path) => (await fetch(`http://127.0.0.1:${monitoring}${path}`)).text() };
+    };
+    const leafnodes = { remotes: [{ url: `nats-leaf://localhost:${port}` }] };
+    await start({ leafnodes: { port: 7422 } });
+    const [leaf, namesake] = [await start({ leafnodes, clusterName: "workshop" }), await start({ leafnodes, clusterName: "shop" })];
+    await until(async () => /^natter_leafnode_up\{.*\} 1$/m.test(await leaf.page("/metrics")), "the leaf node is connected");
+    await namesake.logged(/leafnode\.failed .*same cluster name/);
+    assert.match(await namesake.page("/metrics"), /^natter_leafnode_up\{.*\} 0$/m, "NatterLeafNodeDown fires");
+  });
 
   it("tells clients outside the cluster only addresses that they can reach", async () => {
     assert.deepEqual(await advertised("load-balancer"), []);

@@ -312,7 +312,7 @@ it("reports a split of the network within 30 seconds", { timeout: 120_000 }, asy
 
 it("serves clients outside the cluster at a port of the machine", { timeout: 400_000 }, async () => {
   const host = process.env.NODE_ADDRESS;
-  deploy("shop", "external.type=NodePort", "external.nodePort=30422");
+  deploy("shop", "external.type=NodePort", "external.nodePort=30422", "external.allowAnonymous={nats}");
   await until(async () => {
     const { connect_urls: urls = [] } = await info(host, 30422);
     return urls.length > 0 && urls.every((url) => url === `${host}:30422`);

@@ -66,14 +66,17 @@ name: it is the name of the pod
 {{- if and .Values.accessSecret (or .Values.config.authorization .Values.config.accounts) -}}
 {{- fail "accessSecret: config.authorization and config.accounts would be ignored; put them into the Secret" -}}
 {{- end -}}
-{{- range $for := list "clients" "cluster" -}}
+{{- range $for := list "clients" "cluster" "leafnodes" -}}
 {{- $tls := index $.Values.tls $for -}}
 {{- if and $tls.enabled (not $tls.secretName) (not $.Values.tls.issuerRef) -}}
 {{- fail (printf "tls.%s: set secretName to a Secret with the certificate, or tls.issuerRef to an issuer of cert-manager" $for) -}}
 {{- end -}}
 {{- end -}}
-{{- if and (eq .Values.external.type "NodePort") (not .Values.external.nodePort) -}}
-{{- fail "external.nodePort: choose a port from 30000 to 32767, since nodes tell it to their clients" -}}
+{{- if and .Values.tls.leafnodes.enabled (not (or .Values.leafnodes.port .Values.leafnodes.remotes)) -}}
+{{- fail "tls.leafnodes: set leafnodes.port or leafnodes.remotes, too" -}}
+{{- end -}}
+{{- if and .Values.leafnodes.remotes (not .Values.clusterName) -}}
+{{- fail (printf "clusterName: a leaf node needs a name that differs from that of its hub and of the hub's other leaf nodes, such as the name of its site. A hub refuses its own name. If this release runs already, its name is %q: write that, or install a new release if the name is taken" .Release.Name) -}}
 {{- end -}}
 {{- if and .Values.external.host (not .Values.external.type) -}}
 {{- fail "external.host: set external.type to LoadBalancer or NodePort" -}}
@@ -81,6 +84,7 @@ name: it is the name of the pod
 {{- if and .Values.websocket.host (not .Values.websocket.enabled) -}}
 {{- fail "websocket.host: set websocket.enabled, too" -}}
 {{- end -}}
+{{- include "natter.checkPorts" . -}}
 {{- $isMonitored := or .Values.monitoring.podMonitor.enabled .Values.monitoring.annotations -}}
 {{- if and $isMonitored .Values.networkPolicy.enabled (not .Values.networkPolicy.monitoring) -}}
 {{- fail "networkPolicy.monitoring: name the namespace of your Prometheus, such as [monitoring], or it cannot reach the pods" -}}

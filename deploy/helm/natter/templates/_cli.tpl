@@ -1,14 +1,10 @@
 {{/* Parts that the pods with the command line share: that of `helm test`, and the toolbox. */}}
 
 {{- define "natter.cliPodSpec" -}}
-automountServiceAccountToken: false
-enableServiceLinks: false
-{{- with .Values.imagePullSecrets }}
-imagePullSecrets:
-  {{- toYaml . | nindent 2 }}
+{{ include "natter.anyPodSpec" . }}
+{{- with .Values.affinity.nodeAffinity }}
+affinity: {nodeAffinity: {{ toJson . }}}
 {{- end }}
-securityContext:
-  {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- if .Values.tls.clients.enabled }}
 volumes:
   - name: ca

@@ -60,6 +60,19 @@ tls:
 {{- end }}
 {{- end }}
 
+{{/* The hubs of a leaf node, as JSON. Those without a block `tls` of their own get that of tls.leafnodes. */}}
+{{- define "natter.remotes" -}}
+{{- $tls := dict "ca_file" "/etc/natter/tls/leafnodes/ca.crt" -}}
+{{- if .Values.tls.leafnodes.verify -}}
+{{- $tls = merge $tls (dict "cert_file" "/etc/natter/tls/leafnodes/tls.crt" "key_file" "/etc/natter/tls/leafnodes/tls.key") -}}
+{{- end -}}
+{{- $remotes := deepCopy .Values.leafnodes.remotes -}}
+{{- range $remotes -}}
+{{- if and $.Values.tls.leafnodes.enabled (not (hasKey . "tls")) }}{{ $_ := set . "tls" $tls }}{{ end -}}
+{{- end -}}
+{{- toJson $remotes -}}
+{{- end }}
+
 {{/* The options of a node that the chart sets, as YAML. */}}
 {{- define "natter.node.options" -}}
 server_name: << $POD_NAME >>
@@ -71,17 +84,19 @@ reload_on_change: true
 {{- if include "natter.knowsZone" . }}
 zone: << $ZONE >>
 {{- end }}
-{{- if .Values.external.host }}
-client_advertise: {{ .Values.external.host }}:{{ eq .Values.external.type "NodePort" | ternary .Values.external.nodePort .Values.external.port }}
-{{- else if eq .Values.external.type "NodePort" }}
-client_advertise: << $CLIENT_ADVERTISE >>
+{{- with (include "natter.port" (list . "nats") | fromYaml).address }}
+client_advertise: {{ . }}
 {{- end }}
 {{ include "natter.cluster" . }}
   port: 6222
   advertise: << $POD_IP >>
   # Nodes find each other even without lookup daemons.
   routes: ["nats-route://{{ include "natter.name" . }}-nodes:6222"]
-  {{- if and (eq .Values.external.type "LoadBalancer") (not .Values.external.host) }}
+  {{- $isAddressUnknown := false }}
+  {{- range include "natter.ports" . | fromYamlArray }}
+  {{- $isAddressUnknown = or $isAddressUnknown (and .isExternal .advertise (not .address)) }}
+  {{- end }}
+  {{- if $isAddressUnknown }}
   no_advertise: true
   {{- end }}
 {{- include "natter.clientTls" . }}
@@ -91,10 +106,18 @@ leafnodes:
   {{- if .port }}
   port: 7422
   no_advertise: true
+  {{- if $.Values.tls.leafnodes.enabled }}
+  tls:
+    cert_file: /etc/natter/tls/leafnodes/tls.crt
+    key_file: /etc/natter/tls/leafnodes/tls.key
+    {{- if $.Values.tls.leafnodes.verify }}
+    ca_file: /etc/natter/tls/leafnodes/ca.crt
+    verify: true
+    {{- end }}
   {{- end }}
-  {{- with pick . "authorization" "remotes" }}
-  {{- toYaml . | nindent 2 }}
   {{- end }}
+  authorization: {{ toJson .authorization }}
+  remotes: {{ include "natter.remotes" $ }}
 {{- end }}
 {{- end }}
 {{- if .Values.websocket.enabled }}
@@ -104,6 +127,10 @@ websocket:
   {{- with .Values.websocket.host }}
   advertise: {{ . }}:{{ empty $.Values.websocket.tlsSecret | ternary 80 443 }}
   ping_interval: 30s
+  {{- else }}
+  {{- with (include "natter.port" (list . "websocket") | fromYaml).address }}
+  advertise: {{ . }}
+  {{- end }}
   {{- end }}
 {{- end }}
 {{- end }}
@@ -116,7 +143,7 @@ gate:
   port: 4162
   # Kubernetes sends no clients to a daemon before it is ready: see readinessProbe.
   advertise_after: 20s
-  {{- if not .Values.external.type }}
+  {{- if not (include "natter.port" (list . "nats") | fromYaml).isPublished }}
   # Clients that lose their node come back to the gate, which also moves some to new nodes. Clients outside the cluster
   # cannot reach it.
   advertise: {{ include "natter.name" . }}-gate.{{ include "natter.namespace" . }}:4222
@@ -141,7 +168,7 @@ system_account: {{ . | quote }}
 websocket:
   port: 8080
   no_tls: {{ not .Values.tls.clients.enabled }}
-  {{- if not .Values.websocket.host }}
+  {{- if not (include "natter.port" (list . "websocket") | fromYaml).isPublished }}
   advertise: {{ include "natter.name" . }}-gate.{{ include "natter.namespace" . }}:8080
   {{- end }}
 {{- end }}

@@ -21,7 +21,7 @@
 {{- .Values.accessSecret | default (printf "%s-access" (include "natter.name" .)) -}}
 {{- end }}
 
-{{/* Name of the Secret with a certificate. Takes (dict "root" $ "for" "clients"), or "cluster". */}}
+{{/* Name of the Secret with a certificate. Takes (dict "root" $ "for" "clients"), "cluster" or "leafnodes". */}}
 {{- define "natter.certificateSecretName" -}}
 {{- (index .root.Values.tls .for).secretName | default (printf "%s-%s-tls" (include "natter.name" .root) .for) -}}
 {{- end }}

@@ -27,8 +27,12 @@
 {{- if and (eq $root.Values.external.type "NodePort") (not $root.Values.external.host) }}
 - name: HOST_IP
   valueFrom: {fieldRef: {fieldPath: status.hostIP}}
-- name: CLIENT_ADVERTISE
-  value: $(HOST_IP):{{ $root.Values.external.nodePort }}
+{{- end }}
+{{- range include "natter.ports" $root | fromYamlArray }}
+{{- if .usesHostIp }}
+- name: {{ .advertise }}
+  value: $(HOST_IP):{{ .nodePort }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- with eq .component "node" | ternary $root.Values.env $root.Values.lookupd.env }}
@@ -43,6 +47,9 @@
 - {name: access, mountPath: /etc/natter/access, readOnly: true}
 {{- if .root.Values.leafnodes.secretName }}
 - {name: leafnodes, mountPath: /etc/natter/leafnodes, readOnly: true}
+{{- end }}
+{{- if .root.Values.tls.leafnodes.enabled }}
+- {name: leafnodes-tls, mountPath: /etc/natter/tls/leafnodes, readOnly: true}
 {{- end }}
 {{- else }}
 - {name: incidents, mountPath: /var/lib/natter-lookupd}
@@ -71,6 +78,10 @@
 {{- with .root.Values.leafnodes.secretName }}
 - name: leafnodes
   secret: {secretName: {{ . }}}
+{{- end }}
+{{- if .root.Values.tls.leafnodes.enabled }}
+- name: leafnodes-tls
+  secret: {secretName: {{ include "natter.certificateSecretName" (dict "root" .root "for" "leafnodes") }}}
 {{- end }}
 {{- else }}
 - name: incidents
@@ -150,30 +161,35 @@ annotations:
   {{- end }}
 {{- end }}
 
-{{- define "natter.podSpec" -}}
+{{/* Fields of all pods, also of those with the command line. Takes $. */}}
+{{- define "natter.anyPodSpec" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-{{- with .root.Values.serviceAccountName }}
-serviceAccountName: {{ . }}
-{{- end }}
-{{- with .root.Values.imagePullSecrets }}
+{{- $secrets := .Values.imagePullSecrets }}
+{{- range .Values.global.image.pullSecretNames }}{{ $secrets = append $secrets (dict "name" .) }}{{ end }}
+{{- with uniq $secrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with .root.Values.priorityClassName }}
-priorityClassName: {{ . }}
-{{- end }}
 securityContext:
-  {{- toYaml .root.Values.podSecurityContext | nindent 2 }}
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $key := list "serviceAccountName" "priorityClassName" "nodeSelector" "tolerations" }}
+{{- with index $.Values $key }}
+{{ $key }}:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "natter.podSpec" -}}
+{{ include "natter.anyPodSpec" .root }}
 {{- with include "natter.spread" . }}
 topologySpreadConstraints:
   {{- . | nindent 2 }}
 {{- end }}
-{{- range $key := list "nodeSelector" "tolerations" "affinity" }}
-{{- with index $.root.Values $key }}
-{{ $key }}:
+{{- with .root.Values.affinity }}
+affinity:
   {{- toYaml . | nindent 2 }}
-{{- end }}
 {{- end }}
 volumes:
   {{- include "natter.volumes" . | nindent 2 }}

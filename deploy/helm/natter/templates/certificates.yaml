@@ -1,6 +1,6 @@
 {{- define "natter.certificates" }}
 {{- $name := include "natter.name" . }}
-{{- range $for := list "clients" "cluster" }}
+{{- range $for := list "clients" "cluster" "leafnodes" }}
 {{- $tls := index $.Values.tls $for }}
 {{- if and $tls.enabled (not $tls.secretName) }}
 ---
@@ -21,7 +21,9 @@ spec:
     {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-lookupd" $name)) | nindent 4 }}
     {{- else }}
     {{- include "natter.serviceNames" (dict "root" $ "service" $name) | nindent 4 }}
+    {{- if eq $for "clients" }}
     {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-gate" $name)) | nindent 4 }}
+    {{- end }}
     {{- with $.Values.external.host }}
     - {{ . | quote }}
     {{- end }}

@@ -5,7 +5,6 @@
 {{- $isUpgrade := and .Release.IsUpgrade (eq .Values.checkConfig "upgrade") }}
 {{- if or $isUpgrade (eq .Values.checkConfig "always") }}
 {{- $name := printf "%s-check" (include "natter.name" .) }}
-{{- $namespace := include "natter.namespace" . }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -34,21 +33,16 @@ stringData:
 {{- end }}
 
 {{- $volumes := list }}
-{{- $isReady := true }}
-{{- with ($pod.spec).serviceAccountName }}{{ $isReady = lookup "v1" "ServiceAccount" $namespace . }}{{ end }}
 {{- range ($pod.spec).volumes }}
 {{- if or (eq .name "configuration") (and (eq .name "access") (not $.Values.accessSecret)) }}
 {{- $volumes = append $volumes (dict "name" .name "secret" (dict "secretName" $name)) }}
 {{- else }}
 {{- $volumes = append $volumes . }}
-{{- /* The Secret with the passwords is created before. */}}
-{{- with ne .name "passwords" | ternary (.secret).secretName "" }}{{ $isReady = and $isReady (lookup "v1" "Secret" $namespace .) }}{{ end }}
-{{- with (.configMap).name }}{{ $isReady = and $isReady (lookup "v1" "ConfigMap" $namespace .) }}{{ end }}
 {{- end }}
 {{- end }}
 
 {{- /* If this upgrade creates something that the pod needs, such as a certificate, only the new nodes can check. */}}
-{{- if and $containers (or $isReady (not $isUpgrade)) }}
+{{- if and $containers (not (include "natter.missingForCheck" (list $ $template))) }}
 {{- /* A small request, so that there is room on a full machine. */}}
 {{- $_ := set (last $containers).resources "requests" (dict "cpu" "10m" "memory" "16Mi") }}
 {{- /* The Job would not end while the proxy of a service mesh runs. */}}
@@ -79,6 +73,9 @@ spec:
     spec:
       restartPolicy: Never
       {{- omit $pod.spec "affinity" "topologySpreadConstraints" "containers" "initContainers" "volumes" | toYaml | nindent 6 }}
+      {{- with ($pod.spec.affinity).nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
       initContainers:
         {{- initial $containers | toYaml | nindent 8 }}
       containers:
@@ -90,3 +87,35 @@ spec:
 {{- end }}
 {{- end }}
 {{- include "natter.objects" (list . "natter.checks") }}
+
+{{/* The objects that the check of an upgrade would wait for, because they do not exist yet, such as "Secret shop".
+     Optional ones do not count. Takes (list $ "natter.nodes"), or "natter.lookupd". */}}
+{{- define "natter.missingForCheck" -}}
+{{- $root := first . -}}
+{{- if and $root.Release.IsUpgrade (eq $root.Values.checkConfig "upgrade") -}}
+{{- $pod := dig "spec" "template" "spec" dict (include "natter.objects" . | fromYaml) -}}
+{{- $sources := list -}}
+{{- range $pod.volumes -}}
+{{- if not (or (eq .name "configuration") (and (eq .name "access") (not $root.Values.accessSecret))) -}}
+{{- $sources = concat $sources ((.projected).sources | default (list .)) -}}
+{{- end -}}
+{{- end -}}
+{{- range $pod.initContainers -}}
+{{- $sources = concat $sources (.envFrom | default list) -}}
+{{- range .env }}{{ $sources = append $sources (.valueFrom | default dict) }}{{ end -}}
+{{- end -}}
+{{- $needed := list -}}
+{{- with $pod.serviceAccountName }}{{ $needed = append $needed (list "ServiceAccount" .) }}{{ end -}}
+{{- range $sources -}}
+{{- range $kind, $source := dict "ConfigMap" (coalesce .configMap .configMapRef .configMapKeyRef) "Secret" (coalesce .secret .secretRef .secretKeyRef) -}}
+{{- if and $source (not $source.optional) }}{{ $needed = append $needed (list $kind ($source.secretName | default $source.name)) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- $missing := list -}}
+{{- /* The Secret with the passwords is created before. */ -}}
+{{- range without (uniq $needed) (list "Secret" (include "natter.secretName" $root)) -}}
+{{- if not (lookup "v1" (first .) (include "natter.namespace" $root) (last .)) }}{{ $missing = append $missing (join " " .) }}{{ end -}}
+{{- end -}}
+{{- join ", " $missing -}}
+{{- end -}}
+{{- end }}

@@ -26,9 +26,10 @@ spec:
           ports:
             - {name: cluster, containerPort: 4160}
             - {name: http, containerPort: 4161}
-            - {name: gate, containerPort: 4162}
-            {{- if .Values.websocket.enabled }}
-            - {name: websocket, containerPort: 8080}
+            {{- range include "natter.ports" . | fromYamlArray }}
+            {{- if .gate }}
+            - {name: {{ .gate.name }}, containerPort: {{ .gate.port }}, protocol: {{ .protocol }}}
+            {{- end }}
             {{- end }}
           livenessProbe:
             httpGet: {path: /livez, port: http}

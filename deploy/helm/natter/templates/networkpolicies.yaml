@@ -17,18 +17,9 @@ spec:
   policyTypes: [Ingress, Egress]
   ingress:
     # Clients, and leaf nodes of other clusters.
-    - ports:
-        - port: 4222
-        {{- if $.Values.leafnodes.port }}
-        - port: 7422
-        {{- end }}
-        {{- if $.Values.websocket.enabled }}
-        - port: 8080
-        {{- end }}
-      {{- with include "natter.clients" $ }}
-      from:
-        {{- . | nindent 8 }}
-      {{- end }}
+    {{- range include "natter.ports" $ | fromYamlArray }}
+    {{- include "natter.portRule" (dict "root" $ "row" . "port" .port) | nindent 4 }}
+    {{- end }}
     # Other nodes.
     - ports:
         - port: 6222
@@ -85,15 +76,11 @@ spec:
   policyTypes: [Ingress, Egress]
   ingress:
     # Clients at the gate.
-    - ports:
-        - port: 4162
-        {{- if $.Values.websocket.enabled }}
-        - port: 8080
-        {{- end }}
-      {{- with include "natter.clients" $ }}
-      from:
-        {{- . | nindent 8 }}
-      {{- end }}
+    {{- range include "natter.ports" $ | fromYamlArray }}
+    {{- if .gate }}
+    {{- include "natter.portRule" (dict "root" $ "row" . "port" .gate.port) | nindent 4 }}
+    {{- end }}
+    {{- end }}
     # Nodes.
     - ports:
         - port: 4160
@@ -134,16 +121,26 @@ spec:
 {{- toYaml $sources -}}
 {{- end }}
 
-{{/* Where clients may come from. Empty: from everywhere. */}}
-{{- define "natter.clients" -}}
-{{- if .Values.networkPolicy.clients -}}
-{{ include "natter.sources" .Values.networkPolicy.clients }}
-# Lookup daemons publish and listen for users of the web page. The others are the toolbox and `helm test`.
-- podSelector:
-    matchLabels: {app.kubernetes.io/name: natter, app.kubernetes.io/instance: {{ .Release.Name }}}
-{{- else if not (or .Values.external.type .Values.websocket.host) -}}
-- podSelector: {} # this namespace
-{{- end -}}
+{{/* Who may connect to a port of natter.ports. A published port is open to everybody, unless the values name sources.
+     Takes (dict "root" $ "row" ROW "port" NUMBER). */}}
+{{- define "natter.portRule" -}}
+{{- $policy := .root.Values.networkPolicy -}}
+- ports:
+    - {port: {{ .port }}, protocol: {{ .row.protocol }}}
+  {{- if or $policy.clients $policy.published (not .row.isPublished) }}
+  from:
+    {{- with $policy.clients }}
+    {{- include "natter.sources" . | nindent 4 }}
+    # Lookup daemons publish and listen for users of the web page. The others are the toolbox and `helm test`.
+    - podSelector:
+        matchLabels: {app.kubernetes.io/name: natter, app.kubernetes.io/instance: {{ $.root.Release.Name }}}
+    {{- else }}
+    - podSelector: {} # this namespace
+    {{- end }}
+    {{- if and .row.isPublished $policy.published }}
+    {{- include "natter.sources" $policy.published | nindent 4 }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 
 {{/* Who may read the monitoring ports. Empty: nobody. */}}

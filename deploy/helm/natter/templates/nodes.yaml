@@ -33,15 +33,11 @@ spec:
         - name: node
           args: [-c, /etc/natter/configuration/node.conf]
           ports:
-            - {name: nats, containerPort: 4222}
+            {{- range include "natter.ports" . | fromYamlArray }}
+            - {name: {{ .name }}, containerPort: {{ .port }}, protocol: {{ .protocol }}}
+            {{- end }}
             - {name: cluster, containerPort: 6222}
             - {name: monitoring, containerPort: 8222}
-            {{- if .Values.leafnodes.port }}
-            - {name: leafnodes, containerPort: 7422}
-            {{- end }}
-            {{- if .Values.websocket.enabled }}
-            - {name: websocket, containerPort: 8080}
-            {{- end }}
           startupProbe:
             httpGet: {path: /startupz, port: monitoring}
             periodSeconds: 1

@@ -2,6 +2,7 @@
 {{- $name := include "natter.name" . }}
 {{- $node := dict "root" . "component" "node" }}
 {{- $lookupd := dict "root" . "component" "lookupd" }}
+{{- $ports := include "natter.ports" . | fromYamlArray }}
 # For clients: any node.
 apiVersion: v1
 kind: Service
@@ -13,12 +14,8 @@ spec:
   selector:
     {{- include "natter.selector" $node | nindent 4 }}
   ports:
-    - {name: nats, port: 4222, targetPort: nats}
-    {{- with .Values.leafnodes.port }}
-    - {name: leafnodes, port: {{ . }}, targetPort: leafnodes}
-    {{- end }}
-    {{- if .Values.websocket.enabled }}
-    - {name: websocket, port: 8080, targetPort: websocket}
+    {{- range $ports }}
+    - {name: {{ .name }}, port: {{ .servicePort }}, targetPort: {{ .name }}, protocol: {{ .protocol }}}
     {{- end }}
 ---
 # For clients: the gate of the lookup daemons, which sends them to the best node.
@@ -32,9 +29,10 @@ spec:
   selector:
     {{- include "natter.selector" $lookupd | nindent 4 }}
   ports:
-    - {name: nats, port: 4222, targetPort: gate}
-    {{- if .Values.websocket.enabled }}
-    - {name: websocket, port: 8080, targetPort: websocket}
+    {{- range $ports }}
+    {{- if .gate }}
+    - {name: {{ .name }}, port: {{ .servicePort }}, targetPort: {{ .gate.name }}, protocol: {{ .protocol }}}
+    {{- end }}
     {{- end }}
 ---
 # For nodes: the addresses of all lookup daemons. Nodes register even with a daemon that is not ready yet.
@@ -71,7 +69,7 @@ spec:
 {{- with .Values.external }}
 {{- if .type }}
 ---
-# For clients outside the Kubernetes cluster.
+# For clients and leaf nodes outside the Kubernetes cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -95,14 +93,16 @@ spec:
   selector:
     {{- include "natter.selector" $node | nindent 4 }}
   ports:
-    - name: nats
-      port: {{ .port }}
-      targetPort: nats
+    {{- range $ports }}
+    {{- if .isExternal }}
+    - name: {{ .name }}
+      port: {{ .externalPort }}
+      targetPort: {{ .name }}
+      protocol: {{ .protocol }}
       {{- with .nodePort }}
       nodePort: {{ . }}
       {{- end }}
-    {{- with $.Values.leafnodes.port }}
-    - {name: leafnodes, port: {{ . }}, targetPort: leafnodes}
+    {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}

@@ -15,7 +15,11 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "natter.selector" $args | nindent 8 }}
+        {{- merge (include "natter.selector" $args | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "natter.cliPodSpec" . | nindent 6 }}
       containers:

@@ -4,5 +4,7 @@ leafnodes:
   port: 7422
   authorization: {user: site, password: << $SITE_PASSWORD >>}
   secretName: leafnodes
-external: {type: LoadBalancer, host: nats.example.org}
+external: {type: LoadBalancer, host: nats.example.org, publish: [leafnodes]}
+clusterName: workshop
+tls: {leafnodes: {enabled: true, secretName: certificate}}
 config: {leafnodes: {reconnect: 5s}}

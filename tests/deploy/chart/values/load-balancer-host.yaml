@@ -1,1 +1,1 @@
-external: {type: LoadBalancer, host: nats.example.org}
+external: {type: LoadBalancer, host: nats.example.org, allowAnonymous: [nats]}

@@ -1,5 +1,6 @@
 external:
   type: LoadBalancer
+  allowAnonymous: [nats]
   port: 4223
   annotations: {service.beta.kubernetes.io/aws-load-balancer-type: external}
   loadBalancerClass: service.k8s.aws/nlb

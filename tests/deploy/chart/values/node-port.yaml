@@ -1,1 +1,1 @@
-external: {type: NodePort, nodePort: 30422}
+external: {type: NodePort, nodePort: 30422, allowAnonymous: [nats]}

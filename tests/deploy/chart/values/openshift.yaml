@@ -4,6 +4,7 @@ topologySpreadConstraints: []
 networkPolicy: {enabled: false}
 monitoring: {annotations: true}
 websocket: {enabled: true, host: ws.example.org}
+external: {allowAnonymous: [websocket]}
 extraObjects:
   - apiVersion: v1
     kind: ConfigMap

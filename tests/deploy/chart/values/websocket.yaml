@@ -6,4 +6,5 @@ websocket:
   tlsSecret: ws
   annotations: {nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"}
 config:
+  authorization: {token: hunter2}
   websocket: {same_origin: true}

@@ -5,7 +5,7 @@ kind: Pod
 metadata:
   name: {{ include "natter.name" . }}-test
   labels:
-    {{- include "natter.labels" (dict "root" . "component" "test") | nindent 4 }}
+    {{- merge (include "natter.labels" (dict "root" . "component" "test") | fromYaml) .Values.podLabels | toYaml | nindent 4 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
