@@ -171,3 +171,22 @@ void check_tls(struct reading *reading, const struct options *options, const cha
     }
     tls_context_unref(context);
 }
+
+void check_non_tls(struct reading *reading, struct non_tls_options wanted,
+                   struct non_tls_options running)
+{
+    struct conf_place place =
+        reading_place(reading, "cluster.allow_non_tls", "cluster.tls.cert_file");
+
+    if (!wanted.has_tls)
+        return;
+    if ((wanted.is_allowed || running.is_allowed) && !wanted.has_password) {
+        reading_report(reading, true, place,
+                       "cluster.allow_non_tls: servers without TLS show no certificate, so anybody "
+                       "could join; set a user and a password in cluster.authorization");
+    } else if (wanted.is_allowed && !running.is_allowed && !running.has_tls) {
+        reading_report(reading, true, place,
+                       "cluster.allow_non_tls needs a restart: a reload would switch on only "
+                       "cluster.tls, and refuse servers without TLS");
+    }
+}

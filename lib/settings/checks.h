@@ -25,4 +25,17 @@ void check_authorization(struct reading *reading, const char *block, const char 
 void check_tls(struct reading *reading, const struct options *options, const char *block,
                const struct tls_settings *settings, bool dials);
 
+/* The options that cluster.allow_non_tls depends on. */
+struct non_tls_options {
+    bool is_allowed;
+    bool has_tls;      /* cluster.tls */
+    bool has_password; /* cluster.authorization.password */
+};
+
+/* Checks cluster.allow_non_tls, which needs a restart, while cluster.tls and the password do not. Errors are a server
+ * that would accept peers with neither a certificate nor a password, and a reload that would switch on TLS without this
+ * option. <running>: the options in use during a reload; otherwise the same as <wanted>. */
+void check_non_tls(struct reading *reading, struct non_tls_options wanted,
+                   struct non_tls_options running);
+
 #endif

@@ -24,8 +24,8 @@ struct reading {
     unsigned errors;
     unsigned warnings;
     bool is_merged; /* a reload derives a second time; the warnings were reported the first time */
-    bool is_reload;
-    bool had_options; /* a reload: the file had some before */
+    const struct options *running; /* a reload: the options in use; otherwise NULL */
+    bool had_options;              /* a reload: the file had some before */
 };
 
 void settings_free(struct settings *settings)
@@ -322,7 +322,7 @@ static struct conf *read_file(struct reading *r, const char *path)
         .free_names = r->program->free_names, .replaced = warn_of_dropped_entry, .arg = r};
     struct conf_error error;
     struct conf *conf =
-        r->is_reload ? conf_read_file_again(path, &error) : conf_read_file(path, &error);
+        r->running != NULL ? conf_read_file_again(path, &error) : conf_read_file(path, &error);
 
     if (conf != NULL && !conf_merge(conf, &rules, &error)) {
         conf_free(conf);
@@ -606,7 +606,7 @@ struct settings *settings_reload(const struct settings *running,
     const struct settings_program *program = running->program;
     struct reading r = {.program = program,
                         .listener = listener,
-                        .is_reload = true,
+                        .running = running->options,
                         .had_options =
                             running->conf != NULL && conf_root(running->conf)->first != NULL};
     struct settings *s;
@@ -639,6 +639,11 @@ struct settings *settings_reload(const struct settings *running,
         conf_free(r.conf);
     settings_free(s);
     return NULL;
+}
+
+const struct options *reading_running(const struct reading *r)
+{
+    return r->running != NULL ? r->running : r->options;
 }
 
 bool settings_are_equal(const struct settings *a, const struct settings *b)

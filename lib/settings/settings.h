@@ -97,6 +97,9 @@ void reading_warn(struct reading *reading, struct conf_place place, const char *
  * NULL. Use it to point at one of two conflicting options. */
 struct conf_place reading_place(const struct reading *reading, const char *name, const char *other);
 
+/* The options that the program runs with during a reload. At the start, those that are being read. */
+const struct options *reading_running(const struct reading *reading);
+
 /* Reads <map> like the block <name> ("cluster.tls") of the file, but into <options>. For blocks that can occur several
  * times, such as those in a list. */
 void reading_read_block(struct reading *reading, const char *name, const struct conf_value *map,

@@ -5,6 +5,7 @@
 #include "lookupd/api/endpoints.h"
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/server_session.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,6 +56,7 @@ static void put_node(struct buffer *out, const struct registry *registry, const 
     json_put_str(out, "kind", member_is_natter(m) ? "natter" : "nats-server");
     json_put_str(out, "state", member_state_name(member_state(registry, m)));
     json_put_str(out, "remote_address", m->remote);
+    json_put_flag(out, "encrypted", m->session->is_encrypted);
     json_put_str(out, "route_url", m->route_url);
     json_put_list(out, "client_urls", m->info.connect_urls.items, m->info.connect_urls.count);
     json_put_list(out, "ws_urls", m->info.ws_connect_urls.items, m->info.ws_connect_urls.count);

@@ -35,6 +35,7 @@ struct options {
     char *cluster_password_file;     /* contains them; empty: none */
     int64_t auth_timeout_ns;         /* for a node to log in */
     struct tls_settings cluster_tls; /* of the port for nodes */
+    bool cluster_allow_non_tls;      /* with <cluster_tls>: nodes may also connect without TLS */
     int64_t ping_interval_ns;
     int64_t ping_max; /* unanswered PINGs before a node is closed */
     int64_t tombstone_for_ns;

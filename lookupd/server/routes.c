@@ -95,8 +95,10 @@ static size_t pass_input(struct server_session *session, struct channel *channel
 static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 {
     struct server_session *session = arg;
-    size_t taken = pass_input(session, channel, in);
+    size_t taken;
 
+    session->is_encrypted = channel_is_encrypted(channel);
+    taken = pass_input(session, channel, in);
     trace_lines(session, "in", bytes_of(in.data, taken));
     send_output(session);
     return taken;
@@ -160,6 +162,8 @@ static void accept_route(void *arg, const struct listener_accepted *accepted)
     }
     log_event(LOG_DEBUG, "route.opened", "ip=%s port=%u", accepted->peer.ip, accepted->peer.port);
     channel_encrypt(session->owner, routes->tls);
+    if (routes->is_tls_optional)
+        channel_allow_plaintext(session->owner);
     session->wake = send_output;
     send_output(session);
 }
@@ -188,9 +192,10 @@ unsigned routes_port(const struct routes *routes)
     return routes->acceptor.listener == NULL ? 0 : listener_port(routes->acceptor.listener);
 }
 
-void routes_encrypt(struct routes *routes, struct tls_context *context)
+void routes_encrypt(struct routes *routes, struct tls_context *context, bool is_optional)
 {
     tls_context_replace(&routes->tls, context);
+    routes->is_tls_optional = is_optional;
 }
 
 /* The sessions end without notifying each other. The log gives "stopped" as the reason, because

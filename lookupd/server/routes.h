@@ -26,6 +26,7 @@ struct routes {
     struct acceptor acceptor;
     struct channels channels;
     struct tls_context *tls; /* for new servers; NULL: no encryption */
+    bool is_tls_optional;
 };
 
 /* Opens the port and tells its number to the registry. False after a failure, which has been
@@ -34,8 +35,8 @@ bool routes_open(struct routes *routes, struct ev_loop *loop, struct registry *r
                  const char *host, int port);
 
 /* Sets the TLS context for new servers, which start TLS with the first byte. NULL: no
- * encryption. */
-void routes_encrypt(struct routes *routes, struct tls_context *context);
+ * encryption. <is_optional>: servers may also begin with CONNECT, and stay unencrypted. */
+void routes_encrypt(struct routes *routes, struct tls_context *context, bool is_optional);
 
 /* Closes every session. */
 void routes_close(struct routes *routes);

@@ -116,7 +116,7 @@ static bool load_tls(struct server *server)
     is_loaded =
         tls_context_load(&server->cluster_tls, TLS_SERVER, &options->cluster_tls, "servers");
     is_loaded = tls_context_load(&server->tls, TLS_SERVER, &options->tls, "clients") && is_loaded;
-    routes_encrypt(&server->routes, server->cluster_tls);
+    routes_encrypt(&server->routes, server->cluster_tls, options->cluster_allow_non_tls);
     gates_encrypt(&server->gates, GATES_PLAIN, options->gate_no_tls ? NULL : server->tls);
     gates_encrypt(&server->gates, GATES_WEBSOCKET, options->websocket_no_tls ? NULL : server->tls);
     web_encrypt(&server->web, options->http_no_tls ? NULL : server->tls);
@@ -142,6 +142,11 @@ static void warn_if_unprotected(const struct options *options)
         log_event(LOG_WARN, "lookupd.unguarded",
                   "reason=\"any server can register, and clients are sent to it with their "
                   "passwords: set cluster.authorization or cluster.tls\"");
+    }
+    if (options->cluster_allow_non_tls && tls_is_configured(&options->cluster_tls)) {
+        log_event(LOG_WARN, "lookupd.non_tls_allowed",
+                  "reason=\"nodes may register without TLS: remove cluster.allow_non_tls when all "
+                  "servers have cluster.tls\"");
     }
     if (options->http_port != 0 && options->users->count == 0) {
         log_event(

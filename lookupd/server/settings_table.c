@@ -89,6 +89,11 @@ static const struct option options_table[] = {
      .zero_is_default = true, .seconds = SECONDS_ACCEPTED, .is_reloadable = true,
      .help = "Time limit for a node to log in. A number means seconds"},
     TLS_OPTIONS("cluster.tls.", SECTION_NODES, cluster_tls, TLS_NO_FLAG),
+    {"cluster.allow_non_tls", NULL, NULL, NULL, SECTION_NODES, OPTION_BOOL,
+     FIELD(cluster_allow_non_tls),
+     .help = "With cluster.tls: accept nodes without TLS, too. They need the password. Set it only "
+             "while you [switch TLS on or off]"
+             "(../guides/cluster.md#switch-tls-on-or-off)"},
     {"system_account", "system", NULL, NULL, SECTION_NODES, OPTION_TEXT, FIELD(system_account),
      .default_text = "$SYS",
      .help = "Account in which the nodes exchange messages. It must be the same as on the nodes"},
@@ -230,6 +235,13 @@ static void imply(struct options *options)
     options->cluster_tls.verify |= tls_is_configured(&options->cluster_tls);
 }
 
+static struct non_tls_options non_tls_options_of(const struct options *options)
+{
+    return (struct non_tls_options){.is_allowed = options->cluster_allow_non_tls,
+                                    .has_tls = tls_is_configured(&options->cluster_tls),
+                                    .has_password = options->cluster_password[0] != '\0'};
+}
+
 static void check(struct reading *reading, const struct options *options)
 {
     check_name(reading, "server_name", options->server_name, SERVER_INFO_NAME_MAX);
@@ -239,6 +251,8 @@ static void check(struct reading *reading, const struct options *options)
     check_zones(reading, &options->zones);
     check_tls(reading, options, "tls", &options->tls, false);
     check_tls(reading, options, "cluster.tls", &options->cluster_tls, false);
+    check_non_tls(reading, non_tls_options_of(options),
+                  non_tls_options_of(reading_running(reading)));
     if (options->websocket_port != 0 && !options->websocket_no_tls &&
         !tls_is_configured(&options->tls)) {
         reading_report(

@@ -164,6 +164,7 @@ struct options {
     char *cluster_password_file; /* contains them; empty: none */
     /* for routes in both directions; enabled if there is a certificate */
     struct tls_settings cluster_tls;
+    bool cluster_allow_non_tls; /* with <cluster_tls>: routes may also be plain */
     /* An incoming route needs no password if its certificate names <cluster_user>, or the host of a route. */
     bool cluster_tls_names_user;
     bool cluster_tls_names_host;
@@ -232,6 +233,12 @@ static inline const struct conf_value *options_route_permissions(const struct op
 static inline bool options_have_cluster(const struct options *options)
 {
     return options->cluster_port != 0 || options->seeds.count > 0 || options->lookupds.count > 0;
+}
+
+/* Whether all routes use TLS. */
+static inline bool options_require_route_tls(const struct options *options)
+{
+    return tls_is_configured(&options->cluster_tls) && !options->cluster_allow_non_tls;
 }
 
 #endif

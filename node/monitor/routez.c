@@ -50,7 +50,8 @@ static void begin_route(struct page *page, const struct route *route)
     page_number(page, "pending_size",
                 peer->outbox.pending + route->queue.pending + route->queue.lines_pending);
     page_number(page, "subscriptions", link_interest_count(&route->link));
-    page_number(page, "dropped_msgs", route->link.dropped); /* only in natter */
+    page_number(page, "dropped_msgs", route->link.dropped); /* only in natter, like the next */
+    page_flag(page, "encrypted", peer->tls_version != NULL);
 }
 
 /* --- routes that are missing: only in natter ---------------------------------------------------- */

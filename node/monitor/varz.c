@@ -175,10 +175,10 @@ static void put_cluster(struct request *request)
         page_number(page, "pool_size", 1); /* connections for each node */
         page_fields(page, cluster_options, COUNT(cluster_options), options);
         put_routes(page, &options->seeds, cluster);
-        if (tls_is_configured(&options->cluster_tls)) {
+        if (options_require_route_tls(options))
             page_flag(page, "tls_required", true);
+        if (tls_is_configured(&options->cluster_tls))
             page_flag(page, "tls_verify", true); /* routes are always verified */
-        }
         put_expiry(request, "routes");
     }
     page_close(page, '}');

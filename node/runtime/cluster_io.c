@@ -145,11 +145,15 @@ static void resolve_seed(void *arg, struct seed *seed)
 
 /* --- TLS --------------------------------------------------------------------------------------- */
 
-/* With TLS, routes send nothing in plaintext: the dialling side starts the handshake, and INFO follows. */
+/* With TLS, routes send nothing in plaintext: the dialling side starts the handshake, and INFO follows. The dialling
+ * side speaks first without TLS, too. So with cluster.allow_non_tls, its first byte decides. */
 static struct handshake_terms route_handshake_terms(const struct cluster_io *cluster_io,
                                                     enum tls_side side)
 {
-    return (struct handshake_terms){.context = cluster_io->tls[side], .first_ns = TLS_FIRST_ALWAYS};
+    return (struct handshake_terms){.context = cluster_io->tls[side],
+                                    .is_optional =
+                                        cluster_io->home->shard.options->cluster_allow_non_tls,
+                                    .first_ns = TLS_FIRST_ALWAYS};
 }
 
 bool cluster_io_load_tls(struct cluster_io *cluster_io, const struct tls_settings *settings)
@@ -185,6 +189,8 @@ static void on_dialled(void *arg, const struct dialler_result *result)
     terms.server_name = names.name;
     terms.server_other_name = names.other_name;
     terms.server_address = names.address;
+    if (attempt->dial_target->skips_tls)
+        terms.context = NULL;
 
     if (result->fd < 0 || !connection_open(cluster_io->home, &setup)) {
         bool is_absent = result->fd < 0 && result->error.is_absent;
@@ -313,6 +319,11 @@ bool cluster_io_start(struct cluster_io *cluster_io)
         acceptor_serve(&cluster_io->acceptor, on_accepted, cluster_io);
         port = (uint16_t)listener_port(cluster_io->acceptor.listener);
         warn_of_open_port(options, port);
+    }
+    if (options->cluster_allow_non_tls && tls_is_configured(&options->cluster_tls)) {
+        log_event(LOG_WARN, "cluster.non_tls_allowed",
+                  "reason=\"routes may be unencrypted: remove cluster.allow_non_tls when all "
+                  "servers have cluster.tls\"");
     }
     cluster_io->home->shard.now_ns = clock_now_ns();
     membership_start(&cluster_io->cluster, port, clock_now_ns());

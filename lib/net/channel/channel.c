@@ -52,6 +52,7 @@ struct channel {
     bool has_input_left;  /* call input() again for <in>, as soon as possible */
     bool is_paused;       /* by channel_pause() */
     bool has_peer_ended;  /* no need to linger */
+    bool is_tls_optional; /* by channel_allow_plaintext() */
     bool delays_shutdown; /* while lingering: close_notify is still to be sent */
 };
 
@@ -390,7 +391,8 @@ static void continue_handshake(struct tls_entry *handshake)
     ssize_t result;
 
     if (tls_context_side(channel->pending_tls) == TLS_SERVER) {
-        result = tls_stream_accept(&channel->stream, channel->pending_tls, reason);
+        result = tls_stream_accept(&channel->stream, channel->pending_tls, channel->is_tls_optional,
+                                   reason);
     } else {
         result = tls_stream_handshake(&channel->stream);
         if (result != 0 && result != STREAM_AGAIN)
@@ -418,6 +420,16 @@ void channel_encrypt(struct channel *channel, struct tls_context *context)
     channel->clear_left = channel->out.len;
     start_deadline(channel, tls_context_seconds(context));
     mark_dirty(channel);
+}
+
+void channel_allow_plaintext(struct channel *channel)
+{
+    channel->is_tls_optional = true;
+}
+
+bool channel_is_encrypted(const struct channel *channel)
+{
+    return channel->stream.transport != NULL;
 }
 
 bool channel_encrypt_client(struct channel *channel, struct tls_context *context,

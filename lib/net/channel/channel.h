@@ -92,6 +92,13 @@ struct channel *channel_open(struct channels *channels, int fd, const struct add
  * Call it at most once, in the turn in which the channel was opened. Ignores a NULL context. */
 void channel_encrypt(struct channel *channel, struct tls_context *context);
 
+/* Call this after channel_encrypt() to accept a peer without TLS, too. The peer's first byte decides, and the output
+ * waits for it. A peer that stays silent fails the handshake. */
+void channel_allow_plaintext(struct channel *channel);
+
+/* Whether the connection uses TLS. The answer is final from the first call of input() on. */
+bool channel_is_encrypted(const struct channel *channel);
+
 /* Starts TLS as the client. The server's certificate must contain <server_name>, a host name or IP address. Call it
  * from input(), after the peer has asked for TLS in plain text, and while no output is pending. A deadline set before
  * starts again when the handshake is done. Returns false if out of memory; then the channel stays as it is. */

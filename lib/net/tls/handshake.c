@@ -378,6 +378,11 @@ static bool explain_certificate(const struct tls_handshake *tls, char *out, size
            tls_check_explain(&tls->check, out, size);
 }
 
+bool tls_handshake_met_plaintext(const struct tls_handshake *tls)
+{
+    return tls->failure == MBEDTLS_ERR_SSL_INVALID_RECORD;
+}
+
 void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t size)
 {
     if (tls->failure == MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE)
@@ -392,7 +397,7 @@ void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t si
         snprintf(out, size, "too many handshakes in this second: see connection_rate_limit");
     else if (tls->failure == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE)
         snprintf(out, size, "the other side sent no certificate, and verify requires one");
-    else if (tls->failure == MBEDTLS_ERR_SSL_INVALID_RECORD)
+    else if (tls_handshake_met_plaintext(tls))
         snprintf(out, size, "the other side does not speak TLS");
     else if (!explain_certificate(tls, out, size))
         mbedtls_strerror(tls->failure, out, size);

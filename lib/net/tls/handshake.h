@@ -38,6 +38,9 @@ bool tls_handshake_wants_write(const struct tls_handshake *tls);
 /* After a result other than 0 and STREAM_AGAIN: writes the reason, without a full stop. */
 void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t size);
 
+/* After a result other than 0 and STREAM_AGAIN: whether the other side has sent something that is no TLS record. */
+bool tls_handshake_met_plaintext(const struct tls_handshake *tls);
+
 /* Explains an alert of the other side: those that occur in practice, and others by number. */
 void tls_alert_explain(unsigned char alert, char *out, size_t size);
 

@@ -129,6 +129,13 @@ void tls_stream_explain(const struct stream *stream, char *out, size_t size)
     }
 }
 
+bool tls_stream_met_plaintext(const struct stream *stream)
+{
+    const struct tls_stream *tls = tls_of(stream);
+
+    return !tls->is_open && tls_handshake_met_plaintext(tls->handshake);
+}
+
 /* --- sending --------------------------------------------------------------------------------- */
 
 /* The memory of <unsent> beyond what any stream may keep. */
@@ -706,9 +713,9 @@ const char *tls_stream_suite(const struct stream *stream)
 }
 
 /* Returns 0 when the client has started a handshake. */
-static ssize_t wait_for_hello(const struct stream *stream, char reason[TLS_REASON_SIZE])
+static ssize_t hello_result(enum tls_hello hello, char reason[TLS_REASON_SIZE])
 {
-    switch (tls_hello_look(stream->fd)) {
+    switch (hello) {
     case TLS_HELLO_WHOLE:
         return 0;
     case TLS_HELLO_NOTHING:
@@ -726,11 +733,14 @@ static ssize_t wait_for_hello(const struct stream *stream, char reason[TLS_REASO
     return STREAM_FAILED;
 }
 
-ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context,
+ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context, bool is_optional,
                           char reason[TLS_REASON_SIZE])
 {
-    ssize_t result = stream->transport == NULL ? wait_for_hello(stream, reason) : 0;
+    enum tls_hello hello = stream->transport == NULL ? tls_hello_look(stream->fd) : TLS_HELLO_WHOLE;
+    ssize_t result = hello_result(hello, reason);
 
+    if (is_optional && hello == TLS_HELLO_OTHER)
+        return 0;
     if (result != 0)
         return result;
     if (stream->transport == NULL && !tls_stream_begin(stream, context, NULL)) {

@@ -57,12 +57,12 @@ ssize_t tls_stream_handshake(struct stream *stream);
 
 /* For servers: waits for a client's handshake, then performs it. The stream stays plain TCP until the handshake begins,
  * so silent clients cost no memory. Returns
- *   0              the handshake is done
+ *   0              the handshake is done; or <is_optional>, and the client does not encrypt: the stream stays plain
  *   STREAM_AGAIN   call again when the socket is ready
  *   STREAM_CLOSED  the client closed without sending anything
  *   STREAM_FAILED  anything else; <reason> says why, without a full stop */
 #define TLS_REASON_SIZE 256
-ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context,
+ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context, bool is_optional,
                           char reason[TLS_REASON_SIZE]);
 
 /* Call this on the thread that a stream moves away from. It overwrites the copies of keys that the thread keeps, which
@@ -71,6 +71,10 @@ void tls_stream_leave_thread(void);
 
 /* Writes why the stream ended, without a full stop. Call it after STREAM_CLOSED or STREAM_FAILED. */
 void tls_stream_explain(const struct stream *stream, char *out, size_t size);
+
+/* Whether the handshake has failed because the other side does not speak TLS. A refused certificate, an alert and a
+ * closed connection do not count. Call it after STREAM_CLOSED or STREAM_FAILED. */
+bool tls_stream_met_plaintext(const struct stream *stream);
 
 /* The peer's certificate in DER, after the handshake; empty if there is none. Valid until the stream is read, written
  * or closed: ask for it before. */

@@ -46,6 +46,7 @@ struct server_session {
     bool is_closing;    /* ignores all input: write <out>, close, and free the session */
     const char *reason; /* such as "closed" or "silent", for the tombstone */
     enum status status;
+    bool is_encrypted; /* set by the runtime */
     bool has_connected;
     bool has_joined;  /* it has, or had, a member */
     bool is_leaving;  /* server_session_free() was called, and registry_tick() continues */

@@ -64,6 +64,7 @@ struct dial_target {
     bool has_other_route; /* DIALLING: there is a route to this node already */
     /* free it when it is not DIALLING, unless a route opens or a seed or gossip names it again */
     bool is_abandoned;
+    bool skips_tls; /* DIALLING: see dial_targets_dial_without_tls() */
     bool is_marked; /* used by dial_targets_resolved() */
     enum dial_target_answer answer;
     bool is_unready; /* the node there serves no clients yet: see admission.h */

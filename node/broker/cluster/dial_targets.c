@@ -412,6 +412,7 @@ static void start_dialling(struct dial_targets *targets, struct dial_target *tar
 {
     target->dialled_ns = now_ns;
     target->state = DIAL_TARGET_DIALLING;
+    target->skips_tls = false;
     targets->callbacks.dial(targets->callbacks.arg, target);
 }
 
@@ -619,6 +620,13 @@ void dial_targets_failed(struct dial_targets *targets, struct dial_target *targe
     dial_target_fail(target, &targets->random, last_backoff_ns(target->seed), now_ns);
     if (has_no_retries_left(targets, target))
         target->is_abandoned = true;
+}
+
+void dial_targets_dial_without_tls(struct dial_targets *targets, struct dial_target *target)
+{
+    assert(target->state == DIAL_TARGET_DIALLING);
+    target->skips_tls = true;
+    targets->callbacks.dial(targets->callbacks.arg, target);
 }
 
 void dial_targets_login_refused(struct dial_targets *targets, struct dial_target *target,

@@ -133,6 +133,10 @@ void dial_targets_found_self(struct dial_targets *targets, struct dial_target *t
 /* Dialling, or the handshake after it, has failed. */
 void dial_targets_failed(struct dial_targets *targets, struct dial_target *target, uint64_t now_ns);
 
+/* Dialling has reached a server without TLS. The attempt continues with a second connection, with <skips_tls> set, and
+ * does not count as a failure. The next attempt begins with TLS again: the server may have it by then. */
+void dial_targets_dial_without_tls(struct dial_targets *targets, struct dial_target *target);
+
 /* The node that <target> leads to has refused our password. If there is a route to it already, <target> is NULL, and
  * <server_id> names it. */
 void dial_targets_login_refused(struct dial_targets *targets, struct dial_target *target,

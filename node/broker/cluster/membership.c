@@ -311,6 +311,14 @@ void membership_end_dial(struct route *route, const char *reason)
                        now_of(route->cluster));
 }
 
+void membership_dial_without_tls(struct route *route)
+{
+    struct dial_target *dial_target = route->dial_target;
+
+    route->dial_target = NULL;
+    dial_targets_dial_without_tls(&route->cluster->dial_targets, dial_target);
+}
+
 void membership_resolved(struct cluster *cluster, struct seed *seed, const char *const *addresses,
                          size_t count, uint64_t now_ns)
 {
@@ -342,7 +350,7 @@ static void send_connect(struct cluster *cluster, struct route *route)
         .name = cluster->home->broker->server_id,
         .cluster = cluster->name,
         .cluster_dynamic = cluster_name_is_dynamic(cluster),
-        .tls_required = tls_is_configured(&options->cluster_tls),
+        .tls_required = options_require_route_tls(options),
     };
     char line[ROUTE_GREETING_MAX];
     size_t len;
@@ -392,8 +400,9 @@ static bool is_authorized(const struct options *options, const struct route *rou
 {
     bool is_open = options->cluster_user == NULL || options->cluster_user[0] == '\0';
     bool user_is_right = is_open || secret_is_equal(options->cluster_user, connect->user);
+    bool is_plain = options->cluster_allow_non_tls && route->peer.tls_version == NULL;
 
-    if (route_cert_auth_is_needed(options))
+    if (route_cert_auth_is_needed(options) && !is_plain)
         return route->is_cert_authenticated;
     return (is_open || secret_is_any_line(options->cluster_password, connect->pass)) &&
            user_is_right;

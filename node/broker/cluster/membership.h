@@ -67,6 +67,10 @@ void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_ta
 /* The same if there was a connection, <route>, which is about to be closed. */
 void membership_end_dial(struct route *route, const char *reason);
 
+/* The other side of <route>, which this node has dialled and is about to close, does not speak TLS. Dials it again at
+ * once, without TLS. Call it only with cluster.allow_non_tls, and only while the dial has no result. */
+void membership_dial_without_tls(struct route *route);
+
 /* The other side has refused the password of <route>, which this node has dialled. The next attempt uses the next
  * one. */
 void membership_login_refused(struct route *route);

@@ -29,7 +29,7 @@ struct handshake {
     double seconds;       /* the current timeout */
     uint64_t due_ns;      /* when it ends */
     size_t info_left;     /* bytes of INFO still to be sent in plaintext */
-    bool is_optional;     /* the client may continue without TLS */
+    bool is_optional;     /* the other side need not use TLS */
     bool is_info_held;    /* do not send INFO in plaintext */
     bool info_after_wait; /* send it when the timer fires, if the client has not started TLS */
     bool has_tls_begun;   /* the first byte of a TLS record has arrived */
@@ -223,6 +223,22 @@ static void show_certificate(struct connection *conn)
         route_cert_auth_check(route_of(conn->peer), certificate);
 }
 
+/* The other side has read the start of a handshake as an operation, and closes. So the route needs a new connection. */
+static bool dial_without_tls(struct connection *conn)
+{
+    membership_dial_without_tls(route_of(conn->peer));
+    peer_close(conn->peer, STATUS_TLS_HANDSHAKE);
+    return false;
+}
+
+static bool may_dial_without_tls(const struct connection *conn)
+{
+    const struct route *route = route_of(conn->peer);
+
+    return conn->handshake->is_optional && route != NULL && route->dial_target != NULL &&
+           tls_stream_met_plaintext(&conn->stream);
+}
+
 /* From here on, functions that return bool return true while the handshake continues. */
 static bool tls_handshake_done(struct connection *conn, ssize_t result)
 {
@@ -231,6 +247,8 @@ static bool tls_handshake_done(struct connection *conn, ssize_t result)
                                           [PEER_LEAF] = "leafnode.secured"};
     char reason[TLS_REASON_SIZE];
 
+    if (result != 0 && may_dial_without_tls(conn))
+        return dial_without_tls(conn);
     if (result != 0) {
         tls_stream_explain(&conn->stream, reason, sizeof reason);
         return fail_handshake(conn, reason);
@@ -363,8 +381,10 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
         handshake->is_info_held = false;
         restart_timeout(conn);
         peer_mark_dirty(conn->peer);
-    } else if (handshake->is_optional && !handshake->has_tls_begun) {
-        finish_tls(conn);
+    } else if (handshake->is_optional && !handshake->has_tls_begun &&
+               conn->peer->type != PEER_ROUTE) {
+        finish_tls(
+            conn); /* a plain client may wait for INFO; a plain route would have sent CONNECT */
     } else {
         fail_handshake(conn, "handshake timed out");
     }

@@ -10,6 +10,9 @@
  * breaks the sequence, the node closes the connection without an -ERR. TLS state is allocated only after the first TLS
  * record has arrived completely, so idle or slow unauthenticated peers cost little.
  *
+ * If TLS is optional, the first byte of an accepted connection decides. A route that this node has dialled begins with
+ * TLS, and is dialled again without TLS if the answer is plaintext.
+ *
  * Handshakes continue at the end of a turn, after all other connections have been served.
  *
  * Ownership  A handshake holds a reference to its TLS context.
@@ -28,7 +31,7 @@ struct worker;
 /* The steps of a handshake. */
 struct handshake_terms {
     struct tls_context *context; /* NULL: no TLS */
-    bool is_optional;            /* the client may also continue in plaintext */
+    bool is_optional;            /* the other side need not use TLS */
     int64_t first_ns; /* time to wait for TLS before INFO goes out in plaintext; TLS_FIRST_ALWAYS */
     enum transport transport; /* starts after TLS */
     /* only for dialled connections; <context> is a client context then, and with WebSocket, this node requests the

@@ -167,6 +167,13 @@ static void check_cluster_permissions(struct reading *r, const struct options *o
     }
 }
 
+static struct non_tls_options non_tls_options_of(const struct options *options)
+{
+    return (struct non_tls_options){.is_allowed = options->cluster_allow_non_tls,
+                                    .has_tls = tls_is_configured(&options->cluster_tls),
+                                    .has_password = options->cluster_password[0] != '\0'};
+}
+
 void settings_check(struct reading *r, const struct options *o)
 {
     check_cluster_permissions(r, o);
@@ -182,6 +189,7 @@ void settings_check(struct reading *r, const struct options *o)
     check_name(r, "cluster.name", o->cluster_name, SERVER_INFO_NAME_MAX);
     check_name(r, "zone", o->zone, SERVER_INFO_ZONE_MAX);
     check_authorization(r, "cluster", o->cluster_user, o->cluster_password);
+    check_non_tls(r, non_tls_options_of(o), non_tls_options_of(reading_running(r)));
     check_routes_flag(r, o);
 }
 

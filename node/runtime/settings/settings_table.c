@@ -348,6 +348,11 @@ static const struct option options_table[] = {
      FIELD(cluster_tls_names_host), .is_reloadable = true,
      .help = "Accept connections only from nodes whose certificate names a host in cluster.routes. "
              "They need no password. With verify_and_map, either name is enough"},
+    {"cluster.allow_non_tls", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_BOOL,
+     FIELD(cluster_allow_non_tls),
+     .help = "With cluster.tls: accept and dial nodes and lookup daemons without TLS, too. They "
+             "need the password. Set it only while you [switch TLS on or off]"
+             "(../guides/cluster.md#switch-tls-on-or-off)"},
     {"cluster.permissions", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_TREE,
      FIELD(cluster_permissions), .default_label = "all subjects", .is_reloadable = true,
      .help = "Subjects that messages from other nodes (import) and to other nodes (export) can "

@@ -206,16 +206,17 @@ class Cluster {
     }
 
     // Starts a nats-server that has <daemons> among its routes. <hasWebsocket> gives it a WebSocket port, and <lines>
-    // are added to its configuration.
-    async natsServer({ name, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, lines = '', isAwaited = true } = {}) {
+    // are added to its configuration. <login> is "user:password@" for the routes.
+    async natsServer({ name, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, lines = '', login = '',
+        isAwaited = true } = {}) {
         const ports = [await freePort(), await freePort(), ...(hasWebsocket ? [await freePort()] : [])];
         const server = new Node(this, programs.nats, name ?? `s${this.namesGiven++}`, ports);
         const config = path.join(server.folder, 'nats.conf');
         fs.writeFileSync(config, hasWebsocket ? `websocket { listen: "127.0.0.1:${ports[2]}", no_tls: true }\n${lines}` : lines);
         this.nodes.push(server);
         await server.start(['-c', config, '-a', '127.0.0.1', '-p', String(server.port), '-n', server.name, '--cluster_name', cluster,
-            '--cluster', `nats://127.0.0.1:${server.routePort}`,
-            '--routes', daemons.map((daemon) => `nats-route://127.0.0.1:${daemon.routePort}`).join(',')]);
+            '--cluster', `nats://${login}127.0.0.1:${server.routePort}`,
+            '--routes', daemons.map((daemon) => `nats-route://${login}127.0.0.1:${daemon.routePort}`).join(',')]);
         return isAwaited ? server.isUp() : server;
     }
 

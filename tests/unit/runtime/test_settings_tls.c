@@ -236,3 +236,44 @@ Test(settings_tls, users_need_no_password_with_verify_and_map)
     cr_expect_str_eq(err_text, "");
     cr_expect_null(config("tls { verify_and_map: true }"));
 }
+
+/* A configuration with cluster.tls and <more> in its cluster block. Valid until the next call. */
+static const char *cluster_with_tls(const char *more)
+{
+    static char text[1024];
+
+    snprintf(text, sizeof text, "cluster { tls { cert_file: \"%s\", key_file: \"%s\" }, %s }",
+             key_file("server.pem"), key_file("server.key"), more);
+    return text;
+}
+
+#define LOGIN "authorization { user: u, password: p }"
+
+Test(settings_tls, routes_without_tls_need_a_password)
+{
+    cr_expect_null(config(cluster_with_tls("allow_non_tls: true")));
+    cr_expect_not_null(strstr(err_text, "anybody could join"), "%s", err_text);
+    cr_expect_null(config(cluster_with_tls("allow_non_tls: true, authorization { user: u }")));
+    cr_expect_not_null(config("cluster { allow_non_tls: true }"), "%s", err_text);
+
+    cr_assert_not_null(config(cluster_with_tls("allow_non_tls: true, " LOGIN)), "%s", err_text);
+    cr_expect_str_eq(err_text, "");
+    cr_expect_null(reload(cluster_with_tls("")), "the option stays on until a restart");
+}
+
+Test(settings_tls, reload_does_not_switch_on_cluster_tls_without_allow_non_tls)
+{
+    cr_assert_not_null(config("cluster { " LOGIN " }"));
+    cr_expect_null(reload(cluster_with_tls("allow_non_tls: true, " LOGIN)));
+    cr_expect_not_null(strstr(reload_text, "needs a restart"), "%s", reload_text);
+}
+
+Test(settings_tls, reload_keeps_cluster_allow_non_tls)
+{
+    const struct options *options;
+
+    cr_assert_not_null(config(cluster_with_tls(LOGIN)));
+    options = reload(cluster_with_tls("allow_non_tls: true, " LOGIN));
+    cr_assert_not_null(options, "%s", reload_text);
+    cr_expect(options_require_route_tls(options));
+}
