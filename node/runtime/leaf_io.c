@@ -23,6 +23,10 @@
 #define FAILURES_KEPT 8
 #define LEARNED_MAX 64
 
+/* After a hub has asked this node to move, a load balancer may still choose that node of the hub. */
+#define MOVE_RETRY_NS (100 * CLOCK_NS_A_MS)
+#define MOVES_APART_NS CLOCK_NS_A_SECOND /* so that a hub cannot keep this node busy */
+
 /* A hub, and the attempt to connect to it. */
 struct leaf_dial {
     struct leaf_io *leaf_io;
@@ -35,7 +39,9 @@ struct leaf_dial {
     char host[ADDRESS_HOST_MAX + 1];  /* of <url> */
     struct address *learned;          /* from the hub; NULL: none */
     size_t learned_count;
-    ev_timer timer; /* starts the next attempt */
+    ev_timer timer;        /* starts the next attempt */
+    uint64_t moved_ns;     /* of the first attempt after the last handover; 0: none */
+    uint64_t next_move_ns; /* the earliest time for another one */
     struct dialler dialler;
     struct http_tunnel tunnel;        /* follows the dialler if there is a proxy */
     struct user_key key;              /* of the current connection */
@@ -129,12 +135,18 @@ static bool is_known_failure(const struct leaf_dial *dial, uint64_t digest)
     return false;
 }
 
+/* Whether the hub still waits for this node to move. */
+static bool is_moving(const struct leaf_dial *dial)
+{
+    return dial->moved_ns != 0 && clock_now_ns() < dial->moved_ns + LEAF_HANDOVER_MOVE_NS;
+}
+
 /* Logs each failure only once, however often the node tries again. */
 static void log_failure(struct leaf_dial *dial, bool was_reached, const char *reason)
 {
     const struct seed_url *url = &dial->url;
     uint64_t digest = bytes_digest(bytes_of_str(reason), dial->url_index);
-    bool is_known = is_known_failure(dial, digest);
+    bool is_known = is_known_failure(dial, digest) || is_moving(dial);
 
     log_event(is_known ? LOG_DEBUG : LOG_WARN,
               was_reached ? "leafnode.failed" : "leafnode.unreachable",
@@ -155,7 +167,8 @@ static void connect_after(struct leaf_dial *dial, uint64_t pause_ns)
 static void fail(struct leaf_dial *dial, const char *reason)
 {
     struct shard *home = &dial->leaf_io->home->shard;
-    uint64_t usual_ns = (uint64_t)home->options->leafnode_reconnect_ns;
+    uint64_t usual_ns =
+        is_moving(dial) ? MOVE_RETRY_NS : (uint64_t)home->options->leafnode_reconnect_ns;
 
     log_failure(dial, false, reason);
     connect_after(dial, usual_ns + random_next(&home->random) % usual_ns);
@@ -165,9 +178,16 @@ static void on_closed(void *arg, void *of_leaf, const struct leaf_end *end)
 {
     struct leaf_io *leaf_io = arg;
     struct leaf_dial *dial = of_leaf;
-    uint64_t usual_ns =
-        end->is_handed_over ? 0 : (uint64_t)leaf_io->home->shard.options->leafnode_reconnect_ns;
+    uint64_t usual_ns = (uint64_t)leaf_io->home->shard.options->leafnode_reconnect_ns;
+    uint64_t now_ns = clock_now_ns();
 
+    if (end->is_handed_over) {
+        dial->moved_ns = now_ns > dial->next_move_ns ? now_ns : dial->next_move_ns;
+        dial->next_move_ns = dial->moved_ns + MOVES_APART_NS;
+        usual_ns = dial->moved_ns - now_ns;
+    } else if (is_moving(dial)) {
+        usual_ns = MOVE_RETRY_NS;
+    }
     if (end->reason != NULL)
         log_failure(dial, true, end->reason);
     else

@@ -630,6 +630,8 @@ publish_traced(const struct source *from, const struct mappings *mappings, const
 static void note_reroutes(struct source *from)
 {
     from->reroutes = queue_reroute_read_mark(from->queues);
+    if (from->reroutes == 0 && from->kind == SOURCE_LEAF_REROUTED)
+        from->reroutes = 1; /* plain subscriptions have got another copy: see session/leaf_move.h */
     if (from->reroutes > 0 && from->kind != SOURCE_REFUSED)
         from->kind = from->kind == SOURCE_ROUTE ? SOURCE_ROUTE_REROUTED : SOURCE_LEAF_REROUTED;
 }

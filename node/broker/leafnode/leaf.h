@@ -44,6 +44,7 @@
 
 struct broker;
 struct interest_change;
+struct leaf_move;
 struct leaf_remote;
 struct leafnodes;
 struct user_key;
@@ -51,6 +52,17 @@ struct user_key;
 /* "$LDS." and 22 characters. Each account of a server has one, and announces it on all its leaf connections. If it
  * comes back, the connections form a ring. */
 #define LEAF_LOOP_SUBJECT_LEN 27
+
+/* How far a hub has handed over a leaf node: see leaf_handover.h. */
+enum handover_stage {
+    HANDOVER_NONE,
+    HANDOVER_TO_ASK,
+    HANDOVER_ASKED,
+    HANDOVER_MOVED,    /* it says that it has switched to another node */
+    HANDOVER_FLUSHING, /* the routes may still have messages that it expects from this node */
+    HANDOVER_TO_WITHDRAW,
+    HANDOVER_WITHDRAWN
+};
 
 struct leaf {
     union { /* first */
@@ -68,8 +80,11 @@ struct leaf {
     bool has_hub_subject;   /* the same */
     uint32_t first_count;   /* entries of its first list that it has yet to look at */
     uint64_t backlog_count; /* entries that it has looked at since it was last up to date */
-    bool must_move;         /* it is being handed over: see leaf_handover.h */
-    bool may_move;          /* for that, all interest has been withdrawn */
+    enum handover_stage handover;
+    bool moves;             /* as in CONNECT */
+    uint64_t move_due_ns;   /* for HANDOVER_ASKED */
+    struct leaf_move *move; /* see session/leaf_move.h; NULL: this node does not move */
+    uint64_t first_cid;     /* its own cid, or that of the first connection that it has replaced */
     /* if this node has connected to a hub; otherwise NULL */
     const struct leaf_remote *remote;
     const struct seed_url *url;
@@ -78,6 +93,7 @@ struct leaf {
     bool needs_tls;             /* whatever the first INFO says, which is not encrypted */
     uint64_t pause_ns;          /* at least, before it connects again */
     bool is_hub_leaving;        /* so another node of the hub expects this one at once */
+    bool is_replaced;           /* for that, leaf_callbacks.closed() has been called early */
     bool is_hub;                /* the other side is the hub */
     bool is_natter;             /* the other side is natter, by its version */
     int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
@@ -106,7 +122,7 @@ struct leaf_end {
 /* Functions that the runtime provides. */
 struct leaf_callbacks {
     void *arg;
-    /* The connection that leaf->dial has opened is closed. */
+    /* The connection that leaf->dial has opened is closed, or about to be. Called once for each. */
     void (*closed)(void *arg, void *dial, const struct leaf_end *end);
     /* The hub names addresses where this node can also connect to it. They replace those that it has named before. */
     void (*learned)(void *arg, void *dial, const struct server_urls *urls);

@@ -22,23 +22,68 @@ static bool has_other_node(const struct broker *broker)
     return false;
 }
 
+static struct leaf *find_in_stage(const struct leafnodes *leafnodes, enum handover_stage stage)
+{
+    struct leaf *leaf = leafnodes->first;
+
+    while (leaf != NULL && (leaf->handover != stage || leaf->peer.is_closing))
+        leaf = leaf->next;
+    return leaf;
+}
+
+static void send_lame_duck(struct leaf *leaf)
+{
+    peer_send(&leaf->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
+}
+
+/* All leaf nodes that have moved share one PING on each route. */
+static void advance_waiting(struct leafnodes *leafnodes, uint64_t now_ns)
+{
+    struct cluster *cluster = leafnodes->home->broker->cluster;
+    bool is_flushed = cluster_is_flushed(cluster);
+    bool must_flush = false;
+
+    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+        if ((l->handover == HANDOVER_ASKED && now_ns >= l->move_due_ns) ||
+            (l->handover == HANDOVER_FLUSHING && is_flushed)) {
+            l->handover = HANDOVER_TO_WITHDRAW;
+        } else if (l->handover == HANDOVER_MOVED && is_flushed) {
+            l->handover = HANDOVER_FLUSHING;
+            must_flush = true;
+        }
+    }
+    if (must_flush)
+        cluster_flush(cluster);
+}
+
+static void withdraw(struct leaf *leaf)
+{
+    leaf_withdraw(leaf);
+    if (leaf_is_behind(leaf))
+        return;
+    leaf->handover = HANDOVER_WITHDRAWN;
+    if (leaf->is_natter && !leaf->moves)
+        send_lame_duck(leaf);
+    keepalive_flush(&leaf->peer);
+}
+
 /* Withdrawing all interest takes as long as a login, so one connection follows the other. */
 static void hand_over_next(struct deadline *deadline, uint64_t now_ns)
 {
     struct leafnodes *leafnodes =
         (struct leafnodes *)((char *)deadline - offsetof(struct leafnodes, handover));
-    struct leaf *leaf = leafnodes->first;
+    struct leaf *leaf;
 
-    while (leaf != NULL && (!leaf->must_move || leaf->may_move || leaf->peer.is_closing))
-        leaf = leaf->next;
-    if (leaf == NULL)
+    if (leaf_handover_is_done(leafnodes))
         return;
-    leaf_withdraw(leaf);
-    leaf->may_move = !leaf_is_behind(leaf);
-    if (leaf->may_move && leaf->is_natter)
-        peer_send(&leaf->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
-    if (leaf->may_move)
-        keepalive_flush(&leaf->peer);
+    advance_waiting(leafnodes, now_ns);
+    if ((leaf = find_in_stage(leafnodes, HANDOVER_TO_WITHDRAW)) != NULL) {
+        withdraw(leaf);
+    } else if ((leaf = find_in_stage(leafnodes, HANDOVER_TO_ASK)) != NULL) {
+        leaf->handover = HANDOVER_ASKED;
+        leaf->move_due_ns = now_ns + LEAF_HANDOVER_MOVE_NS;
+        send_lame_duck(leaf);
+    }
     timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
 }
 
@@ -49,22 +94,31 @@ void leaf_handover_begin(struct leafnodes *leafnodes)
     leafnodes->handover.act = hand_over_next;
     if (!timers_set(&leafnodes->home->timers, &leafnodes->handover.timer, leafnodes->home->now_ns))
         return;
-    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next)
-        l->must_move |= l->link.is_registered && !l->link.is_dialled && !l->is_hub;
+    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+        if (l->handover == HANDOVER_NONE && l->link.is_registered && !l->link.is_dialled &&
+            !l->is_hub)
+            l->handover = l->moves ? HANDOVER_TO_ASK : HANDOVER_TO_WITHDRAW;
+    }
 }
 
 bool leaf_handover_is_done(const struct leafnodes *leafnodes)
 {
     const struct leaf *l = leafnodes->first;
 
-    while (l != NULL && (!l->must_move || l->peer.is_closing))
+    while (l != NULL && (l->handover == HANDOVER_NONE || l->peer.is_closing))
         l = l->next;
     return l == NULL;
 }
 
+void leaf_handover_info(struct leaf *leaf)
+{
+    if (leaf->handover == HANDOVER_ASKED)
+        leaf->handover = HANDOVER_MOVED;
+}
+
 void leaf_handover_pong(struct leaf *leaf)
 {
-    if (leaf->may_move && keepalive_is_flushed(&leaf->peer))
+    if (leaf->handover == HANDOVER_WITHDRAWN && keepalive_is_flushed(&leaf->peer))
         peer_close(&leaf->peer, STATUS_SHUTDOWN);
 }
 

@@ -3,13 +3,16 @@
  * A node that drains hands over its leaf nodes, one in each millisecond:
  *
  *     leaf node                            hub node
+ *               <--------------------  INFO with "ldm": the leaf node opens a second connection (session/leaf_move.h)
+ *          INFO -------------------->  it has switched; the node reads what its routes still have for the leaf node
  *               <--------------------  LS- for everything; the node also forgets the leaf node's interest
- *               <--------------------  INFO with "ldm": natter connects to another node as soon as this one closes
  *               <--------------------  PING
  *          PONG -------------------->  both sides have read all messages; the node closes the connection
  *
- * So no message is lost on the connection, and queue groups use their other members meanwhile. The old connection ends
- * before the new one begins. With both at once, subscribers would receive messages twice.
+ * Only leaf nodes with "moves" in CONNECT take the first two steps, and they have LEAF_HANDOVER_MOVE_NS for them. With
+ * others the old connection ends before the new one begins, or subscribers would receive messages twice. No message is
+ * lost on the connection, and queue groups use their other members meanwhile. An earlier natter-node gets "ldm" before
+ * the PING, so that it connects again without a pause.
  *
  * If the line fails silently instead, the old node still has the interest of the leaf node, and chooses it for queue
  * messages. But a leaf node announces its loop subject (leaf.h) on each new connection, and other nodes learn that with
@@ -20,7 +23,10 @@
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_HANDOVER_H
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_HANDOVER_H
 
+#include "lib/base/clock.h"
 #include "node/broker/leafnode/leaf.h"
+
+#define LEAF_HANDOVER_MOVE_NS (4 * CLOCK_NS_A_SECOND)
 
 /* Begins to hand over the leaf nodes that are connected now. They stay if no other node could take them. So do hubs,
  * and leaf nodes that this node has dialled. <leafnodes> may be NULL. */
@@ -29,7 +35,8 @@ void leaf_handover_begin(struct leafnodes *leafnodes);
 /* Whether all of them are closed. */
 bool leaf_handover_is_done(const struct leafnodes *leafnodes);
 
-/* Call it after each PONG. */
+/* Call these after each INFO of a leaf node, and after each PONG. */
+void leaf_handover_info(struct leaf *leaf);
 void leaf_handover_pong(struct leaf *leaf);
 
 /* Call it when <from> has announced interest. If that shows a new connection from a cluster of leaf nodes, probes the

@@ -113,8 +113,8 @@ static inline struct link *link_of(struct peer *p)
     return p->type == PEER_ROUTE || p->type == PEER_LEAF ? (struct link *)p : NULL;
 }
 
-/* Whether <p> is a link whose interest has ended, but is still being removed. Its subscriptions must be ignored. Any
- * shard may ask while the account is locked. */
+/* Whether <p> is a link whose subscriptions must be ignored. Its interest has ended, but is still being removed; or
+ * another link stands in for it (link_replace_interest()). Any shard may ask while the account is locked. */
 static inline bool link_is_gone(struct peer *p)
 {
     return link_of(p) != NULL && link_of(p)->is_gone;

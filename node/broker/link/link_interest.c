@@ -207,6 +207,17 @@ enum status link_rebuild_imports(struct link *link)
     return stream_import_rebuild(&importer, link_interest(link, link->account));
 }
 
+void link_replace_interest(struct link *from, struct link *to)
+{
+    account_write(to->account);
+    from->is_gone = true;
+    to->is_gone = false;
+    interest_touch_all(&to->account->interest);
+    link_touch_imports(from);
+    link_touch_imports(to);
+    account_write_end(to->account);
+}
+
 /* --- the end ---------------------------------------------------------------------------------- */
 
 static struct account *first_account(const struct link *link)

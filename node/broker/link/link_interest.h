@@ -33,6 +33,10 @@ enum status link_rebuild_imports(struct link *link);
 /* Invalidates the plans that contain its imported subscriptions. The accounts must be locked for writing. */
 void link_touch_imports(struct link *link);
 
+/* From now on, plans contain the interest of <to> instead of that of <from>. Both are leaf connections of the same
+ * account. <to> has had <is_gone> since before it was registered. */
+void link_replace_interest(struct link *from, struct link *to);
+
 /* Ends all its interest for good: no plan contains it any more. If it is much, link_shed() has to remove it. Other
  * servers learn of the end only then, and their messages find no subscriber here meanwhile. */
 void link_end_interest(struct link *link);

@@ -17,6 +17,7 @@
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_login.h"
+#include "node/broker/session/leaf_move.h"
 #include "node/broker/session/link_session.h"
 #include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
@@ -145,7 +146,7 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
     if (st != STATUS_OK)
         return st;
     /* Several hubs may belong to one cluster, but each must receive what comes from the others. */
-    snprintf(hub, sizeof hub, "hub %llu", (unsigned long long)p->cid);
+    snprintf(hub, sizeof hub, "hub %llu", (unsigned long long)leaf->first_cid);
     if (account == NULL ||
         !leaf_register(leaf, account, bytes_of_str(leaf->is_hub ? hub : leaf->cluster)))
         return STATUS_OUT_OF_MEMORY;
@@ -234,6 +235,7 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->is_natter = strstr(text_or_empty(connect->common.version), "natter") != NULL;
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
+    leaf->moves = connect->moves;
     leaf->link.values.has_versions = connect->value_versions;
     leaf->told.is_isolated = connect->isolate;
     leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
@@ -338,6 +340,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
                                          .is_hub = leaf->remote->is_leaf,
                                          .isolate = leaf->remote->requests_isolation,
                                          .value_versions = info->value_versions,
+                                         .moves = info->value_versions, /* only natter reads it */
                                          .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
     size_t len;
@@ -452,7 +455,6 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
     enum status st = STATUS_OK;
 
-    leaf->is_hub_leaving |= info->ldm && leaf->link.is_registered;
     if (info->max_payload > 0)
         leaf->link.sent_payload_max = (size_t)info->max_payload;
     if (!leaf->link.has_connected) {
@@ -469,6 +471,8 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
         st = set_permissions(leaf, info);
     if (st == STATUS_OK && leaf->account == NULL && info->connect_info && !leaf->peer.is_closing)
         st = enter_remote_account(leaf, info);
+    if (st == STATUS_OK && info->ldm && leaf->account != NULL)
+        leaf_move_ask(leaf);
     return st;
 }
 
@@ -478,8 +482,10 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
     struct server_info info;
     enum status st;
 
-    if (leaf->dial == NULL)
-        return STATUS_OK; /* leaf nodes send it to ask for compression */
+    if (leaf->dial == NULL) {
+        leaf_handover_info(leaf); /* nats-servers send it to ask for compression */
+        return STATUS_OK;
+    }
     st = server_info_read(e->message.args, &info);
     if (st != STATUS_OK)
         return st;
@@ -527,7 +533,10 @@ static enum status on_message(struct link *link, const struct route_event *e, st
 {
     struct leaf *leaf = (struct leaf *)link;
     enum leaf_crossing crossing = leaf_rules_check(leaf, LEAF_INWARD, e->message.subject);
+    enum source_kind kind = leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF;
 
+    if (leaf->move != NULL && !leaf_move_admits(leaf, e, &kind))
+        return STATUS_OK;
     if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing == LEAF_CROSSES &&
         last_values_are_kept(leaf->account) &&
         !storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
@@ -549,8 +558,7 @@ static enum status on_message(struct link *link, const struct route_event *e, st
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
         value_exchange_missed(link, leaf->account, e->message.subject);
     } else {
-        delivery_publish_routed(&leaf->peer, leaf->account, leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF,
-                                e, holder);
+        delivery_publish_routed(&leaf->peer, leaf->account, kind, e, holder);
     }
     return STATUS_OK;
 }
@@ -680,11 +688,14 @@ static void report_end(struct leaf *leaf)
 static void leaf_session_closed(struct peer *p)
 {
     struct leaf *leaf = leaf_of(p);
+    bool is_handed_over = leaf->is_hub_leaving && p->status == STATUS_PEER_CLOSED;
 
+    leaf_move_closed(leaf);
     if (leaf->account != NULL)
         log_event(LOG_INFO, "leafnode.disconnected", "peer=\"%s\" ip=%s port=%u reason=\"%s\"",
-                  leaf->name, p->ip, p->port, status_reason(p->status));
-    if (leaf->dial != NULL)
+                  leaf->name, p->ip, p->port,
+                  is_handed_over ? "Handed Over" : status_reason(p->status));
+    if (leaf->dial != NULL && !leaf->is_replaced)
         report_end(leaf);
     value_exchange_close(&leaf->link);
     leaf_login_leave(leaf);
@@ -738,6 +749,7 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
     }
     link_limit_unauthenticated(&leaf->link, &leafnodes->unauthenticated, LEAF_UNAUTHENTICATED_MAX);
     leaf->leafnodes = leafnodes;
+    leaf->first_cid = leaf->peer.cid;
     if (dialled != NULL) {
         leaf->remote = dialled->remote;
         leaf->url = dialled->url;
@@ -750,8 +762,10 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
     leaf->tls = setup->tls;
     leaf->by_websocket = setup->transport == TRANSPORT_WEBSOCKET;
     login_expect_connect(&leaf->peer);
-    if (dialled != NULL)
+    if (dialled != NULL) {
+        leaf_move_begin(leaf);
         return leaf;
+    }
     if (!login_begin(&leaf->peer,
                      leaf->by_websocket ? CONNECTION_LEAFNODE_WEBSOCKET : CONNECTION_LEAFNODE,
                      true))

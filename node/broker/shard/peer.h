@@ -140,6 +140,7 @@ struct peer {
     bool has_slow_rule : 1;   /* may be slow, by a rule: see waiting.h */
     bool needs_rtt : 1;       /* the next PING is sent even if there is traffic */
     bool is_timing_rtt : 1;   /* the PING of <ping_sent_ns> is unanswered */
+    bool is_held : 1;         /* the runtime does not write its outbox for now: see leaf_move.h */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;

@@ -334,6 +334,8 @@ static void write_outbox(struct connection *conn)
     uint64_t begun_ns = conn->worker->shard.now_ns;
     bool is_full = false;
 
+    if (p->is_held)
+        return;
     if (p->has_slow_rule && !conn->limits_unsent) {
         conn->limits_unsent = true; /* messages in the kernel can be neither replaced nor dropped */
         tcp_socket_limit_unsent(conn->stream.fd, WAITING_READY_BYTES);

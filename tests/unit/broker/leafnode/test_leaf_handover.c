@@ -6,6 +6,7 @@
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 
 #define LOOP_SUBJECT "$LDS.0123456789012345678901"
 
@@ -161,4 +162,147 @@ Test(leaf_handover, leaf_node_connects_again_at_once_only_if_it_was_handed_over)
     fake_leaf_say(hub, "INFO {\"ldm\":true}\r\n");
     peer_close(&hub->peer, STATUS_PEER_CLOSED);
     cr_expect(lost_hubs.is_handed_over);
+}
+
+/* --- a leaf node that moves, as its hub sees it ----------------------------------------------- */
+
+static struct leaf *moving_site_is_asked(void)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(
+        leaf,
+        "CONNECT {\"name\":\"west\",\"version\":\"2.10.0-natter\",\"moves\":true}\r\nLS+ news\r\n");
+    drain();
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "\"ldm\":true"), 1);
+    fake_route_heard(other_node);
+    return leaf;
+}
+
+Test(leaf_handover, interest_ends_only_when_the_leaf_node_has_moved_and_the_routes_are_read)
+{
+    struct leaf *leaf = moving_site_is_asked();
+
+    fake_leaf_say(leaf, "INFO {\"ldm\":true}\r\n");
+    pass(0.1);
+    cr_expect_str_eq(fake_route_heard(other_node), "PING\r\n");
+    fake_route_say(other_node, "RMSG $G news 2\r\nhi\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG news 2\r\nhi\r\n");
+    fake_route_say(other_node, "PONG\r\nPONG\r\n");
+    pass(0.1);
+    cr_expect_eq(count_of(fake_route_heard(other_node), "LS- west $G news"), 1);
+}
+
+Test(leaf_handover, leaf_node_that_does_not_move_is_closed)
+{
+    moving_site_is_asked();
+    pass(10);
+    cr_expect(leaf_handover_is_done(fixture.broker.leafnodes));
+}
+
+/* --- this node moves -------------------------------------------------------------------------- */
+
+static struct leaf *old_hub;
+static struct leaf *new_hub;
+
+static struct client *begin_moving(void)
+{
+    struct client *client = join(0);
+
+    say(client, "SUB news 1\r\n");
+    old_hub = fake_hub_accepts("");
+    fake_leaf_say(old_hub, "LS+ up\r\nINFO {\"ldm\":true}\r\n");
+    cr_expect_eq(lost_hubs.count, 1);
+    new_hub = fake_hub_accepts("");
+    fake_leaf_say(new_hub, "LS+ up\r\n");
+    return client;
+}
+
+static void switch_hubs(void)
+{
+    pass(0.15);
+    fake_leaf_say(new_hub, "PONG\r\n");
+    pass(0.3);
+    cr_expect_eq(count_of(fake_leaf_heard(old_hub), "\"ldm\":true"), 1);
+}
+
+Test(leaf_handover, messages_for_the_hub_take_one_connection_at_any_time)
+{
+    struct client *client = begin_moving();
+
+    say(client, "PUB up 1\r\na\r\n");
+    cr_expect_str_eq(fake_leaf_heard(old_hub), "LMSG up 1\r\na\r\n");
+    cr_expect_str_empty(fake_leaf_heard(new_hub));
+    switch_hubs();
+    say(client, "PUB up 1\r\nb\r\n");
+    cr_expect_str_empty(fake_leaf_heard(old_hub));
+    peer_close(&old_hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(count_of(fake_leaf_heard(new_hub), "LMSG up 1\r\nb"), 1);
+    cr_expect_eq(lost_hubs.count, 1);
+}
+
+Test(leaf_handover, messages_on_both_connections_are_delivered_once_and_in_order)
+{
+    struct client *client = begin_moving();
+
+    fake_leaf_say(new_hub, "LMSG news 1\r\nb\r\n");
+    fake_leaf_say(old_hub, "LMSG news 1\r\na\r\nLMSG news 1\r\nb\r\n");
+    switch_hubs();
+    fake_leaf_say(old_hub, "LMSG news 1\r\nb\r\n");
+    peer_close(&old_hub->peer, STATUS_PEER_CLOSED);
+    fake_leaf_say(new_hub, "LMSG news 1\r\nb\r\nLMSG news 1\r\nb\r\nLMSG news 1\r\nc\r\n");
+    cr_expect_str_eq(heard(client),
+                     "MSG news 1 1\r\na\r\nMSG news 1 1\r\nb\r\nMSG news 1 1\r\nb\r\n"
+                     "MSG news 1 1\r\nb\r\nMSG news 1 1\r\nc\r\n");
+}
+
+Test(leaf_handover, copy_that_names_a_queue_group_reaches_only_that_group)
+{
+    struct client *client = begin_moving();
+
+    say(client, "SUB news w 2\r\n");
+    fake_leaf_say(old_hub, "LMSG news 1\r\na\r\n");
+    fake_leaf_say(new_hub, "LMSG news | w 1\r\na\r\n");
+    cr_expect_str_eq(heard(client), "MSG news 1 1\r\na\r\nMSG news 2 1\r\na\r\n");
+}
+
+Test(leaf_handover, old_connection_goes_on_if_the_new_one_fails)
+{
+    struct client *client = begin_moving();
+
+    peer_close(&new_hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(lost_hubs.count, 2);
+    say(client, "PUB up 1\r\na\r\n");
+    cr_expect_str_eq(fake_leaf_heard(old_hub), "LMSG up 1\r\na\r\n");
+}
+
+Test(leaf_handover, new_connection_takes_over_if_the_old_one_fails)
+{
+    struct client *client = begin_moving();
+
+    peer_close(&old_hub->peer, STATUS_PEER_CLOSED);
+    say(client, "PUB up 1\r\na\r\n");
+    cr_expect_str_eq(fake_leaf_heard(new_hub), "LMSG up 1\r\na\r\n");
+}
+
+Test(leaf_handover, hub_that_never_closes_the_old_connection_does_not_hold_up_the_new_one)
+{
+    begin_moving();
+    switch_hubs();
+    pass(3.5);
+    cr_expect_eq(leafnodes_count(fixture.broker.leafnodes), 1);
+    cr_expect_not(new_hub->peer.is_held || new_hub->peer.is_suspended);
+}
+
+Test(leaf_handover, too_many_messages_on_one_connection_end_the_move)
+{
+    begin_moving();
+    for (int i = 0; i < 300000 && lost_hubs.count == 1; i++) {
+        char text[64];
+
+        snprintf(text, sizeof text, "LMSG other 6\r\n%06d\r\n", i);
+        fake_leaf_say(old_hub, text);
+    }
+    cr_expect_eq(lost_hubs.count, 2);
+    cr_expect_not(old_hub->peer.is_closing);
 }

@@ -1,0 +1,250 @@
+#include "node/broker/session/leaf_move.h"
+
+#include "lib/base/clock.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/storable.h"
+#include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/shard.h"
+
+#include <stdlib.h>
+
+#define CHECK_NS (100 * CLOCK_NS_A_MS)
+#define SWITCH_NS_MAX (3 * CLOCK_NS_A_SECOND) /* the hub may wait PROBE_NS for a silent node */
+#define ENDING_NS CLOCK_NS_A_SECOND           /* for copies that are still on the hub's routes */
+
+#define BUCKETS 32768
+#define COPIES_A_BUCKET 8
+
+enum move_stage {
+    MOVE_SENDING_INTEREST,
+    MOVE_AWAITING_INTEREST, /* and PONG, which shows that the hub has read ours */
+    MOVE_SETTLING,          /* the hub's other nodes learn of it */
+    MOVE_SWITCHING,
+    MOVE_ENDING,
+    MOVE_AWAITING_COPIES /* all have arrived with the next PONG */
+};
+
+struct copies {
+    uint32_t digest;
+    int32_t surplus; /* on the old connection, less those on the new one; 0: the slot is free */
+};
+
+struct leaf_move {
+    struct deadline deadline; /* first */
+    struct leaf *from;        /* NULL from MOVE_ENDING on */
+    struct leaf *to;
+    enum move_stage stage;
+    uint64_t interest_count; /* of <to>, one step ago */
+    uint64_t seed;
+    struct copies copies[BUCKETS][COPIES_A_BUCKET];
+};
+
+/* --- messages that arrive twice --------------------------------------------------------------- */
+
+/* Returns the slot of the message, or a free one. NULL: there is none. Each copy of a traced message has headers of its
+ * own. */
+static struct copies *find_copies(struct leaf_move *move, const struct event *m)
+{
+    struct bytes payload = bytes_after(m->payload, m->kind == EVENT_TRACED ? m->header_len : 0);
+    uint64_t digest =
+        bytes_digest(payload, bytes_digest(m->reply, bytes_digest(m->subject, move->seed)));
+    struct copies *bucket = move->copies[(digest >> 32) % BUCKETS];
+    struct copies *unused = NULL;
+
+    for (struct copies *c = bucket; c < bucket + COPIES_A_BUCKET; c++) {
+        if (c->surplus == 0)
+            unused = c;
+        else if (c->digest == (uint32_t)digest)
+            return c;
+    }
+    if (unused != NULL)
+        unused->digest = (uint32_t)digest;
+    return unused;
+}
+
+/* A mapping gives the other copy to all queue groups: see SOURCE_HUB_RENAMED. */
+static bool is_mapped(const struct leaf *hub, struct bytes subject)
+{
+    const struct mappings *mappings = atomic_load(&hub->account->mappings);
+    const struct mapped *mapped =
+        mappings == NULL ? NULL : subject_mapping_apply(hub->peer.shard, mappings, subject);
+
+    return mappings != NULL && (mapped == NULL || mapped->outcome != MAPPING_UNCHANGED);
+}
+
+/* The next messages keep the versions that LVER has given them. */
+static void skip_version(struct leaf *hub, struct bytes subject)
+{
+    struct link_values *values = &hub->link.values;
+
+    delivery_flush(hub->peer.shard);
+    if (values->run_taken < values->run_count &&
+        values->run_subject == value_subject_digest(subject))
+        values->run_taken++;
+}
+
+bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source_kind *kind)
+{
+    struct leaf_move *move = hub->move;
+    struct bytes queues = e->queues;
+    struct copies *copies;
+
+    if (queues.len > 0)
+        (void)storable_take_mark(&queues);
+    if (queue_reroute_read_mark(queues) > 0)
+        return true;
+    copies = find_copies(move, &e->message);
+    if (move->from == NULL && (copies == NULL || copies->surplus <= 0))
+        return true;
+    if (copies != NULL)
+        copies->surplus += hub == move->from ? 1 : -1;
+    else if (hub == move->from)
+        peer_close(&move->to->peer, STATUS_OUT_OF_MEMORY); /* frees <move> */
+    if (hub->move == NULL || hub == hub->move->from)
+        return true;
+    skip_version(hub, e->message.subject);
+    *kind = SOURCE_LEAF_REROUTED;
+    return queues.len > 0 && !is_mapped(hub, e->message.subject);
+}
+
+/* --- steps ------------------------------------------------------------------------------------ */
+
+static void end_move(struct leaf_move *move)
+{
+    struct leaf *to = move->to;
+
+    timers_cancel(&to->peer.shard->timers, &move->deadline.timer);
+    if (move->from != NULL)
+        move->from->move = NULL;
+    to->move = NULL;
+    free(move);
+}
+
+static void continue_after(struct leaf_move *move, enum move_stage stage, uint64_t wait_ns)
+{
+    struct shard *shard = move->to->peer.shard;
+
+    move->stage = stage;
+    if (!timers_set(&shard->timers, &move->deadline.timer, shard->now_ns + wait_ns))
+        peer_close(&move->to->peer, STATUS_OUT_OF_MEMORY);
+}
+
+/* The hub sends much interest in steps, which its PONG overtakes. */
+static bool has_interest_of_hub(struct leaf_move *move)
+{
+    uint64_t before = move->interest_count;
+
+    move->interest_count = link_interest_count(&move->to->link);
+    return keepalive_is_flushed(&move->to->peer) &&
+           (move->interest_count <= before ||
+            move->interest_count >= link_interest_count(&move->from->link));
+}
+
+static void begin_switch(struct leaf_move *move)
+{
+    struct leaf *from = move->from;
+
+    link_replace_interest(&from->link, &move->to->link);
+    move->to->peer.is_held = true;
+    peer_suspend(&move->to->peer);
+    continue_after(move, MOVE_SWITCHING, SWITCH_NS_MAX);
+    if (from->move != NULL)
+        peer_send(&from->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
+}
+
+/* Sending may close a connection, and so free <move>. */
+static void take_step(struct deadline *deadline, uint64_t now_ns)
+{
+    struct leaf_move *move = (struct leaf_move *)deadline;
+    struct leaf *to = move->to;
+    enum move_stage stage = move->stage;
+
+    (void)now_ns;
+    if (stage == MOVE_SETTLING) {
+        begin_switch(move);
+    } else if (stage == MOVE_SWITCHING) {
+        peer_close(&move->from->peer, STATUS_STALE);
+    } else if (stage == MOVE_AWAITING_COPIES && keepalive_is_flushed(&to->peer)) {
+        end_move(move);
+        if (to->is_hub_leaving)
+            leaf_move_ask(to);
+    } else if (stage == MOVE_ENDING ||
+               (stage == MOVE_SENDING_INTEREST && to->account != NULL && !leaf_is_behind(to))) {
+        continue_after(move, stage + 1, CHECK_NS);
+        keepalive_flush(&to->peer);
+    } else if (stage == MOVE_AWAITING_INTEREST && has_interest_of_hub(move)) {
+        continue_after(move, MOVE_SETTLING, CHECK_NS);
+    } else {
+        continue_after(move, stage, CHECK_NS);
+    }
+}
+
+/* --- beginning and end ------------------------------------------------------------------------ */
+
+void leaf_move_ask(struct leaf *hub)
+{
+    const struct leaf_callbacks *callbacks = &hub->leafnodes->callbacks;
+
+    hub->is_hub_leaving = true;
+    if (hub->is_replaced || hub->move != NULL || !hub->is_hub)
+        return;
+    hub->is_replaced = true;
+    callbacks->closed(callbacks->arg, hub->dial, &(struct leaf_end){.is_handed_over = true});
+}
+
+void leaf_move_begin(struct leaf *hub)
+{
+    struct leaf *from = hub->leafnodes->first;
+    struct leaf_move *move;
+
+    while (from != NULL && (from->dial != hub->dial || !from->is_replaced || from->peer.is_closing))
+        from = from->next;
+    if (from == NULL)
+        return;
+    move = from->link.is_gone ? NULL : calloc(1, sizeof *move);
+    if (move == NULL) {
+        peer_close(&from->peer, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    move->deadline.act = take_step;
+    move->from = from;
+    move->to = hub;
+    move->seed = random_next(&hub->peer.shard->random);
+    from->move = hub->move = move;
+    hub->first_cid = from->first_cid;
+    hub->link.is_gone = true;
+    continue_after(move, MOVE_SENDING_INTEREST, CHECK_NS);
+}
+
+void leaf_move_closed(struct leaf *leaf)
+{
+    struct leaf_move *move = leaf->move;
+    struct leaf *from;
+    struct leaf *to;
+    bool was_switching;
+
+    if (move == NULL)
+        return;
+    from = move->from;
+    to = move->to;
+    was_switching = move->stage == MOVE_SWITCHING;
+    to->peer.is_held = false;
+    if (leaf == to) {
+        end_move(move);
+        if (was_switching)
+            peer_close(&from->peer, STATUS_SHUTDOWN);
+    } else if (to->account == NULL) {
+        to->link.is_gone = false;
+        end_move(move);
+    } else {
+        if (was_switching)
+            peer_resume(&to->peer);
+        else
+            link_replace_interest(&from->link, &to->link);
+        from->move = NULL;
+        move->from = NULL;
+        continue_after(move, MOVE_ENDING, ENDING_NS);
+    }
+}

@@ -1,0 +1,42 @@
+/* leaf_move: a leaf node moves to another node of its hub, without a moment in which either side lacks the interest of
+ * the other. leafnode/leaf_handover.h has the hub's part.
+ *
+ * When the hub's node asks for it, the leaf node opens a second connection. Then it takes these steps:
+ *
+ *                  old connection                       new connection
+ *     exchanging   carries all messages                 both sides send their interest; this node sends no messages
+ *     switching    INFO with "ldm"; no more messages    neither read nor written, so that messages stay in order
+ *     ending       closed by the hub                    carries all messages
+ *
+ * Meanwhile the hub's cluster sends messages for plain subscriptions on both connections. Until the switch, the node
+ * drops the copies on the new connection. It also counts the messages on both by their digest, so afterwards it knows
+ * which copies it has delivered already. A message for a queue group names that group on only one connection, so it is
+ * always delivered to the group.
+ *
+ * If the new connection fails, the old one goes on. If the old one fails, the new one takes over at once.
+ *
+ * Ownership  A move belongs to its two connections, and ends with them or about a second after the switch.
+ * Threads    The home shard's.
+ * Limits     A move takes up to 2 MiB. If about 50,000 different messages have come on only one connection, the node
+ *            closes the new one, and tries again. */
+#ifndef NATTER_NODE_BROKER_SESSION_LEAF_MOVE_H
+#define NATTER_NODE_BROKER_SESSION_LEAF_MOVE_H
+
+#include "lib/nats/route_parser.h"
+#include "node/broker/leafnode/leaf.h"
+
+/* Call it when the hub has sent INFO with "ldm". Asks the runtime for a new connection, by leaf_callbacks.closed(). */
+void leaf_move_ask(struct leaf *hub);
+
+/* Call it for each new connection to a hub. Begins a move if the connection replaces one that is still open. Closes
+ * that one if memory runs out. */
+void leaf_move_begin(struct leaf *hub);
+
+/* Decides about a message on a connection with a <move>. False: drop it. Sets *kind to SOURCE_LEAF_REROUTED if it is
+ * only for the queue groups that it names. */
+bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source_kind *kind);
+
+/* Call it when any leaf connection closes. */
+void leaf_move_closed(struct leaf *leaf);
+
+#endif
