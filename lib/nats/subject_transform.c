@@ -224,6 +224,17 @@ struct bytes subject_transform_source(const struct subject_transform *transform)
     return transform->source;
 }
 
+bool subject_transform_is_equal(const struct subject_transform *a,
+                                const struct subject_transform *b)
+{
+    bool is_equal = a->rules == b->rules && a->token_count == b->token_count &&
+                    bytes_equal(a->source, b->source);
+
+    for (uint32_t i = 0; is_equal && i < a->token_count; i++)
+        is_equal = bytes_equal(a->tokens[i].text, b->tokens[i].text);
+    return is_equal;
+}
+
 bool subject_transform_is_deterministic(const struct subject_transform *transform)
 {
     for (uint32_t i = 0; i < transform->token_count; i++) {

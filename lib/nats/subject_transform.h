@@ -73,6 +73,10 @@ void subject_transform_free(struct subject_transform *transform); /* NULL is fin
 /* The source; valid as long as the transform. */
 struct bytes subject_transform_source(const struct subject_transform *transform);
 
+/* Whether both were made from the same texts. */
+bool subject_transform_is_equal(const struct subject_transform *a,
+                                const struct subject_transform *b);
+
 /* True if equal subjects always have equal results: the transform does not use random(). */
 bool subject_transform_is_deterministic(const struct subject_transform *transform);
 

@@ -10,7 +10,7 @@
  * Service: clients of WEB send requests to ask.stock.7, SHOP receives them on stock.7 and responds.
  * An account can import what another account has imported itself.
  *
- * Ownership  Owns the subject transforms. Strings belong to the configuration, which must outlive it.
+ * Ownership  Owns its imports, but may share those of streams with an earlier configuration.
  * Threads    Constant once read. Any thread may read.
  * Limits     IMPORT_HOPS_MAX and IMPORT_CHAINS_MAX. The configuration is rejected beyond them. */
 #ifndef NATTER_NODE_AUTH_IMPORTS_H
@@ -41,7 +41,7 @@ enum response_kind {
 };
 
 struct import {
-    const char *account;               /* the exporting account */
+    char *account;                     /* the exporting account */
     struct subject_transform *outward; /* from the importing account's subjects to the exporter's */
     struct subject_transform *inward;  /* the reverse */
     bool shares; /* service: the request's Nats-Request-Info header names the client */
@@ -55,6 +55,7 @@ struct import {
 struct import_list {
     struct import *items;
     size_t count;
+    _Atomic unsigned *sharers; /* configurations that have <items>; NULL: only this one */
 };
 
 /* All imports of one account, indexed by enum import_kind. */
@@ -63,6 +64,11 @@ struct imports {
 };
 
 void imports_free(struct imports *imports);
+
+/* If both import the same streams, lets <fresh> use those of <before>, and returns true. Pointers to them then stay
+ * valid when <before> is freed. Either may be NULL. No other thread may use <fresh> yet. False also when out of
+ * memory. */
+bool imports_share_streams(struct imports *fresh, struct imports *before);
 
 /* Whether a subscription to <pattern> in the importing account receives anything through the
  * import. If so, *there is the pattern to subscribe to in the exporting account, written to <out>.

@@ -333,14 +333,15 @@ static char *new_local_subject(const struct entry *entry)
     return text;
 }
 
-/* Sets the import's transforms in both directions. */
+/* Sets the import's account, and its transforms in both directions. */
 static bool make_transforms(struct reading *reading, const struct entry *entry,
                             struct import *import)
 {
     struct transform_error refusal = {.text = "out of memory"};
     char *here = new_local_subject(entry);
 
-    if (here != NULL) {
+    import->account = strdup(entry->account);
+    if (here != NULL && import->account != NULL) {
         import->inward = subject_transform_new(bytes_of_str(entry->subject), bytes_of_str(here),
                                                TRANSFORM_REVERSIBLE, &refusal);
     }
@@ -393,7 +394,7 @@ static void add_import(struct reading *reading, const struct entry *entry, struc
 {
     const struct export *export = find_export(reading, entry, account);
     struct import_list *list = &imports->of[entry->kind];
-    struct import import = {.account = entry->account, .shares = entry->shares};
+    struct import import = {.shares = entry->shares};
     const char *kind = kind_names[entry->kind];
 
     if (export == NULL) {
@@ -416,6 +417,7 @@ static void add_import(struct reading *reading, const struct entry *entry, struc
                     "Error adding %s import \"%.100s\": %s import already exists", kind,
                     entry->subject, kind);
     }
+    free(import.account);
     subject_transform_free(import.inward);
     subject_transform_free(import.outward);
 }

@@ -31,7 +31,7 @@ static struct subject_transform *same_subject(void)
 /* Adds { service: { account: SYS, subject: "$JS.API.>" }, share: true }. False when out of memory. */
 static bool import_api(struct auth_account *account, const char *system_account)
 {
-    struct import import = {.account = system_account,
+    struct import import = {.account = strdup(system_account),
                             .outward = same_subject(),
                             .inward = same_subject(),
                             .shares = true,
@@ -45,7 +45,9 @@ static bool import_api(struct auth_account *account, const char *system_account)
         services = &account->imports->of[IMPORT_SERVICE];
         items = realloc(services->items, (services->count + 1) * sizeof *items);
     }
-    if (items == NULL || import.outward == NULL || import.inward == NULL) {
+    if (items == NULL || import.account == NULL || import.outward == NULL ||
+        import.inward == NULL) {
+        free(import.account);
         subject_transform_free(import.outward);
         subject_transform_free(import.inward);
         if (items != NULL)

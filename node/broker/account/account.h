@@ -164,6 +164,9 @@ struct account {
     _Atomic(struct rate_limit *) rate_limit;   /* shared by all its clients */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
+    /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards
+     * get the new options. */
+    bool has_new_streams;
 
     /* Changes of <interest> by accounts that import its streams: see stream_import_who_changed(). Under <lock>. */
     struct import_change *import_changes; /* INTEREST_COUNTERS of them; NULL until the first */

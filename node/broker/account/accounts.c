@@ -1,6 +1,7 @@
 #include "node/broker/account/accounts.h"
 
 #include "node/auth/auth.h"
+#include "node/auth/imports.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -142,6 +143,8 @@ bool account_configure(struct account *account, const struct auth_account *confi
                                                 .max_subscriptions = configured->max_subscriptions,
                                                 .max_payload = configured->max_payload,
                                                 .max_leafnodes = configured->max_leafnodes});
+    account->has_new_streams = !imports_share_streams(
+        configured->imports, (struct imports *)(uintptr_t)atomic_load(&account->imports));
     account_write(account);
     account_count_configured(account, false);
     atomic_store(&account->mappings, configured->mappings);
@@ -151,6 +154,26 @@ bool account_configure(struct account *account, const struct auth_account *confi
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
     return last_values_configure(account, &configured->last_value);
+}
+
+/* Passes <has_new_streams> on to the importers of such accounts. False if there were none. */
+static bool pass_on_new_streams(struct accounts *accounts)
+{
+    bool is_passed = false;
+
+    for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
+        const struct imports *imports = atomic_load(&a->imports);
+        size_t count = imports == NULL ? 0 : imports->of[IMPORT_STREAM].count;
+
+        for (size_t i = 0; i < count && !a->has_new_streams; i++) {
+            const struct account *exporter =
+                accounts_find(accounts, bytes_of_str(imports->of[IMPORT_STREAM].items[i].account));
+
+            a->has_new_streams = exporter != NULL && exporter->has_new_streams;
+            is_passed |= a->has_new_streams;
+        }
+    }
+    return is_passed;
 }
 
 /* Clients keep publishing meanwhile, so accounts that stay configured are never reset in between. */
@@ -174,6 +197,8 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
         if (!a->is_configured)
             is_complete &= account_configure(a, NULL);
     }
+    while (pass_on_new_streams(accounts))
+        continue;
     return is_complete;
 }
 

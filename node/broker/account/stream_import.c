@@ -259,7 +259,7 @@ enum status stream_import_rebuild(const struct importer *importer, const struct 
     struct subscription *sub;
     enum status st = STATUS_OK;
 
-    if (table_count(&before) == 0 && atomic_load(&importer->account->imports) == NULL)
+    if (!importer->account->has_new_streams)
         return STATUS_OK;
     table_init(importer->imported);
     account_write(importer->account);

@@ -62,8 +62,8 @@ void stream_import_follow_weight(const struct importer *importer,
 void stream_import_remove(const struct importer *importer, const struct subscription *original);
 void stream_import_remove_all(const struct importer *importer);
 
-/* Rebuilds the imported subscriptions of all <originals>. Call it after each reload, which frees the imports that they
- * point to. STATUS_OUT_OF_MEMORY: some may be missing. */
+/* Rebuilds the imported subscriptions of all <originals>, if the account has <has_new_streams>. Call it after each
+ * reload, which then frees the imports that they point to. STATUS_OUT_OF_MEMORY: some may be missing. */
 enum status stream_import_rebuild(const struct importer *importer, const struct table *originals);
 
 /* Invalidate the plans that contain the imported subscriptions of one subscription, or of all. The

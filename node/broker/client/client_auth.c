@@ -56,8 +56,9 @@ static enum status drop_denied_subscriptions(struct client *c)
     return STATUS_OK;
 }
 
-/* Plans contain the permissions and rules of their subscribers. */
-static void set_user(struct client *c, const struct user *user)
+/* Plans contain the permissions and rules of their subscribers. A reload clears the plans of this shard, and those of
+ * other shards contain no rules. */
+static void set_user(struct client *c, const struct user *user, bool is_unchanged)
 {
     bool was_in_plans = c->login.permissions != NULL || c->may_wait;
 
@@ -66,7 +67,7 @@ static void set_user(struct client *c, const struct user *user)
     c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));
     if (c->waiting != NULL)
         waiting_rules_changed(c);
-    if ((was_in_plans || c->login.permissions != NULL || c->may_wait) &&
+    if (!is_unchanged && (was_in_plans || c->login.permissions != NULL || c->may_wait) &&
         client_subscription_count(c) > 0)
         client_regroup(&c->peer);
     client_set_checked(c);
@@ -76,6 +77,8 @@ static void set_user(struct client *c, const struct user *user)
 static enum status apply_user(struct client *c, const struct user *user, bool is_reload)
 {
     const struct permissions *permissions = user == NULL ? NULL : user->permissions;
+    bool is_unchanged = is_reload && c->login.is_admitted &&
+                        permissions_have_same_lists(c->login.permissions, permissions);
     struct permission_cache *cache;
     enum status st;
 
@@ -93,8 +96,8 @@ static enum status apply_user(struct client *c, const struct user *user, bool is
         permission_cache_take_replies(cache, c->permission_cache, c->peer.shard->now_ns);
     permission_cache_free(c->permission_cache);
     c->permission_cache = cache;
-    set_user(c, user);
-    return drop_denied_subscriptions(c);
+    set_user(c, user, is_unchanged);
+    return is_unchanged ? STATUS_OK : drop_denied_subscriptions(c);
 }
 
 /* --- the rules of its login ------------------------------------------------------------------ */

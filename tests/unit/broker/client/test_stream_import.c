@@ -163,6 +163,43 @@ Test(stream_import, overlapping_imports_deliver_twice_up_to_the_maximum)
     fixture_close();
 }
 
+/* The exporter counts each imported subscription that is added, removed or touched. */
+Test(stream_import, reload_does_no_work_for_unchanged_imports)
+{
+    uint64_t before;
+
+    open(2);
+    say(eve, "SUB > 7\r\n");
+    say(join_as(0, "kid"), "SUB shop.st.> 1\r\n");
+    before = atomic_load(&ali->account->import_change_count);
+    for (int i = 0; i < 3; i++)
+        configure(text_of("accounts { " SHOP WEB(PREFIXED REORDERED) FAR " NEW%d {} }", i));
+    cr_expect_eq(atomic_load(&ali->account->import_change_count), before);
+    publish(ali, "w.1.2");
+    cr_expect_str_eq(heard(eve), "MSG x.2.1 7 1\r\nx\r\n");
+    configure("accounts { " SHOP WEB(
+        PREFIXED "{stream: {account: SHOP, subject: \"w.*.*\"}, to: \"x.$1.$2\"}") FAR "}");
+    publish(ali, "w.1.2");
+    cr_expect_str_eq(heard(eve), "MSG x.1.2 7 1\r\nx\r\n");
+    fixture_close();
+}
+
+Test(stream_import, reload_follows_a_change_in_the_middle_of_a_chain)
+{
+    struct client *tom;
+
+    open(2);
+    tom = join_as(1, "tom");
+    say(tom, "SUB here 1\r\n");
+    configure("accounts { " FAR SHOP WEB(REORDERED) "}");
+    publish(ali, "st.far");
+    cr_expect_str_eq(heard(tom), "");
+    configure("accounts { " FAR SHOP WEB(PREFIXED) "}");
+    publish(ali, "st.far");
+    cr_expect_str_eq(heard(tom), "MSG here 1 1\r\nx\r\n");
+    fixture_close();
+}
+
 Test(stream_import, reload_changes_imports)
 {
     open(2);
