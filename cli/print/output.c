@@ -216,6 +216,29 @@ bool output_json(const json_t *document)
     return print_json_line(document, 15);
 }
 
+bool output_json_part(const char *before, const json_t *container, const char *after)
+{
+    char *text = json_dumps(container, JSON_COMPACT | JSON_EMBED | JSON_REAL_PRECISION(15));
+    struct buffer shown;
+    bool is_printed = false;
+
+    buffer_init(&shown, SIZE_MAX);
+    buffer_put_str(&shown, before);
+    if (text != NULL)
+        escape_put_json(&shown, bytes_of_str(text));
+    buffer_put_str(&shown, after);
+    if (text == NULL || shown.has_failed)
+        errno = ENOMEM;
+    else
+        is_printed = fwrite(buffer_bytes(&shown).data, 1, shown.len, stdout) == shown.len;
+    buffer_fini(&shown);
+    free(text);
+    if (note_failure(is_printed) && output_flush())
+        return true;
+    output_explain_failure();
+    return false;
+}
+
 bool output_document(const json_t *document)
 {
     if (output_json(document) && output_flush())

@@ -49,6 +49,10 @@ bool output_json(const json_t *document);
 /* The same for the whole answer of a command: flushes, and reports the error on failure. */
 bool output_document(const json_t *document);
 
+/* The same for a part of a long answer: the contents of an array or object, which must not be empty, between two
+ * texts. */
+bool output_json_part(const char *before, const json_t *container, const char *after);
+
 /* True if colour may be used. */
 bool output_is_coloured(void);
 

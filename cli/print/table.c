@@ -25,8 +25,6 @@
 /* Widths of shortened values to try, until the table fits the terminal. */
 static const size_t widths[] = {32, 24, 16, 12};
 
-#define COLUMNS_MAX 32
-
 /* Rather than make values shorter than this, hide spare columns. */
 #define WIDTH_MIN_BESIDE_SPARE 16
 
@@ -376,11 +374,21 @@ static void fit_terminal(struct libscols_table *table, const struct table_column
     shorten_values(table, columns, column_count, rows, true);
 }
 
-/* Prints <table> if <is_filled> is set, and frees it. */
-static bool print_and_free(struct libscols_table *table, bool is_filled)
+/* Lets <table> look like the rest of the earlier parts. */
+static void continue_parts(struct libscols_table *table, const struct table_parts *parts)
+{
+    scols_table_enable_noheadings(table, parts->widths[0] > 0);
+    for (size_t i = 0; i < scols_table_get_ncols(table); i++)
+        scols_column_set_whint(scols_table_get_column(table, i), (double)parts->widths[i]);
+}
+
+/* Prints <table> if <is_filled> is set, and frees it. <parts> may be NULL. */
+static bool print_and_free(struct libscols_table *table, bool is_filled, struct table_parts *parts)
 {
     bool is_printed = is_filled && scols_print_table(table) == 0;
 
+    for (size_t i = 0; is_printed && parts != NULL && i < scols_table_get_ncols(table); i++)
+        parts->widths[i] = scols_column_get_width(scols_table_get_column(table, i));
     scols_unref_table(table);
     if (!is_filled) {
         report_error("out of memory");
@@ -413,8 +421,8 @@ static bool is_shown(const struct table_column *column, const json_t *rows)
     return has_value;
 }
 
-static bool print_columns(const struct table_column *columns, size_t column_count,
-                          const json_t *rows)
+bool table_print_part(const struct table_column *columns, size_t column_count, const json_t *rows,
+                      struct table_parts *parts)
 {
     struct libscols_table *table = new_table();
     bool is_filled = table != NULL && add_columns(table, columns, column_count);
@@ -426,24 +434,26 @@ static bool print_columns(const struct table_column *columns, size_t column_coun
         for (size_t i = 0; is_filled && i < column_count; i++)
             is_filled = fill_cell(line, i, &columns[i], json_array_get(rows, row), 0);
     }
+    if (is_filled && output_is_wide())
+        continue_parts(table, parts);
     if (is_filled)
         fit_terminal(table, columns, column_count, rows);
-    return print_and_free(table, is_filled);
+    return print_and_free(table, is_filled, parts);
 }
 
 bool table_print(const struct table_column *columns, size_t column_count, const json_t *rows)
 {
-    struct table_column shown[COLUMNS_MAX];
+    struct table_column shown[TABLE_COLUMNS_MAX];
     size_t count = 0;
 
-    assert(column_count <= COLUMNS_MAX);
+    assert(column_count <= TABLE_COLUMNS_MAX);
     for (size_t i = 0; i < column_count; i++) {
         if (!is_shown(&columns[i], rows))
             continue;
         shown[count] = columns[i];
         shown[count++].spare &= ~TABLE_IF_ANY;
     }
-    return print_columns(shown, count, rows);
+    return table_print_part(shown, count, rows, &(struct table_parts){0});
 }
 
 /* Wraps long values in the second column of a terminal. */
@@ -488,5 +498,5 @@ bool table_print_one(const struct table_column *columns, size_t column_count, co
     }
     if (is_filled && !output_is_wide())
         is_filled = wrap_values(table, columns, column_count);
-    return print_and_free(table, is_filled);
+    return print_and_free(table, is_filled, NULL);
 }

@@ -59,6 +59,18 @@ void table_shorten(struct buffer *text, size_t width);
  * reporting the error. */
 bool table_print(const struct table_column *columns, size_t column_count, const json_t *rows);
 
+#define TABLE_COLUMNS_MAX 32
+
+/* A table that is printed in parts. Zero it before the first one. */
+struct table_parts {
+    size_t widths[TABLE_COLUMNS_MAX]; /* so far; columns only become wider */
+};
+
+/* Like table_print(), for the next part. No column may have TABLE_IF_ANY. A terminal shows the titles above each part,
+ * since other columns may fit. */
+bool table_print_part(const struct table_column *columns, size_t column_count, const json_t *rows,
+                      struct table_parts *parts);
+
 /* Prints one object, with a line for each column. */
 bool table_print_one(const struct table_column *columns, size_t column_count, const json_t *object);
 

@@ -31,8 +31,25 @@ struct buffer listing_path(const char *text)
     return path;
 }
 
-static bool print_rows(const struct listing *listing, const json_t *document)
+/* A list that is being printed. */
+struct printing {
+    const struct listing *listing;
+    bool is_json;
+    size_t count; /* items so far */
+    struct table_parts table;
+};
+
+/* Returns the nodes whose subjects the daemon has no room for; or NULL. */
+static const json_t *incomplete_nodes(const json_t *document)
 {
+    const json_t *names = json_object_get(document, "incomplete_nodes");
+
+    return json_array_size(names) > 0 ? names : NULL;
+}
+
+static bool print_rows(struct printing *p, const json_t *document)
+{
+    const struct listing *listing = p->listing;
     json_t *rows = listing->make_rows != NULL
                        ? listing->make_rows(document)
                        : json_incref(json_object_get(document, listing->list));
@@ -42,23 +59,62 @@ static bool print_rows(const struct listing *listing, const json_t *document)
         report_error("out of memory");
         return false;
     }
-    if (json_array_size(rows) == 0)
+    if (json_array_size(rows) > 0) {
+        is_printed =
+            listing->may_be_long
+                ? table_print_part(listing->columns, listing->column_count, rows, &p->table)
+                : table_print(listing->columns, listing->column_count, rows);
+    } else if (p->count == 0 && incomplete_nodes(document) == NULL) {
         report_notice("%s", listing->none);
-    else
-        is_printed = table_print(listing->columns, listing->column_count, rows);
+    }
     json_decref(rows);
     return is_printed;
 }
 
-static bool print_document(const struct listing *listing, const json_t *document, bool is_json)
+static bool print_part(void *arg, const json_t *document)
 {
-    if (is_json)
+    struct printing *p = arg;
+    const json_t *items = json_object_get(document, p->listing->list);
+    char opening[64];
+    bool is_printed;
+
+    snprintf(opening, sizeof opening, "{\"%s\":[", p->listing->list);
+    is_printed = p->is_json ? output_json_part(p->count == 0 ? opening : ",", items, "")
+                            : print_rows(p, document);
+    p->count += json_array_size(items);
+    return is_printed;
+}
+
+/* Prints the whole document, or the rest after the parts so far. */
+static bool print_document(struct printing *p, json_t *document)
+{
+    const struct listing *listing = p->listing;
+
+    if (p->is_json && p->count == 0)
         return output_document(document);
-    if (!print_rows(listing, document) ||
-        (listing->print_more != NULL && !listing->print_more(document)))
+    if (!print_part(p, document))
         return false;
-    pages_note_rest(document, listing->list);
+    if (p->is_json) {
+        json_object_del(document, listing->list);
+        return output_json_part("],", document, "}\n");
+    }
+    if (listing->print_more != NULL && !listing->print_more(document))
+        return false;
+    pages_note_rest(document, p->count);
     return true;
+}
+
+/* Reports if subscribers may be missing in the answer. */
+static bool check_complete(const json_t *document)
+{
+    size_t count = json_array_size(incomplete_nodes(document));
+
+    if (count > 0) {
+        report_error("the answer is incomplete: the lookup daemon has no room for all subjects of "
+                     "%zu node%s; raise its max_memory or max_subjects",
+                     count, REPORT_PLURAL(count));
+    }
+    return count == 0;
 }
 
 /* Sorts the whole list, then keeps the part that --limit and --offset select. */
@@ -78,10 +134,11 @@ static void sort_document(const struct listing *listing, const struct daemon_lis
         json_object_set_new(document, "limit", json_integer(options->limit));
 }
 
-static enum command_status fetch_document(const struct listing *listing,
+static enum command_status fetch_document(struct printing *printing,
                                           const struct daemon_list_options *options,
                                           json_t **document)
 {
+    const struct listing *listing = printing->listing;
     struct daemon_list_options asked = *options;
     struct daemon d;
     enum command_status status = daemon_open(&d, &options->daemon);
@@ -90,11 +147,14 @@ static enum command_status fetch_document(const struct listing *listing,
         return status;
     if (listing->sort_key != NULL)
         asked.limit = asked.offset = 0;
-    status = pages_fetch(&d,
-                         &(struct pages_request){.path = buffer_bytes(&listing->path).data,
-                                                 .list = listing->list,
-                                                 .unknown = listing->unknown},
-                         &asked, document);
+    status =
+        pages_fetch(&d,
+                    &(struct pages_request){.path = buffer_bytes(&listing->path).data,
+                                            .list = listing->list,
+                                            .unknown = listing->unknown,
+                                            .take_part = listing->may_be_long ? print_part : NULL,
+                                            .arg = printing},
+                    &asked, document);
     daemon_close(&d);
     if (status == COMMAND_DONE && listing->sort_key != NULL)
         sort_document(listing, options, *document);
@@ -103,6 +163,7 @@ static enum command_status fetch_document(const struct listing *listing,
 
 enum command_status listing_run(struct listing *listing, const struct daemon_list_options *options)
 {
+    struct printing printing = {.listing = listing, .is_json = options->daemon.common.is_json};
     enum command_status status = COMMAND_FAILED;
     json_t *document;
 
@@ -115,11 +176,11 @@ enum command_status listing_run(struct listing *listing, const struct daemon_lis
     if (listing->path.has_failed)
         report_error("out of memory");
     else
-        status = fetch_document(listing, options, &document);
+        status = fetch_document(&printing, options, &document);
     buffer_fini(&listing->path);
     if (status != COMMAND_DONE)
         return status;
-    if (!print_document(listing, document, options->daemon.common.is_json))
+    if (!print_document(&printing, document) || !check_complete(document))
         status = COMMAND_FAILED;
     json_decref(document);
     return status;

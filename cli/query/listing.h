@@ -14,6 +14,7 @@ struct listing {
     const char *unknown; /* the error text for status 404 */
     const char *none;    /* the text for an empty list, such as "no nodes are registered" */
     bool is_of_account;  /* the command has --account */
+    bool may_be_long;    /* so it is printed in parts; not with <sort_key> */
     const struct table_column *columns;
     size_t column_count;
     const struct rows_key *sort_key; /* NULL: the daemon's order */
@@ -34,7 +35,8 @@ void listing_write_none(char out[LISTING_NONE_MAX], const char *what,
 /* Returns a path that begins with <text>. */
 struct buffer listing_path(const char *text);
 
-/* Sends the request, prints the answer, and returns the exit status. */
+/* Sends the request, prints the answer, and returns the exit status. That is COMMAND_FAILED if the daemon says that
+ * its answer is incomplete. */
 enum command_status listing_run(struct listing *listing, const struct daemon_list_options *options);
 
 #endif

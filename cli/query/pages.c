@@ -11,7 +11,8 @@ struct pages {
     const struct pages_request *request;
     const struct daemon_list_options *options;
     json_t *document;
-    size_t count; /* items in the list */
+    size_t count; /* items so far */
+    size_t taken; /* those of them that take_part() has had */
 };
 
 static size_t next_limit(const struct pages *p)
@@ -64,6 +65,7 @@ static bool add_page(struct pages *p, json_t *page)
 {
     json_t *list = json_object_get(page, p->request->list);
     json_int_t total = json_read_signed(page, "total");
+    json_t *incomplete = json_object_get(page, "incomplete_nodes");
     bool is_next_page = is_next(p, page);
     size_t had = p->count;
 
@@ -73,10 +75,28 @@ static bool add_page(struct pages *p, json_t *page)
     } else if (is_next_page) {
         json_array_extend(json_object_get(p->document, p->request->list), list);
         p->count += json_array_size(list);
+        if (incomplete != NULL)
+            json_object_set(p->document, "incomplete_nodes", incomplete);
     }
     json_decref(page);
     return is_next_page && p->count > had && (json_int_t)next_offset(p) < total &&
            (p->options->limit == 0 || p->count < p->options->limit);
+}
+
+/* Passes on the items so far if they are many, and <page> has more. False after an error. */
+static bool pass_part(struct pages *p, const json_t *page)
+{
+    const struct pages_request *q = p->request;
+
+    if (q->take_part == NULL || p->count - p->taken < PAGES_PART_MIN || !is_next(p, page) ||
+        json_array_size(json_object_get(page, q->list)) == 0)
+        return true;
+    if (!q->take_part(q->arg, p->document))
+        return false;
+    json_array_clear(json_object_get(p->document, q->list));
+    p->taken = p->count;
+    p->daemon->taken_bytes = 0;
+    return true;
 }
 
 static void set_limit(const struct pages *p)
@@ -103,6 +123,15 @@ enum command_status pages_fetch(struct daemon *d, const struct pages_request *q,
             json_decref(p.document);
             return status;
         }
+        if (d->at != asked && p.taken > 0)
+            report_error("the list ends after %zu rows, because that of another daemon may differ; "
+                         "try again",
+                         p.taken);
+        if (d->at != asked ? p.taken > 0 : !pass_part(&p, page)) {
+            json_decref(page);
+            json_decref(p.document);
+            return COMMAND_FAILED;
+        }
         if (d->at != asked && p.document != NULL) {
             json_decref(page);
             json_decref(p.document);
@@ -117,10 +146,9 @@ enum command_status pages_fetch(struct daemon *d, const struct pages_request *q,
     return COMMAND_DONE;
 }
 
-void pages_note_rest(const json_t *document, const char *list)
+void pages_note_rest(const json_t *document, size_t shown)
 {
     json_int_t total = json_read_signed(document, "total");
-    size_t shown = json_array_size(json_object_get(document, list));
 
     if (total > (json_int_t)shown) {
         report_notice("%zu of %" JSON_INTEGER_FORMAT

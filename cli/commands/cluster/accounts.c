@@ -14,6 +14,7 @@ static enum command_status run_accounts(const void *options)
     struct listing listing = {
         .list = "accounts",
         .none = "no subscriptions",
+        .may_be_long = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
     };

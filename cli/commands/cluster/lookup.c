@@ -120,7 +120,7 @@ const struct command command_lookup = {
     .summary = "find the subscribers of a subject",
     .details = "Prints one line for each subscribed subject, queue group and node. A SUBJECT\n"
                "with wildcards finds every subscription that overlaps it. Exits with status 6 if\n"
-               "there are no subscribers.\n"
+               "there are no subscribers, and with status 1 if the daemon does not know all.\n"
                "\n"
                "--limit and --offset count nodes. For each node at most 100 subjects are shown.\n",
     .examples = "  natter lookup orders.paid\n"

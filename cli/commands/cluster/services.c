@@ -40,6 +40,7 @@ static enum command_status list_services(const struct services_options *o)
         .list = "services",
         .none = none,
         .is_of_account = true,
+        .may_be_long = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
     };
@@ -58,6 +59,7 @@ static enum command_status list_instances(const struct services_options *o)
         .unknown = unknown,
         .none = unknown,
         .is_of_account = true,
+        .may_be_long = true,
         .columns = instance_columns,
         .column_count = sizeof instance_columns / sizeof instance_columns[0],
     };

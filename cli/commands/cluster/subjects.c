@@ -69,6 +69,7 @@ static enum command_status run_subjects(const void *options)
         .list = "subjects",
         .none = none,
         .is_of_account = true,
+        .may_be_long = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
         .make_rows = make_rows,

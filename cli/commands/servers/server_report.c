@@ -42,6 +42,7 @@ struct report {
     size_t column_count;
     const char *none;                   /* the text for an empty list */
     bool (*is_last)(const json_t *row); /* in the default order; may be NULL */
+    size_t dropped;                     /* rows that are known to be beyond --top */
 };
 
 /* Sorts the rows, and keeps the first ones. */
@@ -67,7 +68,7 @@ static void sort_rows(const struct report *report, const struct report_options *
 static enum command_status print_report(const struct report *report, const struct report_options *o,
                                         json_t *rows)
 {
-    size_t count = json_array_size(rows);
+    size_t count = json_array_size(rows) + report->dropped;
     bool is_printed = true;
 
     sort_rows(report, o, rows);
@@ -233,10 +234,20 @@ static size_t add_connections(json_t *rows, const json_t *answer, const struct r
     return json_array_size(list);
 }
 
+/* With --top, the memory does not grow with the number of connections. */
+static void drop_beyond_top(struct report *report, const struct report_options *o, json_t *rows)
+{
+    size_t count = json_array_size(rows);
+
+    if (o->top > 0)
+        sort_rows(report, o, rows);
+    report->dropped += count - json_array_size(rows);
+}
+
 /* Asks a server for the rest of its connections. */
 static enum command_status add_more_pages(struct server_source *source, const json_t *answer,
                                           json_t *question_options, const struct report_options *o,
-                                          json_t *rows)
+                                          struct report *report, json_t *rows)
 {
     struct server_question question = {
         .page = "CONNZ",
@@ -255,6 +266,7 @@ static enum command_status add_more_pages(struct server_source *source, const js
         if (status != COMMAND_DONE)
             return status;
         add_connections(rows, json_array_get(answers, 0), o);
+        drop_beyond_top(report, o, rows);
         json_decref(answers);
     }
     return status;
@@ -288,7 +300,9 @@ static enum command_status run_connections(const void *options)
 {
     const struct report_options *o = options;
     int state = read_state(o->state);
-    struct report report = {.keys = connection_keys, .sort = "subs", .none = "no such connections"};
+    struct report report = {.keys = connection_keys,
+                            .sort = state == 1 ? "ended" : "subs",
+                            .none = "no such connections"};
     json_t *question_options =
         json_pack("{s:b, s:b, s:i, s:i, s:i}", "auth", true, "subscriptions_detail",
                   o->subject != NULL, "state", state, "limit", PAGE_SIZE, "offset", 0);
@@ -305,7 +319,9 @@ static enum command_status run_connections(const void *options)
     if (status == COMMAND_DONE) {
         for (size_t i = 0; status == COMMAND_DONE && i < json_array_size(answers); i++) {
             add_connections(rows, json_array_get(answers, i), o);
-            status = add_more_pages(&source, json_array_get(answers, i), question_options, o, rows);
+            drop_beyond_top(&report, o, rows);
+            status = add_more_pages(&source, json_array_get(answers, i), question_options, o,
+                                    &report, rows);
         }
         json_decref(answers);
         server_source_close(&source);
@@ -316,7 +332,6 @@ static enum command_status run_connections(const void *options)
         return status;
     }
     if (state == 1) {
-        report.sort = "ended";
         report.columns = closed_columns;
         report.column_count = sizeof closed_columns / sizeof closed_columns[0];
     } else if (o->subject != NULL) {
@@ -442,7 +457,8 @@ static enum command_status run_accounts(const void *options)
                                          account_columns,
                                          sizeof account_columns / sizeof account_columns[0],
                                          "no accounts with clients",
-                                         NULL};
+                                         NULL,
+                                         0};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
@@ -552,9 +568,13 @@ static json_t *list_routes(const json_t *answers)
 
 static enum command_status run_routes(const void *options)
 {
-    static const struct report report = {
-        route_keys,  "server", route_columns, sizeof route_columns / sizeof route_columns[0],
-        "no routes", NULL};
+    static const struct report report = {route_keys,
+                                         "server",
+                                         route_columns,
+                                         sizeof route_columns / sizeof route_columns[0],
+                                         "no routes",
+                                         NULL,
+                                         0};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
@@ -666,7 +686,8 @@ static enum command_status run_leafnodes(const void *options)
                                          leaf_columns,
                                          sizeof leaf_columns / sizeof leaf_columns[0],
                                          "no leaf nodes or hubs",
-                                         NULL};
+                                         NULL,
+                                         0};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
@@ -810,10 +831,13 @@ static bool print_advice(const json_t *rows)
 
 static enum command_status run_lost(const void *options)
 {
-    static const struct report report = {
-        lost_keys,          "messages",
-        lost_columns,       sizeof lost_columns / sizeof lost_columns[0],
-        "no lost messages", is_perhaps_lost};
+    static const struct report report = {lost_keys,
+                                         "messages",
+                                         lost_columns,
+                                         sizeof lost_columns / sizeof lost_columns[0],
+                                         "no lost messages",
+                                         is_perhaps_lost,
+                                         0};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;

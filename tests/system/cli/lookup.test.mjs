@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ago, cells, fakeLookupd, page, refusal } from './lookupd.mjs'
-import { linesWithin, run, runOnTerminal } from './natter.mjs'
+import { linesWithin, run, runOnTerminal, start } from './natter.mjs'
 
 const where = (name, interest) => ({
     id: `ID-${name}`,
@@ -188,4 +188,46 @@ test('services exits with 6 for an unknown service', async () => {
     d.close()
     assert.equal(services.status, 6)
     assert.match(services.stderr, /no service 'billing' is running/)
+})
+
+test('a long list is printed while it arrives, as one table or one document', async () => {
+    const all = Array.from({ length: 7000 }, (_, i) => ({ subject: `s.${7000 - i}`, cluster: 'shop', nodes: 1, queues: [] }))
+    for (const flags of [[], ['--json']]) {
+        let program
+        const d = await fakeLookupd(({ query }) => async (response) => {
+            if (query.offset === '6000') await program.says('stdout', /s\.7000/)
+            response.end(JSON.stringify(page('subjects', all, query)))
+        })
+        program = start(['subjects', '-l', d.url, '--timeout', '60s', ...flags])
+        const { status, stdout, stderr } = await program.ends()
+        d.close()
+        assert.deepEqual([status, stderr], [0, ''])
+        if (flags.length > 0) {
+            assert.deepEqual(JSON.parse(stdout), { subjects: all, total: 7000, offset: 0, limit: 7000 })
+        } else {
+            assert.deepEqual(cells(stdout).map(([subject]) => subject), ['SUBJECT', ...all.map(({ subject }) => subject)])
+            assert.equal(new Set(stdout.trimEnd().split('\n').map((line) => line.search(/CLUSTER|shop/))).size, 1)
+        }
+    }
+})
+
+test('a long list is not continued with the rows of another daemon', async () => {
+    const all = Array.from({ length: 7000 }, (_, i) => ({ name: `A${i}` }))
+    const first = await fakeLookupd(({ query }) => (query.offset === '5000' ? refusal(503, 'STOPPING') : page('accounts', all, query)))
+    const second = await fakeLookupd(({ query }) => page('accounts', all, query))
+    const accounts = await run(['accounts', '-l', `${first.url},${second.url}`])
+    first.close()
+    second.close()
+    assert.equal(accounts.status, 1)
+    assert.match(accounts.stderr, /the list ends after 3000 rows/)
+})
+
+test('the answers of a full daemon are called incomplete, and not empty', async () => {
+    const d = await fakeLookupd(() => ({ nodes: [], subjects: [], accounts: [], services: [], instances: [], total: 0, incomplete_nodes: ['n1'] }))
+    for (const command of ['lookup a', 'lookup a --json', 'subjects', 'accounts', 'services', 'services a']) {
+        const { status, stderr } = await run([...command.split(' '), '-l', d.url])
+        assert.equal(status, 1, command)
+        assert.match(stderr, /^natter: the answer is incomplete: .* of 1 node; .*\n$/)
+    }
+    d.close()
 })
