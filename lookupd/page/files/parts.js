@@ -48,6 +48,10 @@ export const note = (text, ...more) => h('p', { class: 'empty' }, text, more);
 
 export const caution = (...text) => h('p', { class: 'error caution' }, icon('warning'), h('span', {}, text));
 
+// For answers about subjects: a daemon that is full does not know all of them.
+export const isIncomplete = (answer) => answer?.incomplete_nodes?.length > 0;
+export const incompleteSubjects = () => caution('This is incomplete: the lookup daemon has no room for all subjects. Raise its max_memory or max_subjects.');
+
 export const errorLine = (text) => h('p', { class: 'error', role: 'alert' }, icon('critical'), text);
 
 export const backLink = (href, text, more = '') => h('a', { class: `back ${more}`, href }, icon('back'), text);

@@ -7,7 +7,7 @@ import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { addFailures, failingState } from './failing.js';
 import { ago, milliseconds, plural, whole } from './format.js';
-import { addressOf, backLink, icon, linkTo, linkToNode, note, searchField, state } from './parts.js';
+import { addressOf, backLink, icon, incompleteSubjects, isIncomplete, linkTo, linkToNode, note, searchField, state } from './parts.js';
 import { watched } from './poll.js';
 import { sortBy, sorted, table } from './table.js';
 
@@ -70,8 +70,9 @@ function list(route) {
         h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Services'), h('p', {}, services !== null && plural(services.length, 'service')), accountField(route, account),
             searchField({ label: 'Search services', value: search, oninput: (value) => { search = value; redraw(); } })),
         warning,
+        isIncomplete(answer) && incompleteSubjects(),
         services === null ? note(problem ?? 'Reading the services…')
-            : rows.length === 0 ? note(services.length === 0 ? 'No service is running in this account. NATS micro-services appear here by themselves.' : 'No service matches this search.')
+            : rows.length === 0 ? !isIncomplete(answer) && note(services.length === 0 ? 'No service is running in this account. NATS micro-services appear here by themselves.' : 'No service matches this search.')
                 : table({ label: 'Services', columns, rows: sorted(rows, columns, sorting), sorting, keyOf: (service) => `${service.cluster} ${service.name}` }),
     ];
 }
@@ -101,7 +102,8 @@ function one(route) {
         backLink(addressOf('services', '', { account }), 'All services'),
         h('div', { class: 'heading' }, h('h1', {}, h('bdi', {}, route.name)), h('p', {}, instances !== null && plural(instances.length, 'instance')), accountField(route, account)),
         warning,
-        instances === null ? note(problem ?? 'Reading its instances…') : instances.length === 0 ? note('This service is not running in this account.') : instances.map(instanceCard),
+        isIncomplete(answer) && incompleteSubjects(),
+        instances === null ? note(problem ?? 'Reading its instances…') : instances.length === 0 ? !isIncomplete(answer) && note('This service is not running in this account.') : instances.map(instanceCard),
     ];
 }
 

@@ -8,7 +8,7 @@ import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { plural, whole } from './format.js';
 import { stopListening, messagePanels } from './messages.js';
-import { addressOf, backLink, icon, note, searchField } from './parts.js';
+import { addressOf, backLink, icon, incompleteSubjects, isIncomplete, note, searchField } from './parts.js';
 import { poll, watchedEvery } from './poll.js';
 import { subscribersCard } from './subscribers.js';
 
@@ -22,6 +22,7 @@ const POLL_MS = 5000;
 let account = null; // of these subjects; null while the view is not shown
 let subjects = []; // { subject, nodes, queues }
 let total = null;
+let lacksSome = false; // the daemon does not know all subjects
 let error = null;
 let search = '';
 const expanded = new Set(); // paths of branches
@@ -37,16 +38,18 @@ async function read(round, isWanted) {
     const found = new Map();
     const query = new URLSearchParams({ account, prefix: prefix(), limit: PAGE });
     let size = 1;
+    let lacks = false;
     for (let offset = 0; offset < Math.min(size, SUBJECTS_MAX) && isWanted(); offset += PAGE) {
         const answer = await get(`subjects?${query}&offset=${offset}`);
         for (const entry of answer.subjects) add(found, entry);
         size = answer.total;
+        lacks ||= isIncomplete(answer);
     }
-    return { found: [...found.values()], total: query.get('prefix') === '' ? size : total, tookMs: Date.now() - begun };
+    return { found: [...found.values()], lacks, total: query.get('prefix') === '' ? size : total, tookMs: Date.now() - begun };
 }
 
 const polling = poll(read, (answer, problem) => {
-    if (answer !== null) ({ found: subjects, total } = answer);
+    if (answer !== null) ({ found: subjects, lacks: lacksSome, total } = answer);
     error = problem;
     tree = null;
     return Math.max(POLL_MS, (answer?.tookMs ?? 0) * 10);
@@ -288,10 +291,11 @@ export function view(route) {
         h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Subjects'), h('p', {}, figures), accountField(route, account),
             searchField({ label: 'Search subjects', placeholder: 'Search, or type a subject', value: search, oninput: onSearch, onenter: openTyped })),
         total !== null && polling.warning(),
+        total !== null && lacksSome && incompleteSubjects(),
         total > SUBJECTS_MAX && h('p', { class: 'muted' }, `The first ${whole(SUBJECTS_MAX)} are shown. Type how a subject begins to find others.`),
         h('div', { key: 'columns', class: `columns ${name === '' ? 'no-choice' : 'has-choice'}` },
             h('section', { class: 'card list' }, account !== null && offers(), total === null ? note(error ?? 'Reading the subjects…')
-                : count === 0 ? note(search === '' ? 'Nobody subscribes to anything in this account.' : 'No subscription in this account matches this search.') : treeBox(name)),
+                : count === 0 ? !lacksSome && note(search === '' ? 'Nobody subscribes to anything in this account.' : 'No subscription in this account matches this search.') : treeBox(name)),
             details(name)),
     ];
 }

@@ -4,7 +4,7 @@ import { get } from './api.js';
 import { missingNodes } from './clients.js';
 import { h } from './dom.js';
 import { compareNames, plural, whole } from './format.js';
-import { addressOf, cardLinks, caution, linkToClient, linkToNode, note } from './parts.js';
+import { addressOf, cardLinks, caution, incompleteSubjects, isIncomplete, linkToClient, linkToNode, note } from './parts.js';
 import { watched, watchedEvery } from './poll.js';
 
 const POLL_MS = 3000;
@@ -53,8 +53,9 @@ export function subscribersCard(subject, account) {
         h('h2', { class: 'subject' }, h('bdi', {}, subject),
             clients.answer?.total > 0 && cardLinks([plural(clients.answer.total, 'client'), addressOf('clients', '', { account, subject })])),
         warning || clients.warning,
+        isIncomplete(answer) && incompleteSubjects(),
         clients.answer !== null ? missingNodes(clients.answer) : clients.problem !== null && caution(`The names of the clients are missing. ${clients.problem}`),
-        answer === null ? note(problem ?? 'Asking the lookup daemon…') : answer.nodes.length === 0 ? nobody(subject, account)
+        answer === null ? note(problem ?? 'Asking the lookup daemon…') : answer.nodes.length === 0 ? !isIncomplete(answer) && nobody(subject, account)
             : h('ul', { class: 'interest', 'aria-label': 'Nodes with subscribers' },
                 answer.nodes.toSorted((a, b) => compareNames(a.name, b.name)).map((node) => nodeItem(node, byNode.get(node.id) ?? []))));
 }

@@ -80,6 +80,9 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await start('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: 5m', { daemons: [] });
         await start('impatient', 'max_pending: 1mb', { daemons: [] });
         await start('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });
+        const full = await cluster.daemon({ lines: 'max_subjects: 100' });
+        targets.full = full.httpPort;
+        await start('crowded', 'debug: false', { daemons: [full], cluster: 'crowded' });
         const leafPort = await freePort();
         await start('hub', `leafnodes { listen: "127.0.0.1:${leafPort}" }`, { daemons: [], cluster: 'hub' });
         await start('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${leafPort}" }, { url: "nats-leaf://127.0.0.1:1" } ] }`,
@@ -224,6 +227,12 @@ describe('monitoring', { timeout: 280_000 }, () => {
         daemon.signal('SIGHUP');
         await prometheus.fires('NatterReloadRefused a');
         await prometheus.fires('NatterReloadRefused daemon');
+    });
+
+    it('NatterLookupdFull: a node has more subjects than the daemon keeps', async () => {
+        const subscriber = await client(nodes.crowded.port, Array.from({ length: 200 }, (_, i) => `SUB s${i} ${i}\r\n`).join(''));
+        await prometheus.fires('NatterLookupdFull full');
+        subscriber.destroy();
     });
 
     it('NatterNoNodeForClients and NatterLookupdDown: a daemon has no nodes, then it is killed', async () => {

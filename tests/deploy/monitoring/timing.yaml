@@ -242,6 +242,27 @@ tests:
               description: b:8222 has had no connection to hub:7422 for 5 minutes. Clients of account SHOP are cut off from those of the hub.
               runbook: docs/guides/alerts.md#natterleafnodedown
 
+  - name: a daemon that is full for a moment, and one that stays full
+    interval: 1m
+    input_series:
+      - series: natter_lookupd_nodes_incomplete{instance="a:4161"}
+        values: 0x2 1x3 0x20
+      - series: natter_lookupd_nodes_incomplete{instance="b:4161"}
+        values: 0x2 3x20
+    alert_rule_test:
+      - alertname: NatterLookupdFull
+        eval_time: 7m45s
+      - alertname: NatterLookupdFull
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              instance: b:4161
+            exp_annotations:
+              summary: Lookup daemon b:4161 has no room for all subjects
+              description: b:4161 ignores subjects of 3 of the nodes. Its answers about subscribers and services are incomplete.
+              runbook: docs/guides/alerts.md#natterlookupdfull
+
   - name: a route that is too slow
     interval: 1m
     input_series:

@@ -131,6 +131,16 @@ groups:
           description: From 85% the node slows publishers down, and from 95% it disconnects clients.
           runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
+      - alert: NatterLookupdFull
+        expr: natter_lookupd_nodes_incomplete > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has no room for all subjects
+          description: '{{ $labels.instance }} ignores subjects of {{ $value }} of the nodes. Its answers about subscribers and services are incomplete.'
+          runbook: docs/guides/alerts.md#natterlookupdfull
+
       - alert: NatterCertificateExpires
         expr: |
           (natter_certificate_expiry_time_seconds or natter_lookupd_certificate_expiry_time_seconds) - time() < 7 * 86400
