@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
 import { until as waitUntil } from "../../system/support.js";
+import { tryUpgrades, updateHub } from "./hub-update.js";
 import { chart, here } from "./render.js";
 
 const [repository, tag] = process.env.NATTER_IMAGE.split(":");
@@ -334,3 +335,7 @@ it("connects clients, nodes and lookup daemons with TLS", { timeout: 400_000 }, 
   // The publisher and the subscriber are at different nodes in every other case: try several times.
   for (let i = 0; i < 4; i++) assert.match(helm("test", "safe", "--logs"), /^pong$/m);
 });
+
+it("updates a hub, and no request to or from its leaf nodes gets \"No responders\"", { timeout: 600_000 }, (test) => updateHub(test, image));
+
+it("refuses to publish a hub's clients without a login, and says if it skips a check", { timeout: 120_000 }, tryUpgrades);
