@@ -5,21 +5,22 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
+const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
 const nats = require('nats');
 const { freePort } = require('../support.js');
-const { TIMEOUT_MS, pause, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, pause, programs, run, until, withCluster } = require('./cluster.js');
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
 const key = (name) => path.join(folder, name);
 
 // The lines of a cluster block in the phase 'plain', 'both' or 'tls'.
-function linesOf(phase, { certificate = 'server', password = 'sesame', tls = '' } = {}) {
+function linesOf(phase, { certificate = 'server', password = 'sesame', tls = 'timeout: 45' } = {}) {
     return `authorization { user: route, password: ${password}, timeout: 45 }
         ${phase === 'both' ? 'allow_non_tls: true' : ''}
         ${phase === 'plain' ? '' : `tls { cert_file: "${key(`${certificate}.pem`)}", key_file: "${key(`${certificate}.key`)}",
-            ca_file: "${key('ca.pem')}", timeout: 45, ${tls} }`}`;
+            ca_file: "${key('ca.pem')}", ${tls} }`}`;
 }
 
 // Starts a node that dials all lookup daemons, and <to> if that is given.
@@ -29,7 +30,8 @@ async function startNode(cluster, lines, to) {
     const node = await cluster.node({
         config: `http: "127.0.0.1:${httpPort}"\ncluster { listen: "127.0.0.1:${routePort}"\n${routes}\n${lines} }` });
     const routez = async () => (await (await fetch(`http://127.0.0.1:${httpPort}/routez`)).json()).routes;
-    return Object.assign(node, { routePort, routez });
+    node.ports.push(httpPort, routePort);
+    return Object.assign(await node.isUp(), { routePort, routez });
 }
 
 // Starts a nats-server that dials <daemons>, which may also be nodes.
@@ -113,6 +115,24 @@ describe('cluster.allow_non_tls', () => {
         await startNode(cluster, linesOf('plain'), first);
         assert.equal((await acceptedRoute(first)).encrypted, false);
     }));
+
+    // It may be a slow node with TLS, which would take a plain INFO as a reason to dial again without TLS.
+    it('a peer that stays silent receives nothing in plain text', withCluster(async (cluster) => {
+        const lines = linesOf('both', { tls: 'timeout: 0.05' });
+        for (const server of [await startNode(cluster, lines), await startDaemon(cluster, lines)]) {
+            const socket = net.connect(server.routePort, '127.0.0.1').on('error', () => {}).resume();
+            await until(() => socket.closed || socket.bytesRead > 0);
+            socket.destroy();
+            assert.equal(socket.bytesRead, 0);
+        }
+    }));
+
+    it('a lookup daemon does not start without a password', async () => {
+        fs.writeFileSync(key('open.conf'), `cluster { ${linesOf('both').replace(/authorization .*/, '')} }`);
+        const { status, stderr } = await run(programs.daemon, ['-t', '-c', key('open.conf')]);
+        assert.equal(status, 1);
+        assert.match(stderr, /anybody could join/);
+    });
 
     it('rolling updates switch TLS on and off, and every request is answered', withCluster(async (cluster) => {
         const daemon = await startDaemon(cluster, linesOf('plain'));
