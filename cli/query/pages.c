@@ -123,10 +123,11 @@ enum command_status pages_fetch(struct daemon *d, const struct pages_request *q,
             json_decref(p.document);
             return status;
         }
-        if (d->at != asked && p.taken > 0)
+        if (d->at != asked && p.taken > 0) {
             report_error("the list ends after %zu rows, because that of another daemon may differ; "
                          "try again",
                          p.taken);
+        }
         if (d->at != asked ? p.taken > 0 : !pass_part(&p, page)) {
             json_decref(page);
             json_decref(p.document);

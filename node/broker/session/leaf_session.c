@@ -691,10 +691,11 @@ static void leaf_session_closed(struct peer *p)
     bool is_handed_over = leaf->is_hub_leaving && p->status == STATUS_PEER_CLOSED;
 
     leaf_move_closed(leaf);
-    if (leaf->account != NULL)
+    if (leaf->account != NULL) {
         log_event(LOG_INFO, "leafnode.disconnected", "peer=\"%s\" ip=%s port=%u reason=\"%s\"",
                   leaf->name, p->ip, p->port,
                   is_handed_over ? "Handed Over" : status_reason(p->status));
+    }
     if (leaf->dial != NULL && !leaf->is_replaced)
         report_end(leaf);
     value_exchange_close(&leaf->link);

@@ -183,3 +183,16 @@ test('failed request keeps the rows, and says that they are old', async () => {
     await page.sees(/These figures are \d+ s old\. The lookup daemon is waiting/, '.old');
     await page.sees('flood', 'tbody');
 });
+
+test('the answers of a full daemon are called incomplete, and not empty', async () => {
+    await page.evaluate(() => {
+        const { fetch } = window;
+        const answer = JSON.stringify({ nodes: [], subjects: [], services: [], instances: [], total: 0, incomplete_nodes: ['a'] });
+        window.fetch = async (url, options) => (String(url).includes('account=FULL') ? new Response(answer) : fetch(url, options));
+    });
+    for (const [view, part] of [['services', '#app'], ['subjects/orders', '.subscribers'], ['services/pay', '#app'], ['subjects', '#app']]) {
+        await page.goTo(`${view}?account=FULL`);
+        await page.sees(/This is incomplete/, part);
+        await until(() => page.evaluate(() => !/Nobody subscribes|No service is running|is not running/.test(document.body.innerText)));
+    }
+});
