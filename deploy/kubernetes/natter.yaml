@@ -143,11 +143,13 @@ spec:
 apiVersion: v1
 kind: Secret
 metadata:
-  name: natter-access
+  name: natter-access-6efb1aacc4
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/version: "0.1.0"
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 type: Opaque
 stringData:
   access.conf: |
@@ -156,12 +158,14 @@ stringData:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: natter-node
+  name: natter-node-6efb1aacc4
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
     app.kubernetes.io/version: "0.1.0"
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
   node.conf: |
     cluster: {
@@ -185,12 +189,14 @@ data:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: natter-lookupd
+  name: natter-lookupd-93213f64e2
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/version: "0.1.0"
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
   lookupd.conf: |
     cluster: {
@@ -221,6 +227,18 @@ data:
     port: 4160
     reload_on_change: true
     server_name: $POD_NAME
+---
+# The chart compares the next revision with this.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: natter-deployed
+  labels:
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/version: "0.1.0"
+data:
+  cluster: "clusterName=natter,tls.cluster=off"
 ---
 # For clients: any node.
 apiVersion: v1
@@ -326,7 +344,7 @@ spec:
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: lookupd
       annotations:
-        natter/restart-options: "953ad5d9f7263352"
+        natter/restart-options: "4521e1822b81f93e"
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: incidents
     spec:
       terminationGracePeriodSeconds: 20
@@ -361,7 +379,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd}
+          configMap: {name: natter-lookupd-93213f64e2}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -465,7 +483,7 @@ spec:
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: node
       annotations:
-        natter/restart-options: "1004d8087173e096"
+        natter/restart-options: "97788ee9a2fa02dd"
     spec:
       # After drain_timeout, the node may need nine seconds to send what is pending.
       terminationGracePeriodSeconds: 45
@@ -500,13 +518,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node}
+          configMap: {name: natter-node-6efb1aacc4}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access}
+          secret: {secretName: natter-access-6efb1aacc4}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]

@@ -174,7 +174,7 @@ describe("manifests", () => {
 
   it("name clients the gate only when Kubernetes sends clients there", () => {
     for (const objects of Object.values(rendered)) {
-      const conf = objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata.name.endsWith("-lookupd")).data["lookupd.conf"];
+      const conf = objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata.name.includes("-lookupd-")).data["lookupd.conf"];
       if (!/-gate\./.test(conf)) continue;
       const [{ spec }] = pods(objects).filter(({ name }) => name.endsWith("-lookupd"));
       const { initialDelaySeconds: delay, periodSeconds: period } = spec.containers[0].readinessProbe;

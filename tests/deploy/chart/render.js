@@ -32,8 +32,9 @@ export function render(set, ...args) {
   return parse(template(set, "--set", "existingSecret=passwords,checkConfig=always", ...args));
 }
 
+/** `name` is without the digest that ends the names of objects with the configuration. */
 export function find(objects, kind, name) {
-  const found = objects.find((object) => object.kind === kind && object.metadata.name === name);
+  const found = objects.find((object) => object.kind === kind && object.metadata.name.replace(/-[0-9a-f]{10}$/, "") === name);
   if (found === undefined) throw new Error(`there is no ${kind} ${name}`);
   return found;
 }

@@ -32,7 +32,7 @@
 {{/* The name of an object in `merge` and `patch`, such as Deployment/node or Service/gate. */}}
 {{- define "natter.key" -}}
 {{- with .object.metadata -}}
-{{ $.object.kind }}/{{ .name | trimPrefix (include "natter.name" $.root) | trimPrefix "-" | default "node" }}
+{{ $.object.kind }}/{{ .name | trimPrefix (include "natter.name" $.root) | include "natter.withoutDigest" | trimPrefix "-" | default "node" }}
 {{- end -}}
 {{- end }}
 

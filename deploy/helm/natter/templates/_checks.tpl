@@ -19,6 +19,7 @@
 
 {{/* Options that the chart sets, and what to do instead. */}}
 {{- define "natter.reservedOptions" -}}
+cluster.allow_non_tls: use tls.cluster.allowNonTLS in the values
 cluster.authorization: use existingSecret in the values
 cluster.listen: other ports are not supported
 cluster.name: use clusterName in the values

@@ -45,6 +45,9 @@ cluster:
     cert_file: /etc/natter/tls/cluster/tls.crt
     key_file: /etc/natter/tls/cluster/tls.key
     ca_file: /etc/natter/tls/cluster/ca.crt
+  {{- if .Values.tls.cluster.allowNonTLS }}
+  allow_non_tls: true
+  {{- end }}
   {{- end }}
 {{- end }}
 
@@ -188,7 +191,8 @@ websocket:
 {{- toYaml $options -}}
 {{- end }}
 
-{{/* A hash of the options that running pods cannot reload: if one of them changes, Kubernetes replaces the pods. */}}
+{{/* A hash of the options that running pods cannot reload: if one of them changes, Kubernetes replaces the pods.
+     The names of variables count, too, because a running pod does not get a new key of a Secret in `envFrom`. */}}
 {{- define "natter.restartHash" -}}
 {{- $options := include "natter.options" . | fromYaml -}}
 {{- $needed := dict -}}
@@ -199,5 +203,7 @@ websocket:
 {{- end -}}
 {{- if $value }}{{ $_ := set $needed . $value }}{{ end -}}
 {{- end -}}
-{{- toJson $needed | sha256sum | trunc 16 -}}
+{{- $access := eq .component "node" | ternary (pick .root.Values.config "authorization" "accounts") dict -}}
+{{- $variables := regexFindAll "<< *[$][A-Za-z0-9_]+" (toRawJson (list $options $access)) -1 | uniq | sortAlpha -}}
+{{- toJson (list $needed $variables) | sha256sum | trunc 16 -}}
 {{- end }}

@@ -18,7 +18,28 @@
 {{- end }}
 
 {{- define "natter.accessSecretName" -}}
-{{- .Values.accessSecret | default (printf "%s-access" (include "natter.name" .)) -}}
+{{- .Values.accessSecret | default (printf "%s-access-%s" (include "natter.name" .) (include "natter.digest" (dict "root" . "component" "node"))) -}}
+{{- end }}
+
+{{/* Takes (dict "root" $ "component" "node"), or "lookupd". */}}
+{{- define "natter.configMapName" -}}
+{{ include "natter.name" .root }}-{{ .component }}-{{ include "natter.digest" . }}
+{{- end }}
+
+{{/* A digest of the pod template of a component. It ends the names of the objects with the configuration, so each
+     template has its own. An old pod then never reads options that need the files, variables or image of a new one.
+     Takes the same. The template contains these names, too: while it is rendered here, the digest is "0". */}}
+{{- define "natter.digest" -}}
+{{- $key := printf "natter.digest.%s" .component -}}
+{{- if not (hasKey .root $key) -}}
+{{- $_ := set .root $key "0" -}}
+{{- $_ = set .root $key (include "natter.podTemplate" . | sha256sum | trunc 10) -}}
+{{- end -}}
+{{- get .root $key -}}
+{{- end }}
+
+{{- define "natter.withoutDigest" -}}
+{{- regexReplaceAll "-[0-9a-f]{10}$" . "" -}}
 {{- end }}
 
 {{/* Name of the Secret with a certificate. Takes (dict "root" $ "for" "clients"), "cluster" or "leafnodes". */}}

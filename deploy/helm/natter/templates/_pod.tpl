@@ -1,6 +1,12 @@
 {{/* Parts that the pods of nodes and lookup daemons share. All take (dict "root" $ "component" "node"), or
      "lookupd". */}}
 
+{{/* The whole pod template, after `merge` and `patch`, as JSON. */}}
+{{- define "natter.podTemplate" -}}
+{{- $template := eq .component "node" | ternary "natter.nodes" "natter.lookupd" -}}
+{{- include "natter.objects" (list .root $template) | fromYaml | dig "spec" "template" dict | toJson -}}
+{{- end }}
+
 {{- define "natter.environment" -}}
 {{- $root := .root -}}
 - name: POD_NAME
@@ -67,7 +73,7 @@
 
 {{- define "natter.volumes" -}}
 - name: configuration
-  configMap: {name: {{ include "natter.name" .root }}-{{ .component }}}
+  configMap: {name: {{ include "natter.configMapName" . }}}
 - name: passwords
   secret:
     secretName: {{ include "natter.secretName" .root }}

@@ -7,6 +7,8 @@ metadata:
   name: {{ include "natter.accessSecretName" . }}
   labels:
     {{- include "natter.labels" (dict "root" .) | nindent 4 }}
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 type: Opaque
 stringData:
   access.conf: |

@@ -1,4 +1,3 @@
-{{- include "natter.check" . }}
 {{- define "natter.configuration" }}
 {{- range $component := list "node" "lookupd" }}
 {{- $args := dict "root" $ "component" $component }}
@@ -6,9 +5,11 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "natter.name" $ }}-{{ $component }}
+  name: {{ include "natter.configMapName" $args }}
   labels:
     {{- include "natter.labels" $args | nindent 4 }}
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
   {{ $component }}.conf: |
     {{- include "natter.options" $args | fromYaml | include "natter.conf" | trimPrefix "\n" | nindent 4 }}

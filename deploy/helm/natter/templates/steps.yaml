@@ -1,0 +1,72 @@
+{{/* _running.tpl refuses an upgrade that needs steps. But `helm rollback` renders nothing, and Argo CD cannot look at
+     the pods. For these, a ConfigMap records the name of the cluster and its use of TLS, and a Job compares the record
+     with its own revision. The image has no shell, so the Job lets natter-node check a file that is named after the
+     record. Only the files of records that can precede this revision exist. */}}
+{{- include "natter.check" . }}
+{{- include "natter.checkChange" . }}
+{{- define "natter.steps" }}
+{{- include "natter.findPods" . }}
+{{- $name := include "natter.name" . }}
+{{- $node := dict "root" . "component" "node" }}
+{{- $login := include "natter.newLogin" $node | fromJson }}
+{{- $record := printf "clusterName=%s,tls.cluster=" (urlquery $login.name) }}
+# The chart compares the next revision with this.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-deployed
+  labels:
+    {{- include "natter.labels" (dict "root" .) | nindent 4 }}
+data:
+  cluster: {{ print $record $login.tls | quote }}
+{{- $seesPods := hasKey . "natter.pods" }}
+{{- $pod := include "natter.podTemplate" $node | fromJson }}
+{{- if and $pod (or (eq .Values.checkConfig "always") (and $seesPods (eq .Values.checkConfig "upgrade"))) }}
+{{- $container := include "natter.container" $node | fromYaml }}
+{{- $excluded := get (dict "off" "required" "required" "off") $login.tls }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-check-steps
+  labels:
+    {{- include "natter.labels" (dict "root" . "component" "check") | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ $seesPods | ternary "pre-rollback" "pre-upgrade" }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: 240
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      labels:
+        {{- merge (dict "app.kubernetes.io/component" "check" "sidecar.istio.io/inject" "false") $pod.metadata.labels | toYaml | nindent 8 }}
+      annotations: {linkerd.io/inject: disabled, natter/valid-file: "port: 4222"}
+    spec:
+      restartPolicy: Never
+      {{- omit $pod.spec "affinity" "topologySpreadConstraints" "containers" "initContainers" "volumes" | toYaml | nindent 6 }}
+      containers:
+        - name: check-steps
+          {{- pick $container "image" "imagePullPolicy" "command" "securityContext" | toYaml | nindent 10 }}
+          args: [-t, -c, /this-change-needs-steps/from/$(DEPLOYED)]
+          env:
+            - name: DEPLOYED
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-deployed, key: cluster, optional: true}}
+          resources:
+            requests: {cpu: 10m, memory: 16Mi}
+            limits: {{ $container.resources.limits | default dict | toJson }}
+          volumeMounts: [{name: records, mountPath: /this-change-needs-steps/from, readOnly: true}]
+      volumes:
+        - name: records
+          downwardAPI:
+            items:
+              {{- /* Without a record, Kubernetes leaves the variable as it is written. */}}
+              - {path: $(DEPLOYED), fieldRef: {fieldPath: "metadata.annotations['natter/valid-file']"}}
+              {{- range without (list "off" "optional" "required") $excluded }}
+              - {path: {{ print $record . | quote }}, fieldRef: {fieldPath: "metadata.annotations['natter/valid-file']"}}
+              {{- end }}
+{{- end }}
+{{- end }}
+{{- include "natter.objects" (list . "natter.steps") }}
