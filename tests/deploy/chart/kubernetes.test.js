@@ -1,6 +1,6 @@
 // The chart on a real Kubernetes: ./kubernetes runs this script inside. `run` sets the variables NATTER_*.
 import assert from "node:assert/strict";
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
@@ -8,7 +8,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
-import { until as waitUntil } from "../../system/support.js";
+import { promisify } from "node:util";
+import { pause, until as waitUntil } from "../../system/support.js";
 import { tryUpgrades, updateHub } from "./hub-update.js";
 import { chart, here } from "./render.js";
 
@@ -29,6 +30,29 @@ const deploy = (release, ...values) => {
   helm(...upgrade(release, ...values));
   updateFiles();
 };
+
+/** Helm has to refuse these arguments for this reason, and change neither nodes nor ConfigMaps. */
+function expectRefusal(reason, ...args) {
+  const state = () => [nodes("shop"), kubectl("get", "configmaps", "--output", "jsonpath={.items[*].data}")];
+  const before = state();
+  const { status, stderr } = spawnSync("helm", ["--namespace", "natter", ...args], { encoding: "utf8" });
+  assert.equal(status, 1, stderr);
+  assert.match(stderr, reason);
+  assert.deepEqual(state(), before);
+}
+
+/** After a refused rollback, Helm refuses upgrades until this has run, as the guide says. */
+const forgetRollback = () => kubectl("delete", "secret", "--selector", "owner=helm,name=shop,status=pending-rollback");
+
+/** Creates a Secret with a certificate for these names. All have the same CA. */
+function createCertificate(name, names) {
+  run("sh", "-ec", `cd "$1"
+    [ -f ca.crt ] || openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout ca.key -out ca.crt -days 2 -subj /CN=ca 2>/dev/null
+    openssl req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout tls.key -out tls.csr -subj /CN=natter 2>/dev/null
+    echo "subjectAltName = $2" >names
+    openssl x509 -req -in tls.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 2 -extfile names -out tls.crt 2>/dev/null`, "sh", work, names);
+  kubectl("create", "secret", "generic", name, ...["ca.crt", "tls.crt", "tls.key"].map((file) => `--from-file=${join(work, file)}`));
+}
 
 /** Running pods now see the present ConfigMaps and Secrets: see ./kubernetes. Pods that end meanwhile need nothing. */
 function updateFiles() {
@@ -70,7 +94,7 @@ async function info(host, port = 4222) {
 it("installs where only restricted pods are allowed", { timeout: 400_000 }, () => {
   kubectl("create", "namespace", "natter");
   kubectl("label", "namespace", "natter", "pod-security.kubernetes.io/enforce=restricted");
-  deploy("shop", "toolbox=true");
+  deploy("shop", "toolbox=true", "drainSeconds=10");
   assert.equal(nodes("shop").length, 3);
 });
 
@@ -116,19 +140,11 @@ it("keeps a changed password in upgrades and rollbacks", { timeout: 300_000 }, (
 });
 
 it("refuses invalid options before anything changes", { timeout: 300_000 }, () => {
-  const state = () => [nodes("shop"), kubectl("get", "configmap", "shop-natter-node", "--output", "jsonpath={.data}")];
-  const refused = (...args) => {
-    const before = state();
-    const { status, stderr } = spawnSync("helm", ["--namespace", "natter", ...args], { encoding: "utf8" });
-    assert.equal(status, 1, stderr);
-    assert.match(stderr, /unknown field .*max_playload/);
-    assert.deepEqual(state(), before);
-  };
-  refused(...upgrade("shop", "config.max_playload=1"));
+  const reason = /unknown field .*max_playload/;
+  expectRefusal(reason, ...upgrade("shop", "config.max_playload=1"));
   deploy("shop", "config.max_payload=4mb");
-  refused("rollback", "shop"); // to the revision that was refused
-  const { revision } = JSON.parse(helm("history", "shop", "--output", "json")).find(({ status }) => status === "deployed");
-  helm("rollback", "shop", String(revision), "--wait"); // until then, Helm refuses upgrades
+  expectRefusal(reason, "rollback", "shop"); // to the revision that was refused
+  forgetRollback();
 });
 
 /** Clients that send requests to each other all the time: half of them connect through the Service of the nodes, and
@@ -175,6 +191,31 @@ class Clients {
   stop() {
     for (const { program } of this.programs ?? []) program.kill("SIGKILL");
   }
+}
+
+/** Asks the gate for a node five times a second, until the test ends. Returns the totals, which keep changing. */
+function askGate(test) {
+  const totals = { asked: 0, refused: 0, refused_twice: 0 };
+  const ask = () => new Promise((resolve) => {
+    const socket = connect(4222, "shop-natter-gate.natter").on("close", () => resolve(false));
+    createInterface(socket).on("error", () => {}).once("line", (line) => {
+      resolve(/"connect_urls":\["/.test(line));
+      socket.destroy();
+    });
+    socket.on("error", () => {});
+  });
+  let isOver = false;
+  test.after(() => { isOver = true; });
+  (async () => {
+    for (let wasRefused = false; !isOver; await pause(200)) {
+      const isRefused = !await ask();
+      totals.asked++;
+      totals.refused += isRefused;
+      totals.refused_twice += isRefused && wasRefused;
+      wasRefused = isRefused;
+    }
+  })();
+  return totals;
 }
 
 /** Whether all nodes are ready, and have a route to each other. */
@@ -230,8 +271,32 @@ describe("while clients work", () => {
   });
   after(() => clients.stop());
 
-  it("replaces all pods, and keeps the passwords", { timeout: 600_000 }, async (test) => {
+  const inBackground = (program, ...args) => promisify(execFile)(program, ["--namespace", "natter", ...args]);
+  const startUpgrade = (...values) => inBackground("helm", ...upgrade("shop", ...values).filter((arg) => arg !== "--wait"));
+
+  /** Waits until all old pods have gone. Then all connections between the servers have to use TLS, or none. */
+  async function expectUpdate(isEncrypted) {
+    await inBackground("kubectl", "rollout", "status", "--timeout=5m", "deployment/shop-natter", "deployment/shop-natter-lookupd");
+    await until(async () => (await inBackground("kubectl", "get", "pods", "--output", "name", "--selector",
+      "app.kubernetes.io/component in (node, lookupd)")).stdout.trim().split("\n").length === 5);
+    await until(() => isWhole());
+    for (const [component, port, path, list] of [["node", 8222, "/routez", "routes"], ["lookupd", 4161, "/nodes", "nodes"]]) {
+      for (const pod of pods(component))
+        assert.deepEqual([...new Set(JSON.parse(await page(pod, port, path))[list].map(({ encrypted }) => encrypted))], [isEncrypted], pod.name);
+    }
+    await clients.expectReplies();
+  }
+
+  /** A single connection may reach a daemon in the moment in which it stops. */
+  function expectOpenGate(totals) {
+    console.log("gate", totals);
+    assert.ok(totals.asked > 0);
+    assert.equal(totals.refused_twice, 0);
+  }
+
+  it("switches TLS between servers on in two steps, also if an old node restarts meanwhile", { timeout: 900_000 }, async (test) => {
     const before = { nodes: nodes("shop"), passwords: secret("shop-natter-passwords") };
+    const gate = askGate(test);
     const ends = {};
     const watch = spawn("kubectl", ["--namespace", "natter", "get", "pods", "--watch", "--selector", "app.kubernetes.io/component=node", "--output",
       'jsonpath={.metadata.name} {.status.containerStatuses[0].state.terminated.exitCode}{"\\n"}']);
@@ -241,11 +306,40 @@ describe("while clients work", () => {
       if (code) ends[`pod/${name}`] = Number(code);
     });
 
-    deploy("shop", "config.max_pending=32mb,drainSeconds=10"); // needs a restart
+    createCertificate("cluster", "DNS:shop-natter-lookupd");
+    const tls = "tls.cluster.enabled=true,tls.cluster.secretName=cluster";
+    expectRefusal(/switch TLS on in two steps/, ...upgrade("shop", tls));
+
+    kubectl("rollout", "pause", "deployment/shop-natter"); // so that a node of the old template replaces the deleted one
+    await startUpgrade(tls, "tls.cluster.allowNonTLS=true");
+    const restarted = await replaceNode();
+    await until(() => pods("node").some(({ name, isReady }) => name === restarted.name && isReady));
+    assert.doesNotMatch(kubectl("get", "pod", restarted.name, "--output", "jsonpath={.spec.volumes[*].name}"), /cluster-tls/);
+    await assert.rejects(startUpgrade("tls.cluster.allowNonTLS=false"), /wait until all old pods have gone/);
+    kubectl("rollout", "resume", "deployment/shop-natter");
+    await expectUpdate(true);
     await until(() => before.nodes.every((pod) => pod in ends));
-    assert.deepEqual(ends, Object.fromEntries(before.nodes.map((pod) => [pod, 0])), "each node ended by itself");
+    assert.deepEqual(before.nodes.map((pod) => ends[pod]), [0, 0, 0], "each node ended by itself");
+
+    await startUpgrade("tls.cluster.allowNonTLS=false");
+    await expectUpdate(true);
     assert.equal(secret("shop-natter-passwords"), before.passwords);
-    await clients.expectReplies();
+    expectOpenGate(gate);
+  });
+
+  it("switches it off in two steps, and not by a rollback", { timeout: 900_000 }, async (test) => {
+    const gate = askGate(test);
+    expectRefusal(/switch TLS off in two steps/, ...upgrade("shop", "tls.cluster.enabled=false"));
+    const { revision } = JSON.parse(helm("history", "shop", "--output", "json")).at(-3);
+    expectRefusal(/this-change-needs-steps/, "rollback", "shop", String(revision));
+    forgetRollback();
+
+    await startUpgrade("tls.cluster.allowNonTLS=true");
+    await expectUpdate(true);
+    await startUpgrade("tls.cluster.enabled=false");
+    await expectUpdate(false);
+    assert.equal(kubectl("get", "configmaps", "--output", "name").match(/shop-natter-node-/g).length, 2, "older ones are deleted");
+    expectOpenGate(gate);
   });
 
   it("changes the password between nodes, also with a node that starts meanwhile", { timeout: 300_000 }, async () => {
@@ -311,29 +405,27 @@ it("reports a split of the network within 30 seconds", { timeout: 120_000 }, asy
   await until(() => isWhole());
 });
 
+it("accepts any change when all servers have stopped: another name, TLS, and a port of the machine", { timeout: 400_000 }, () => {
+  createCertificate("clients", `DNS:shop-natter.natter,IP:${process.env.NODE_ADDRESS}`);
+  const values = ["clusterName=orders", "replicas=2", "tls.clients.enabled=true", "tls.clients.secretName=clients", "tls.cluster.enabled=true",
+    "tls.cluster.allowNonTLS=false", "external.type=NodePort", "external.nodePort=30422", "external.allowAnonymous={nats}"];
+  expectRefusal(/clusterName: .* stop all servers first/, ...upgrade("shop", ...values));
+  kubectl("delete", "deployment", "shop-natter", "shop-natter-lookupd", "--cascade=foreground");
+  deploy("shop", ...values);
+});
+
+it("connects clients, nodes and lookup daemons with TLS", { timeout: 400_000 }, () => {
+  // The publisher and the subscriber are at different nodes in every other case: try several times.
+  for (let i = 0; i < 4; i++) assert.match(helm("test", "shop", "--logs"), /^pong$/m);
+});
+
 it("serves clients outside the cluster at a port of the machine", { timeout: 400_000 }, async () => {
   const host = process.env.NODE_ADDRESS;
-  deploy("shop", "external.type=NodePort", "external.nodePort=30422", "external.allowAnonymous={nats}");
   await until(async () => {
     const { connect_urls: urls = [] } = await info(host, 30422);
     return urls.length > 0 && urls.every((url) => url === `${host}:30422`);
   });
-  assert.match(run(process.env.NATTER_CLI, "pub", "orders.paid", "7", "--server", `nats://${host}:30422`), /^$/);
-});
-
-it("connects clients, nodes and lookup daemons with TLS", { timeout: 400_000 }, () => {
-  for (const [name, hosts] of [["clients", "DNS:safe-natter.natter"], ["cluster", "DNS:safe-natter-lookupd"]]) {
-    run("sh", "-ec", `cd "$1"
-      [ -f ca.crt ] || openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout ca.key -out ca.crt -days 2 -subj /CN=ca 2>/dev/null
-      openssl req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout tls.key -out tls.csr -subj /CN=natter 2>/dev/null
-      echo "subjectAltName = $2" >names
-      openssl x509 -req -in tls.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 2 -extfile names -out tls.crt 2>/dev/null`, "sh", work, hosts);
-    kubectl("create", "secret", "generic", name, ...["ca.crt", "tls.crt", "tls.key"].map((file) => `--from-file=${join(work, file)}`));
-  }
-  helm("uninstall", "shop", "--wait");
-  deploy("safe", "replicas=2", "tls.clients.enabled=true", "tls.clients.secretName=clients", "tls.cluster.enabled=true", "tls.cluster.secretName=cluster");
-  // The publisher and the subscriber are at different nodes in every other case: try several times.
-  for (let i = 0; i < 4; i++) assert.match(helm("test", "safe", "--logs"), /^pong$/m);
+  assert.match(run(process.env.NATTER_CLI, "pub", "orders.paid", "7", "--server", `tls://${host}:30422`, "--tlsca", join(work, "ca.crt")), /^$/);
 });
 
 it("updates a hub, and no request to or from its leaf nodes gets \"No responders\"", { timeout: 600_000 }, (test) => updateHub(test, image));
