@@ -310,7 +310,7 @@ describe("while clients work", () => {
     const tls = "tls.cluster.enabled=true,tls.cluster.secretName=cluster";
     expectRefusal(/switch TLS on in two steps/, ...upgrade("shop", tls));
 
-    kubectl("rollout", "pause", "deployment/shop-natter"); // so that a node of the old template replaces the deleted one
+    kubectl("rollout", "pause", "deployment/shop-natter"); // so that an old template replaces the deleted node
     await startUpgrade(tls, "tls.cluster.allowNonTLS=true");
     const restarted = await replaceNode();
     await until(() => pods("node").some(({ name, isReady }) => name === restarted.name && isReady));
