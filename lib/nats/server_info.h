@@ -94,6 +94,7 @@ struct server_info {
     const char *zone;          /* natter only: the node's zone */
     bool lookupd;              /* natter only: it is a lookup daemon, which receives no messages */
     bool unready;         /* natter only: the node takes no clients yet, even if it names URLs */
+    int64_t ready_nodes;  /* natter only: see admission_count_ready(); 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */
     /* natter only: subjects that the node accepts messages to, as in cluster.permissions.import. Only the first word of

@@ -121,3 +121,137 @@ Test(joining, ends_as_one_cluster_with_one_password)
         sim_free(sim);
     }
 }
+
+/* --- a ready node refuses a new one ----------------------------------------------------------- */
+
+#define CHANGE_SEEDS 24
+#define OLD_NODES 3
+
+/* The first OLD_NODES run with the old password. The lookup daemon lets everybody in, so it protects nobody. */
+static struct sim *running_sim(uint64_t seed, unsigned nodes)
+{
+    static const enum sim_joining ways[] = {JOIN_NAME, JOIN_LOOKUPD, JOIN_ALL};
+    enum sim_joining joining = ways[seed % 3];
+    struct sim *sim = sim_new(&(struct sim_options){.seed = seed,
+                                                    .nodes = nodes,
+                                                    .joining = joining,
+                                                    .lookupds = joining == JOIN_LOOKUPD,
+                                                    .is_down = true});
+
+    for (unsigned i = nodes; i < sim->host_count; i++)
+        sim_host_start(sim->hosts[i]);
+    for (unsigned i = 0; i < OLD_NODES; i++) {
+        name_password(sim, i, "old");
+        sim_node_start(&sim->nodes[i]);
+    }
+    sim_run_seconds(sim, 15);
+    cr_assert_eq(count_ready(sim), OLD_NODES, "seed %u", (unsigned)seed);
+    return sim;
+}
+
+static bool takes_clients(const struct sim *sim, unsigned node)
+{
+    return sim_node_runs(&sim->nodes[node]) && sim->nodes[node].cluster.admission.is_ready;
+}
+
+/* Each ready node has a subscriber. Publishes on each, and returns how many messages are missing. */
+static unsigned count_lost_in_a_round(struct sim *sim)
+{
+    sim_hosts ready = 0;
+    unsigned lost = 0;
+
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        if (!takes_clients(sim, i))
+            continue;
+        ready |= sim_bit(i);
+        if (sim_client_of(sim, sim_bit(i))->sub_count == 0)
+            sim_subscribe(sim, sim_bit(i), "news");
+    }
+    sim_run_seconds(sim, 0.25);
+    for (unsigned from = 0; from < sim->node_count; from++) {
+        if ((ready & sim_bit(from)) == 0)
+            continue;
+        sim_publish(sim, sim_bit(from), "news", "hi");
+        sim_run_seconds(sim, 0.25);
+        for (unsigned to = 0; to < sim->node_count; to++)
+            lost += (ready & sim_bit(to)) != 0 &&
+                    strcmp(sim_delivered(sim, sim_bit(to)), "news hi") != 0;
+    }
+    return lost;
+}
+
+static unsigned count_lost_within(struct sim *sim, uint64_t seconds)
+{
+    uint64_t end_ns = sim->now_ns + seconds * SIM_SECOND_NS;
+    unsigned lost = 0;
+
+    while (sim->now_ns < end_ns)
+        lost += count_lost_in_a_round(sim);
+    return lost;
+}
+
+/* Two nodes start with the new password. The others read it one after another, as Kubernetes updates their files. */
+Test(joining, password_that_is_replaced_in_one_step_loses_no_message)
+{
+    for (uint64_t seed = 1; seed <= CHANGE_SEEDS; seed++) {
+        struct sim *sim = running_sim(seed, OLD_NODES + 2);
+        unsigned first = sim_below(sim, OLD_NODES);
+        unsigned lost = 0;
+
+        for (unsigned i = OLD_NODES; i < sim->node_count; i++) {
+            name_password(sim, i, "new");
+            sim_node_start(&sim->nodes[i]);
+        }
+        for (unsigned i = 0; i < OLD_NODES; i++) {
+            lost += count_lost_within(sim, 1 + sim_below(sim, 50));
+            cr_expect_eq(count_ready(sim), OLD_NODES, "seed %u", (unsigned)seed);
+            name_password(sim, (first + i) % OLD_NODES, "new");
+        }
+        lost += count_lost_within(sim, 20);
+        cr_expect_eq(lost, 0, "seed %u: %u messages are lost", (unsigned)seed, lost);
+        cr_expect_eq(count_ready(sim), sim->node_count, "seed %u", (unsigned)seed);
+        sim_free(sim);
+    }
+}
+
+/* The first node has read a wrong password, and keeps running. The others restart: in turn, or together. */
+Test(joining, one_broken_node_does_not_block_the_others_for_ever)
+{
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        struct sim *sim = running_sim(seed, OLD_NODES);
+
+        name_password(sim, 0, "wrong");
+        for (unsigned i = 1; i < OLD_NODES; i++) {
+            sim_node_stop(&sim->nodes[i]);
+            sim_node_start(&sim->nodes[i]);
+            if (seed % 2 == 0 && i + 1 < OLD_NODES)
+                continue;
+            sim_run_seconds(sim, 280);
+            if (i == 1 || seed % 2 == 0)
+                cr_expect_not(takes_clients(sim, i), "seed %u", (unsigned)seed);
+            sim_run_seconds(sim, 60);
+            cr_expect_eq(count_ready(sim), OLD_NODES, "seed %u", (unsigned)seed);
+        }
+        cr_expect_not_null(sim_node_route(&sim->nodes[1], &sim->nodes[2]));
+        cr_expect_eq(sim->nodes[0].cluster.admission.state, ADMISSION_REFUSED,
+                     "seed %u: the broken node must say that it is alone", (unsigned)seed);
+        sim_free(sim);
+    }
+}
+
+Test(joining, nodes_that_restart_together_with_a_broken_one_serve_clients_as_one_cluster)
+{
+    for (uint64_t seed = 1; seed <= CHANGE_SEEDS; seed++) {
+        struct sim *sim = running_sim(seed, OLD_NODES);
+
+        for (unsigned i = 0; i < OLD_NODES; i++)
+            sim_node_stop(&sim->nodes[i]);
+        name_password(sim, OLD_NODES - 1, "wrong");
+        for (unsigned i = 0; i < OLD_NODES; i++)
+            sim_node_start(&sim->nodes[i]);
+        sim_run_seconds(sim, 60);
+        cr_expect_gt(count_ready(sim), 0, "seed %u", (unsigned)seed);
+        cr_expect_eq(count_lost_in_a_round(sim), 0, "seed %u", (unsigned)seed);
+        sim_free(sim);
+    }
+}

@@ -42,6 +42,25 @@ static bool can_dial(const struct member *to, const struct member *peer)
             server_info_is_loopback(to->session->ip));
 }
 
+/* Tells <to> about a random node that it can connect to. False if there is none. */
+static bool tell_random_peer(struct registry *registry, struct member *to, bool must_be_ready)
+{
+    const struct member *chosen = NULL;
+    char line[SERVER_INFO_LINE_MAX];
+    uint32_t seen = 0;
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (m == to || !can_dial(to, m) || !member_may_meet(m, to) ||
+            (must_be_ready && m->info.unready))
+            continue;
+        if (random_below(&registry->random, ++seen) == 0)
+            chosen = m;
+    }
+    if (chosen != NULL)
+        server_session_send(to->session, render_info(chosen, member_is_natter(to), line));
+    return chosen != NULL;
+}
+
 void registry_gossip_announce(struct registry *registry, struct member *newcomer)
 {
     char line[SERVER_INFO_LINE_MAX];
@@ -55,29 +74,11 @@ void registry_gossip_announce(struct registry *registry, struct member *newcomer
         if (can_dial(m, newcomer))
             server_session_send(m->session, member_is_natter(m) ? short_text : text);
     }
-    registry_gossip_repeat(registry, newcomer);
-}
-
-/* Picks a random node that <to> can connect to. NULL if there is none. */
-static const struct member *choose_random_peer(struct registry *registry, const struct member *to)
-{
-    const struct member *chosen = NULL;
-    uint32_t seen = 0;
-
-    for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (m == to || !can_dial(to, m) || !member_may_meet(m, to))
-            continue;
-        if (random_below(&registry->random, ++seen) == 0)
-            chosen = m;
-    }
-    return chosen;
+    if (!tell_random_peer(registry, newcomer, true))
+        tell_random_peer(registry, newcomer, false);
 }
 
 void registry_gossip_repeat(struct registry *registry, struct member *to)
 {
-    const struct member *peer = choose_random_peer(registry, to);
-    char line[SERVER_INFO_LINE_MAX];
-
-    if (peer != NULL)
-        server_session_send(to->session, render_info(peer, member_is_natter(to), line));
+    tell_random_peer(registry, to, false);
 }

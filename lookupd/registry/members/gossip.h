@@ -11,8 +11,8 @@
 struct member;
 struct registry;
 
-/* Announces <newcomer> to every node that may connect to it, and tells it about one of them. So it also finds nodes
- * that cannot reach it, and takes no clients before it has tried to join the others. */
+/* Announces <newcomer> to every node that may connect to it, and tells it about one of them, a ready one if possible.
+ * So it also finds nodes that cannot reach it, and takes no clients before it has tried to join the others. */
 void registry_gossip_announce(struct registry *registry, struct member *newcomer);
 
 /* Tells <to> about another node, chosen at random. */

@@ -3,11 +3,14 @@
 #include "lib/base/log.h"
 #include "lib/base/secret.h"
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/gossip.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 
 #include <string.h>
+
+#define SLOW_NODE_FACTOR 10 /* see accept_due_ns() */
 
 #define REFUSED_REASON                                                                             \
     "other nodes refuse this one: compare user, password, certificates and cluster name, and "     \
@@ -21,13 +24,17 @@
 
 /* The answers of all addresses so far. */
 struct tally {
-    bool is_pending;           /* some have not answered yet */
-    uint32_t accepted;         /* nodes that accept this one */
-    bool is_accepted_by_ready; /* one of them serves clients */
-    uint32_t refused;          /* nodes that refuse it */
-    uint32_t refused_by_ready; /* those of them that serve clients */
-    bool is_silent;            /* there may be nodes that do not answer */
-    bool has_node_seed;        /* `routes` says where other nodes would be */
+    bool is_pending;             /* some have not answered yet */
+    uint32_t accepted;           /* nodes that accept this one */
+    uint32_t accepted_by_ready;  /* those of them that serve clients */
+    int64_t ready_nodes;         /* the highest number that these have reported; 0: none has */
+    uint64_t meet_until_ns;      /* how long to wait for routes to that many */
+    uint32_t refused;            /* nodes that refuse it */
+    uint32_t refused_by_ready;   /* those of them that serve clients */
+    uint32_t refused_by_unknown; /* those of them that have not said whether they do */
+    bool is_silent;              /* there may be nodes that do not answer */
+    bool is_unresolved;          /* the name service has failed for a name in `routes` */
+    bool has_node_seed;          /* `routes` says where other nodes would be */
     bool has_lookupd_seed;
     bool is_accepted_by_lookupd;
     bool is_refused_by_lookupd;
@@ -75,9 +82,18 @@ static uint64_t silent_from_ns(const struct dial_targets *targets, const struct 
     return target->dialled_ns + (uint64_t)targets->options->cluster_auth_timeout_ns;
 }
 
-static void count_target(struct tally *tally, const struct dial_targets *targets,
+/* The node at this address may have refused our attempt, and then opened a route itself. */
+static bool has_accepted_route(const struct cluster *cluster, const struct dial_target *target)
+{
+    const struct route *route = cluster_find(cluster, target->server_id);
+
+    return route != NULL && route->is_accepted;
+}
+
+static void count_target(struct tally *tally, const struct cluster *cluster,
                          const struct dial_target *target, uint64_t now_ns)
 {
+    const struct dial_targets *targets = &cluster->dial_targets;
     bool is_silent = now_ns >= silent_from_ns(targets, target);
 
     switch (is_silent ? DIAL_TARGET_SILENT : target->answer) {
@@ -85,6 +101,8 @@ static void count_target(struct tally *tally, const struct dial_targets *targets
         tally->is_pending |= !dial_target_has_route(target) && !target->is_abandoned;
         break;
     case DIAL_TARGET_REFUSES:
+        if (has_accepted_route(cluster, target))
+            break;
         if (has_more_passwords(targets, target)) {
             tally->is_pending = true;
             break;
@@ -94,7 +112,8 @@ static void count_target(struct tally *tally, const struct dial_targets *targets
         if (is_lookupd(target) || is_counted(targets, target))
             break;
         tally->refused++;
-        tally->refused_by_ready += !target->is_unready;
+        tally->refused_by_ready += target->readiness == DIAL_TARGET_READY;
+        tally->refused_by_unknown += target->readiness == DIAL_TARGET_READINESS_UNKNOWN;
         break;
     case DIAL_TARGET_SILENT:
         tally->is_silent |= !is_lookupd(target) && should_answer(target, now_ns);
@@ -115,7 +134,18 @@ static void count_seed(struct tally *tally, const struct seed *seed)
     if (seed->named_count > 0)
         return;
     tally->is_pending |= seed->failures == 0;
-    tally->is_silent |= seed->failures > 0 && !seed->is_unknown && !seed->is_lookupd;
+    tally->is_unresolved |= seed->failures > 0 && !seed->is_unknown && !seed->is_lookupd;
+}
+
+/* For a moment, there may be two routes to a node. */
+static bool is_first_route(const struct route *route)
+{
+    const struct route *first = NULL;
+
+    do
+        first = cluster_next_route(route->cluster, ROUTE_BY_ID, route->info.server_id, first);
+    while (first != route && !first->is_accepted);
+    return first == route;
 }
 
 static void count_route(struct tally *tally, const struct route *route)
@@ -128,7 +158,13 @@ static void count_route(struct tally *tally, const struct route *route)
     if (!route->is_accepted || route->is_lookupd)
         return;
     tally->accepted += !route->is_duplicate;
-    tally->is_accepted_by_ready |= !route->info.unready;
+    if (route->info.unready)
+        return;
+    tally->accepted_by_ready += is_first_route(route);
+    if (route->info.ready_nodes > tally->ready_nodes)
+        tally->ready_nodes = route->info.ready_nodes;
+    if (route->registered_ns + ADMISSION_MEET_NS > tally->meet_until_ns)
+        tally->meet_until_ns = route->registered_ns + ADMISSION_MEET_NS;
 }
 
 static struct tally count_answers(const struct cluster *cluster, uint64_t now_ns)
@@ -139,7 +175,7 @@ static struct tally count_answers(const struct cluster *cluster, uint64_t now_ns
     for (const struct seed *seed = targets->seeds; seed != NULL; seed = seed->next)
         count_seed(&tally, seed);
     for (const struct dial_target *t = targets->first; t != NULL; t = t->next)
-        count_target(&tally, targets, t, now_ns);
+        count_target(&tally, cluster, t, now_ns);
     for (const struct route *r = cluster->routes; r != NULL; r = r->next)
         count_route(&tally, r);
     return tally;
@@ -147,15 +183,31 @@ static struct tally count_answers(const struct cluster *cluster, uint64_t now_ns
 
 /* --- the decision ----------------------------------------------------------------------------- */
 
-static enum admission_state judge(const struct tally *tally)
+static bool lacks_ready_nodes(const struct tally *tally)
 {
-    if (tally->refused > tally->accepted)
+    return tally->accepted_by_ready < tally->ready_nodes;
+}
+
+/* Returns the number of nodes that refuse this one, and may serve clients of the cluster. */
+static uint32_t count_vetoes(const struct tally *tally)
+{
+    bool has_all_ready_nodes = tally->ready_nodes > 0 && !lacks_ready_nodes(tally);
+
+    return tally->refused_by_ready + (has_all_ready_nodes ? 0 : tally->refused_by_unknown);
+}
+
+/* Of the nodes that serve clients, only those in the minority report that they are alone. */
+static enum admission_state judge(const struct tally *tally, bool is_ready)
+{
+    if ((!is_ready && count_vetoes(tally) > 0) || tally->refused > tally->accepted)
         return ADMISSION_REFUSED;
     if (tally->is_refused_by_lookupd)
         return ADMISSION_UNLISTED;
+    if (tally->is_unresolved && !is_ready && tally->accepted_by_ready == 0)
+        return ADMISSION_UNREACHABLE; /* ready nodes may refuse all the new ones */
     if (tally->accepted > 0)
         return ADMISSION_ACCEPTED;
-    if (tally->is_silent)
+    if (tally->is_silent || tally->is_unresolved)
         return ADMISSION_UNREACHABLE;
     if (tally->has_lookupd_seed && !tally->has_node_seed && !tally->is_accepted_by_lookupd)
         return ADMISSION_UNREACHABLE;
@@ -167,16 +219,19 @@ static bool may_become_ready(const struct admission *admission, const struct tal
 {
     bool ignores_unready = now_ns >= admission->ignore_unready_ns;
 
+    if (now_ns < admission->meet_until_ns)
+        return false;
     switch (admission->state) {
     case ADMISSION_TRYING:
         return false;
     case ADMISSION_ACCEPTED:
         return true;
     case ADMISSION_REFUSED:
-        return ignores_unready && tally->refused_by_ready == 0 &&
-               (!tally->is_refused_by_lookupd || tally->has_node_seed);
+        if (count_vetoes(tally) > 0)
+            return now_ns >= admission->overrule_ns;
+        return ignores_unready && (!tally->is_refused_by_lookupd || tally->has_node_seed);
     case ADMISSION_UNLISTED:
-        return tally->is_accepted_by_ready ||
+        return tally->accepted_by_ready > 0 ||
                (ignores_unready && (tally->accepted > 0 || tally->has_node_seed));
     case ADMISSION_UNREACHABLE:
         return !admission->waits_for_nodes;
@@ -198,7 +253,7 @@ static void begin_wait(struct cluster *cluster, uint64_t now_ns)
 
 void admission_start(struct cluster *cluster, uint64_t now_ns)
 {
-    cluster->admission = (struct admission){.state = ADMISSION_TRYING};
+    cluster->admission = (struct admission){.state = ADMISSION_TRYING, .overrule_ns = UINT64_MAX};
     begin_wait(cluster, now_ns);
 }
 
@@ -213,6 +268,15 @@ static void check_wait(struct cluster *cluster, uint64_t now_ns)
         begin_wait(cluster, now_ns);
     else
         admission->waits_for_nodes = false;
+}
+
+static void set_deadlines(struct admission *admission, const struct tally *tally, uint64_t now_ns)
+{
+    admission->meet_until_ns = lacks_ready_nodes(tally) ? tally->meet_until_ns : 0;
+    if (count_vetoes(tally) != 1 || tally->accepted == 0 || tally->is_refused_by_lookupd)
+        admission->overrule_ns = UINT64_MAX;
+    else if (admission->overrule_ns == UINT64_MAX)
+        admission->overrule_ns = now_ns + ADMISSION_OVERRULE_NS;
 }
 
 static bool is_alone(const struct admission *admission)
@@ -248,12 +312,19 @@ static void set_state(struct admission *admission, enum admission_state state, u
     admission->state = state;
 }
 
-/* Other nodes that accept a route send their interest at once, but a nats-server may have none. */
+/* Nodes that accept a route send their interest at once, but a nats-server may have none. A natter node always has
+ * some, so a silent one is slow, and its refusal may still come. */
+static uint64_t accept_due_ns(const struct route *route)
+{
+    uint64_t times = route_is_natter(route) ? SLOW_NODE_FACTOR : 1;
+
+    return route->registered_ns + times * DIAL_TARGET_SHORT_ROUTE_NS;
+}
+
 static void accept_old_routes(struct cluster *cluster, uint64_t now_ns)
 {
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->link.is_registered && !r->is_accepted &&
-            now_ns >= r->registered_ns + DIAL_TARGET_SHORT_ROUTE_NS)
+        if (r->link.is_registered && !r->is_accepted && now_ns >= accept_due_ns(r))
             admission_accept(r);
     }
 }
@@ -267,9 +338,10 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
     accept_old_routes(cluster, now_ns);
     tally = count_answers(cluster, now_ns);
     check_wait(cluster, now_ns);
+    set_deadlines(admission, &tally, now_ns);
     /* The missing answers may change everything. Until they come, the last state holds. */
     if (!tally.is_pending || (!was_ready && !admission->waits_for_nodes)) {
-        set_state(admission, judge(&tally), now_ns);
+        set_state(admission, judge(&tally, was_ready), now_ns);
         admission->is_ready = was_ready || may_become_ready(admission, &tally, now_ns);
     }
     if (admission->is_ready && !was_ready) {
@@ -311,13 +383,35 @@ uint64_t admission_due_ns(const struct cluster *cluster)
         due = admission->wait_until_ns;
     else if (!admission->is_ready && cluster->home->now_ns < admission->ignore_unready_ns)
         due = admission->ignore_unready_ns;
+    if (!admission->is_ready && cluster->home->now_ns < admission->meet_until_ns)
+        due = min_u64(due, admission->meet_until_ns);
+    if (!admission->is_ready && cluster->home->now_ns < admission->overrule_ns)
+        due = min_u64(due, admission->overrule_ns);
     if (is_alone(admission))
         due = min_u64(due, admission->log_due_ns);
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
         if (r->link.is_registered && !r->is_accepted)
-            due = min_u64(due, r->registered_ns + DIAL_TARGET_SHORT_ROUTE_NS);
+            due = min_u64(due, accept_due_ns(r));
     }
     return min_u64(due, next_silent_ns(&cluster->dial_targets, cluster->home->now_ns));
+}
+
+uint32_t admission_count_ready(const struct route *to)
+{
+    uint32_t count = 1;
+
+    if (!to->cluster->admission.is_ready || (to->link.is_registered && !to->info.unready))
+        return 0;
+    for (const struct route *r = to->cluster->routes; r != NULL; r = r->next)
+        count += cluster_has_node(r) && r->is_accepted && !r->info.unready && is_first_route(r);
+    return count;
+}
+
+enum dial_target_readiness admission_readiness_of(const struct route *route)
+{
+    if (route->info.server_id == NULL || route->info.client_id != 0)
+        return DIAL_TARGET_READINESS_UNKNOWN;
+    return route->info.unready ? DIAL_TARGET_UNREADY : DIAL_TARGET_READY;
 }
 
 void admission_hear(const struct route *route)
@@ -326,7 +420,7 @@ void admission_hear(const struct route *route)
     struct dial_target *t = NULL;
 
     while ((t = dial_targets_next_to(targets, route->info.server_id, t)) != NULL)
-        t->is_unready = route->info.unready;
+        t->readiness = admission_readiness_of(route);
 }
 
 void admission_accept(struct route *route)
@@ -335,6 +429,15 @@ void admission_accept(struct route *route)
     struct dial_target *t = NULL;
 
     route->is_accepted = true;
+    route->cluster->client_urls_are_old |=
+        route->link.is_dialled && gossip_clients_need(route->cluster, route);
+    route->cluster->has_changed = true;
+    log_event(LOG_INFO, route->is_lookupd ? "lookupd.joined" : "cluster.joined",
+              "peer=\"%s\" id=%s ip=%s port=%u version=%s dialled=%s routes=%u", route_name(route),
+              route->info.server_id, route->peer.ip, route->peer.port,
+              route->info.version == NULL ? "" : route->info.version,
+              route->link.is_dialled ? "yes" : "no",
+              route->is_lookupd ? route->cluster->lookupd_count : route->cluster->registered_count);
     while ((t = dial_targets_next_to(targets, route->info.server_id, t)) != NULL)
         t->answer = DIAL_TARGET_ACCEPTS;
 }
@@ -357,12 +460,16 @@ const char *admission_explain(const struct admission *admission)
 {
     switch (admission->state) {
     case ADMISSION_REFUSED:
-        return "other nodes refuse this one: see cluster.alone in its log";
+        return "other nodes refuse this one: compare password, TLS and cluster name, and see "
+               "cluster.alone in its log";
     case ADMISSION_UNLISTED:
-        return "a lookup daemon refuses the node: see cluster.alone in its log";
+        return "a lookup daemon refuses the node: compare password, TLS and cluster name, and see "
+               "cluster.alone in its log";
     case ADMISSION_UNREACHABLE:
         return "no other node or lookup daemon answers: see cluster.alone in the node's log";
     default:
+        if (admission->meet_until_ns != 0 && !admission->waits_for_values)
+            return "the node is starting: it has no routes yet to some nodes that serve clients";
         if (admission->waits_for_values)
             return "the node is starting: it receives the last values of the other nodes";
         return "the node is starting: it has not yet tried to reach every node and lookup daemon";

@@ -3,12 +3,24 @@
  * Clients of a node that cannot join the cluster would miss the messages of all others. So a new node first tries every
  * address that it knows, and then decides whether it is ready:
  *
- *     at least as many nodes accept it as refuse it         ready
- *     there is no other node: it is the first one           ready
- *     more nodes refuse it                                  waits as long as that lasts
+ *     a node that is ready refuses it                       waits as long as that lasts
+ *     more nodes refuse it than accept it                   the same
  *     a lookup daemon refuses it, and no node that is       the same: it may not know the other nodes
  *     ready accepts it
+ *     other nodes accept it                                 ready
+ *     there is no other node: it is the first one           ready
  *     nobody answers                                        waits for ADMISSION_WAIT_NS, then serves clients alone
+ *
+ * Only answers to this node's own attempts count. Somebody who connects to it and fails to log in changes nothing.
+ *
+ * Ready nodes say how many ready nodes their cluster has. A new node that has routes to fewer waits for the others, for
+ * up to ADMISSION_MEET_NS: it may not have been introduced yet to one that refuses it.
+ *
+ * A node whose TLS does not fit refuses without INFO. It counts as ready, unless the new node has routes to all ready
+ * nodes of the cluster.
+ *
+ * One broken node must not block all others for ever. So a single refusal stops counting after ADMISSION_OVERRULE_NS,
+ * if another node accepts the new one and no lookup daemon refuses it.
  *
  * An address has no node if nothing listens there, its name does not exist, or it leads to this node. A node that knows
  * only lookup daemons needs one that accepts it to be sure.
@@ -27,6 +39,8 @@
 #ifndef NATTER_NODE_BROKER_CLUSTER_ADMISSION_H
 #define NATTER_NODE_BROKER_CLUSTER_ADMISSION_H
 
+#include "node/broker/cluster/dial_target.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -37,13 +51,17 @@ struct route;
 /* Nodes that refuse each other do not start at the same moment, so that the others notice the first. Longer than the
  * backoff of a dial target. */
 #define ADMISSION_JITTER_NS (UINT64_C(10) * 1000 * 1000 * 1000)
+/* Longer than the comparison of the lists of nodes can take: see node_sync.h. */
+#define ADMISSION_MEET_NS (UINT64_C(12) * 1000 * 1000 * 1000)
+/* Much longer than a new password needs to reach all nodes. Kubernetes updates files within about 90 seconds. */
+#define ADMISSION_OVERRULE_NS (UINT64_C(300) * 1000 * 1000 * 1000)
 /* How often the log repeats that the node is alone. */
 #define ADMISSION_LOG_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 
 enum admission_state {
     ADMISSION_TRYING,   /* no result yet */
     ADMISSION_ACCEPTED, /* or the first node */
-    ADMISSION_REFUSED,  /* by more nodes than accept it */
+    ADMISSION_REFUSED,  /* by more nodes than accept it; a new node also by a ready one */
     ADMISSION_UNLISTED, /* a lookup daemon refuses it: there may be nodes that only that daemon knows */
     ADMISSION_UNREACHABLE /* no other node answers */
 };
@@ -55,6 +73,8 @@ struct admission {
     bool waits_for_values; /* otherwise it would be ready */
     uint64_t wait_until_ns;
     uint64_t ignore_unready_ns; /* when to ignore refusals by nodes that are not ready either */
+    uint64_t meet_until_ns;     /* how long to wait for routes to the remaining ready nodes */
+    uint64_t overrule_ns;       /* when to ignore the only refusal; UINT64_MAX: never */
     enum admission_state logged;
     uint64_t log_due_ns; /* while it is alone */
 };
@@ -67,12 +87,19 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns);
 /* Returns when to call admission_update() even if nothing changes; UINT64_MAX: never. */
 uint64_t admission_due_ns(const struct cluster *cluster);
 
+/* Returns the number of ready nodes, for INFO to the node at <to>: this one, and those that accept it. 0 if this node
+ * is not ready, or if <to> has no use for the number. */
+uint32_t admission_count_ready(const struct route *to);
+
+/* Returns what the other side of <route> has said about itself so far. */
+enum dial_target_readiness admission_readiness_of(const struct route *route);
+
 /* Stores whether the node at a route that is just registered serves clients itself. If it refuses this one, the route
  * closes. */
 void admission_hear(const struct route *route);
 
 /* The other side of a registered route has accepted it. INFO does not prove that: a node sends its own before it checks
- * the password. */
+ * the password. Logs that the other side has joined. */
 void admission_accept(struct route *route);
 
 /* Returns a word for why the node is alone, for metrics; "" if it is not. */

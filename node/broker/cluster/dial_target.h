@@ -51,6 +51,13 @@ enum dial_target_answer {
     DIAL_TARGET_SILENT
 };
 
+/* Whether the node at an address served clients at the last attempt: see admission.h. */
+enum dial_target_readiness {
+    DIAL_TARGET_READINESS_UNKNOWN, /* it has sent no INFO for routes */
+    DIAL_TARGET_READY,
+    DIAL_TARGET_UNREADY
+};
+
 struct seed;
 
 struct dial_target {
@@ -67,7 +74,7 @@ struct dial_target {
     bool skips_tls; /* DIALLING: see dial_targets_dial_without_tls() */
     bool is_marked; /* used by dial_targets_resolved() */
     enum dial_target_answer answer;
-    bool is_unready; /* the node there serves no clients yet: see admission.h */
+    enum dial_target_readiness readiness;
     /* of the node at this address; empty: unknown, or this node itself (SELF) */
     char server_id[DIAL_TARGET_ID_MAX + 1];
     uint32_t failures;        /* in a row */

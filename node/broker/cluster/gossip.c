@@ -106,6 +106,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .zone = options->zone,
         .ldm = is_leaving,
         .unready = !is_ready,
+        .ready_nodes = admission_count_ready(route),
         .lnoc = true,
         .lnocu = true,
         .value_versions = true,
@@ -412,6 +413,14 @@ static void add_urls(struct url_choice *choice, const struct server_urls *urls)
     }
 }
 
+/* A node that we have dialled sends its INFO before it checks our password. A lookup daemon does so afterwards. */
+static bool takes_clients(const struct route *route)
+{
+    bool may_refuse = route->link.is_dialled && !route->is_accepted && !route->is_lookupd;
+
+    return route->link.is_registered && !may_refuse && !route->info.ldm && !route->info.unready;
+}
+
 /* Chooses at most GOSSIP_CLIENT_NODES_MAX nodes, or gates of lookup daemons: first those that clients know already,
  * then others from a random place in the list, so that the clients of all nodes do not know the same ones. */
 static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool of_gates,
@@ -431,8 +440,8 @@ static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool
                                                        known->count, urls.items[0]);
             int its_pass = is_known ? 0 : at >= begin ? 1 : 2;
 
-            if (r->link.is_registered && r->is_lookupd == of_gates && !r->info.ldm &&
-                !r->info.unready && its_pass == pass && choice->nodes < GOSSIP_CLIENT_NODES_MAX)
+            if (takes_clients(r) && r->is_lookupd == of_gates && its_pass == pass &&
+                choice->nodes < GOSSIP_CLIENT_NODES_MAX)
                 add_urls(choice, &urls);
         }
     }

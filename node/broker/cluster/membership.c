@@ -305,7 +305,7 @@ void membership_end_dial(struct route *route, const char *reason)
     route->dial_target = NULL;
     if (dial_target == NULL)
         return;
-    dial_target->is_unready = route->info.unready;
+    dial_target->readiness = admission_readiness_of(route);
     record_failed_dial(route->cluster, dial_target,
                        is_silent(route) ? DIAL_TARGET_SILENT : DIAL_TARGET_REFUSES, reason,
                        now_of(route->cluster));
@@ -526,15 +526,6 @@ static uint32_t *registered_count(struct cluster *cluster, const struct route *r
     return route->is_lookupd ? &cluster->lookupd_count : &cluster->registered_count;
 }
 
-static void log_joined(struct cluster *cluster, const struct route *route)
-{
-    log_event(LOG_INFO, route->is_lookupd ? "lookupd.joined" : "cluster.joined",
-              "peer=\"%s\" id=%s ip=%s port=%u version=%s dialled=%s routes=%u", route_name(route),
-              route->info.server_id, route->peer.ip, route->peer.port,
-              route->info.version == NULL ? "" : route->info.version,
-              route->link.is_dialled ? "yes" : "no", *registered_count(cluster, route));
-}
-
 /* Stores the address where the node at <route> can be dialled. */
 static void record_address(struct cluster *cluster, const struct route *route)
 {
@@ -573,7 +564,6 @@ static void register_route(struct cluster *cluster, struct route *route)
     admission_hear(route);
     record_address(cluster, route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
-    log_joined(cluster, route);
 }
 
 enum status membership_register(struct cluster *cluster, struct route *route)
@@ -610,6 +600,17 @@ enum status membership_register(struct cluster *cluster, struct route *route)
     return STATUS_OK;
 }
 
+/* Otherwise new nodes would wait for the node that has left: see admission_count_ready(). */
+static void report_fewer_ready_nodes(struct cluster *cluster, const struct route *lost)
+{
+    if (!cluster->admission.is_ready || !lost->is_accepted || lost->is_lookupd)
+        return;
+    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
+        if (cluster_has_node(r) && r->info.unready)
+            gossip_send_info(cluster, r);
+    }
+}
+
 static void unregister_route(struct cluster *cluster, struct route *route)
 {
     const char *id = route->info.server_id;
@@ -621,14 +622,16 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     cluster_unindex_route(cluster, route);
     gossip_update_introducer(cluster, route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
-    log_event(LOG_INFO, route->is_lookupd ? "lookupd.left" : "cluster.left",
-              "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",
-              route_name(route), id, route->peer.ip, route->peer.port,
-              status_reason(route->peer.status), (unsigned long long)route->link.dropped,
-              *registered_count(cluster, route));
+    if (route->is_accepted)
+        log_event(LOG_INFO, route->is_lookupd ? "lookupd.left" : "cluster.left",
+                  "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",
+                  route_name(route), id, route->peer.ip, route->peer.port,
+                  status_reason(route->peer.status), (unsigned long long)route->link.dropped,
+                  *registered_count(cluster, route));
     if (cluster_find(cluster, id) == NULL) {
         dial_targets_route_closed(&cluster->dial_targets, id, now_of(cluster));
         gossip_node_lost(cluster, route);
+        report_fewer_ready_nodes(cluster, route);
     }
 }
 

@@ -10,6 +10,9 @@
 #define LOOKUPD ",\"lookupd\":true,\"connect_urls\":[]"
 #define PATIENCE_SECONDS 30
 #define TURN_SECONDS 10
+#define MEET_SECONDS 12
+#define OVERRULE_SECONDS 300
+#define UNREADY ",\"unready\":true"
 
 TestSuite(admission, .fini = fixture_close, .timeout = 300);
 
@@ -92,8 +95,32 @@ static void refuses(const char *name, const char *more)
     fake_route_leaves(n);
 }
 
-/* Each node that is dialled accepts or refuses: "b" or "-b"; or does not exist. Those that refuse do so again and
- * again. */
+/* How the nodes in let_answer() refuse. */
+static void (*refuse)(const char *name, const char *more) = refuses;
+
+/* As if only one side used TLS, or a certificate were wrong. */
+static void refuses_without_info(const char *name, const char *more)
+{
+    (void)more;
+    fake_route_leaves(fake_route_is_reached(name));
+}
+
+static void refuses_cluster_name(const char *name, const char *more)
+{
+    struct fake_route *n = fake_route_is_reached(name);
+
+    n->cluster = "west";
+    n->more = more;
+    fake_route_introduces_itself(n);
+}
+
+static void refuses_while_unready(const char *name, const char *more)
+{
+    (void)more;
+    refuses(name, UNREADY);
+}
+
+/* Each node that is dialled accepts or refuses, or does not exist. Those that refuse do so again and again. */
 static void let_answer(const char *accepting, const char *refusing, const char *more,
                        double seconds)
 {
@@ -104,7 +131,7 @@ static void let_answer(const char *accepting, const char *refusing, const char *
             if (strstr(accepting, name) != NULL)
                 accepts(name, more);
             else if (strstr(refusing, name) != NULL)
-                refuses(name, more);
+                refuse(name, more);
             else
                 dial_fails();
         }
@@ -153,6 +180,8 @@ Test(admission, node_that_all_others_refuse_never_becomes_ready)
     let_answer("b", "c d", "", 10);
     cr_expect_not(is_ready(), "one accepts it, two refuse it");
     let_answer("b c", "d", "", 10);
+    cr_expect_not(is_ready(), "the clients of one node would miss its messages");
+    let_answer("b c d", "", "", 10);
     cr_expect(is_ready());
 }
 
@@ -172,12 +201,104 @@ Test(admission, first_of_two_passwords_may_be_refused)
     cr_expect(is_ready());
 }
 
-Test(admission, node_is_ready_when_as_many_accept_it_as_refuse_it)
+static void expect_one_refusal_to_count_for_five_minutes(void)
 {
+    fixture_open(1);
+    cluster_options(&fixture.options);
+    fixture.options.cluster_ping_interval_ns = INT64_C(3600) * 1000 * 1000 * 1000;
+    name_seed(ip_of("b"), 6222);
+    name_seed(ip_of("c"), 6222);
+    name_seed(ip_of("d"), 6222);
+    cr_assert(cluster_begin());
+    let_answer("b c", "d", ",\"ready_nodes\":3", OVERRULE_SECONDS - 1);
+    cr_expect_not(is_ready());
+    cr_expect_eq(state(), ADMISSION_REFUSED);
+    let_answer("b c", "d", ",\"ready_nodes\":3", 2);
+    cr_expect(is_ready());
+}
+
+Test(admission, one_node_that_refuses_the_password_counts_for_five_minutes)
+{
+    expect_one_refusal_to_count_for_five_minutes();
+}
+
+Test(admission, one_node_that_refuses_tls_counts_for_five_minutes)
+{
+    refuse = refuses_without_info;
+    expect_one_refusal_to_count_for_five_minutes();
+}
+
+Test(admission, one_node_that_refuses_the_cluster_name_counts_for_five_minutes)
+{
+    refuse = refuses_cluster_name;
+    expect_one_refusal_to_count_for_five_minutes();
+}
+
+Test(admission, node_that_nobody_accepts_never_overrules_a_refusal)
+{
+    open_with_nodes("b", NULL, NULL);
+    let_answer("", "b", "", 2 * OVERRULE_SECONDS);
+    cr_expect_not(is_ready());
+}
+
+Test(admission, node_that_is_not_ready_does_not_block_one_that_another_accepts)
+{
+    refuse = refuses_while_unready;
     open_with_nodes("b", "c", NULL);
     let_answer("b", "c", "", 1);
     cr_expect(is_ready());
     cr_expect_eq(state(), ADMISSION_ACCEPTED);
+}
+
+Test(admission, failed_tls_does_not_block_a_node_that_all_ready_nodes_accept)
+{
+    refuse = refuses_without_info;
+    open_with_nodes("b", "c", "d");
+    let_answer("b c", "d", ",\"ready_nodes\":2", 1);
+    cr_expect(is_ready());
+}
+
+Test(admission, failed_logins_of_others_do_not_block_a_node)
+{
+    struct fake_route *x;
+
+    open_with_nodes("b", NULL, NULL);
+    x = fake_route_connects("x");
+    x->cluster = "west";
+    fake_route_introduces_itself(x);
+    cr_assert(fake_route_is_cut(x));
+    accepts("b", "");
+    cr_expect(is_ready());
+}
+
+Test(admission, node_waits_some_time_for_ready_nodes_that_it_does_not_know_yet)
+{
+    struct fake_route *b;
+
+    open_with_nodes("b", NULL, NULL);
+    b = accepts("b", ",\"ready_nodes\":2");
+    for (int i = 1; i < MEET_SECONDS; i++) {
+        pass(1);
+        fake_route_say(b, "PONG\r\n");
+    }
+    cr_expect_not(is_ready());
+    pass(1.1);
+    cr_expect(is_ready());
+}
+
+Test(admission, new_node_learns_that_a_ready_node_has_left)
+{
+    struct fake_route *b, *c;
+
+    cluster_open(1);
+    b = fake_route_dials_in("b");
+    send_interest(b);
+    c = fake_route_connects("c");
+    c->more = UNREADY;
+    fake_route_introduces_itself(c);
+    cr_expect_eq(count_of(fake_route_heard(c), "\"ready_nodes\":2"), 1);
+    fake_route_leaves(b);
+    cr_expect_eq(count_of(fake_route_heard(c), "\"ready_nodes\":1"), 1);
 }
 
 Test(admission, accepted_node_stays_ready_when_it_loses_all_others)
@@ -295,6 +416,20 @@ Test(admission, other_nodes_learn_urls_at_once)
     text = fake_route_heard(b);
     cr_expect_eq(count_of(text, OWN_URL), 1);
     cr_expect_eq(count_of(text, "\"unready\":true"), 1);
+}
+
+Test(admission, clients_are_not_told_about_a_node_that_may_still_refuse)
+{
+    struct fake_route *b;
+    struct client *a;
+
+    open_with_nodes("b", NULL, NULL);
+    a = join(0);
+    heard(a);
+    b = reached("b", "");
+    cr_expect_eq(count_of(heard(a), "10.0.0.2:4222"), 0);
+    send_interest(b);
+    cr_expect_eq(count_of(heard(a), "10.0.0.2:4222"), 1);
 }
 
 Test(admission, clients_are_not_told_about_a_node_that_is_not_ready)
