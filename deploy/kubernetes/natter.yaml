@@ -331,7 +331,8 @@ spec:
   replicas: 2
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
-  minReadySeconds: 5
+  # A new daemon becomes unready again if nodes find it late, and cannot log in. The name service may delay them.
+  minReadySeconds: 10
   selector:
     matchLabels:
       app.kubernetes.io/name: natter

@@ -47,22 +47,28 @@ static bool is_starting(const struct registry *registry)
     return age_ns(registry) < needed_ns;
 }
 
+static void fail_probe(struct api_call *call, const char *body)
+{
+    call->reply->status = 503;
+    buffer_put_str(&call->reply->body, body);
+}
+
 void api_startup(struct api_call *call)
 {
-    if (!is_starting(call->registry)) {
+    if (is_starting(call->registry))
+        fail_probe(call, "{\"status\":\"starting\"}");
+    else
         api_health(call);
-        return;
-    }
-    call->reply->status = 503;
-    buffer_put_str(&call->reply->body, "{\"status\":\"starting\"}");
 }
 
 void api_readiness(struct api_call *call)
 {
-    if (!call->facts->process.is_stopping) {
+    if (call->facts->process.is_stopping)
+        fail_probe(call, "{\"status\":\"stopping\"}");
+    else if (registry_lacks_usable_node(call->registry))
+        fail_probe(call,
+                   "{\"status\":\"no_usable_node\",\"error\":\"" REGISTRY_NO_USABLE_NODE_REASON
+                   "\"}");
+    else
         api_startup(call);
-        return;
-    }
-    call->reply->status = 503;
-    buffer_put_str(&call->reply->body, "{\"status\":\"stopping\"}");
 }

@@ -116,10 +116,12 @@ static void on_closed(void *arg, struct channel *channel, enum channel_end end)
         [CHANNEL_TLS_FAILED] = "not encrypted",
     };
     const struct address_ip *peer = channel_peer(channel);
+    struct server_session *session = arg;
 
     log_event(LOG_DEBUG, "route.closed", "ip=%s port=%u reason=\"%s\"", peer->ip, peer->port,
               ends[end]);
-    server_session_free(arg);
+    session->has_tried |= end == CHANNEL_TLS_FAILED;
+    server_session_free(session);
 }
 
 static const struct channel_handler handler = {.input = on_input, .closed = on_closed};

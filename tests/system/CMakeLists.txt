@@ -229,7 +229,7 @@ endforeach()
 set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
     NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
     ${CMAKE_CURRENT_SOURCE_DIR}/lookupd/run)
-foreach(name membership gate websocket api access tls tls_trust non_tls operate visit incidents)
+foreach(name membership readiness gate websocket api access tls tls_trust non_tls operate visit incidents)
     natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
 endforeach()
 natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-pattern=within|are gone" membership.test.js)

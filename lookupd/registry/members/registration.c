@@ -225,6 +225,7 @@ enum status registration_register(struct server_session *session, struct server_
         member_free(member);
         return STATUS_OUT_OF_MEMORY;
     }
+    registry->has_had_ready_node |= !member->info.unready;
     probe_members_of_same_name(registry, member);
     request_load_reports(session, member);
     return STATUS_OK;
@@ -266,6 +267,7 @@ enum status registration_update(struct server_session *session, struct server_in
     if (has_changed_cluster(member, info))
         return STATUS_WRONG_CLUSTER;
     member_update(member, info);
+    session->registry->has_had_ready_node |= !member->info.unready;
     if (was_lame_duck && !member->is_lame_duck)
         member->is_drained = false; /* the node was undrained, perhaps through another daemon */
     if (member_state(session->registry, member) != before)

@@ -85,6 +85,9 @@ struct registry_counts {
  * 1. */
 #define REFUSED_LOGINS_QUIET_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 
+/* Nodes that cannot register try again well within this time. */
+#define REGISTRY_ATTEMPTS_QUIET_NS (UINT64_C(15) * 1000 * 1000 * 1000)
+
 struct refused_logins {
     uint64_t count;
     char last_ip[64];
@@ -122,6 +125,8 @@ struct registry {
     bool is_gate_hidden;        /* some nodes ignore our gate: see registration_show_gate() */
     struct registry_counts counts;
     struct refused_logins refused_logins;
+    bool has_had_ready_node;         /* stays true: see registry_lacks_usable_node() */
+    uint64_t attempts_fail_until_ns; /* see REGISTRY_ATTEMPTS_QUIET_NS */
 };
 
 /* Creates an empty registry. <seed> is for random choices; the server ID comes from the system's
@@ -168,6 +173,18 @@ static inline bool registry_refuses_logins(const struct registry *registry)
     return refused->count > 0 &&
            registry->wall_ns < refused->last_wall_ns + REFUSED_LOGINS_QUIET_NS;
 }
+
+/* Whether nodes try to register, but no ready node ever has. The daemon must not replace one that works then. After the
+ * first ready node this stays false, so that somebody who cannot log in has no effect on a working daemon. */
+static inline bool registry_lacks_usable_node(const struct registry *registry)
+{
+    return !registry->has_had_ready_node &&
+           (registry->member_count > 0 || registry->now_ns < registry->attempts_fail_until_ns);
+}
+
+#define REGISTRY_NO_USABLE_NODE_REASON                                                             \
+    "nodes try to log in, but none is registered and ready: compare password, TLS and cluster "    \
+    "name with theirs"
 
 /* --- for registration.c and server_session.c --------------------------------------------------------- */
 

@@ -456,6 +456,7 @@ size_t server_session_input(struct server_session *session, struct bytes in)
     enum status st;
 
     session->heard_ns = session->registry->now_ns;
+    session->has_tried |= given > 0;
     session->is_in_input = true;
     while (!session->is_closing && (st = next_operation(session, &in, &event)) != STATUS_MORE) {
         if (st == STATUS_OK)
@@ -502,6 +503,18 @@ void server_session_part(struct server_session *session)
     registry_part(session->registry, session->member, leave_reason(session));
 }
 
+static void count_failed_attempt(const struct server_session *session)
+{
+    struct registry *registry = session->registry;
+
+    registry->counts.refused++;
+    if (!session->has_tried || registry->has_had_ready_node)
+        return;
+    registry->attempts_fail_until_ns = registry->now_ns + REGISTRY_ATTEMPTS_QUIET_NS;
+    log_ratelimited(LOG_WARN, "lookupd.no_usable_node", "ip=%s reason=\"%s\"", session->ip,
+                    REGISTRY_NO_USABLE_NODE_REASON);
+}
+
 void server_session_free(struct server_session *session)
 {
     struct registry *registry = session->registry;
@@ -518,7 +531,8 @@ void server_session_free(struct server_session *session)
         return;
     if (session->member != NULL)
         server_session_part(session);
-    registry->counts.refused += !session->has_joined;
+    if (!session->has_joined)
+        count_failed_attempt(session);
     LIST_REMOVE(session);
     buffer_fini(&session->out);
     free(session);

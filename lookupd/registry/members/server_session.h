@@ -47,6 +47,7 @@ struct server_session {
     const char *reason; /* such as "closed" or "silent", for the tombstone */
     enum status status;
     bool is_encrypted; /* set by the runtime */
+    bool has_tried; /* it has sent something, or failed in TLS: it is no mere check of the port */
     bool has_connected;
     bool has_joined;  /* it has, or had, a member */
     bool is_leaving;  /* server_session_free() was called, and registry_tick() continues */

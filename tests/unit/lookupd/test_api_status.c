@@ -39,6 +39,50 @@ Test(api_status, waits_longer_for_the_first_node)
     expect_answer("/readyz", 200, "{\"status\":\"ok\"}");
 }
 
+static void fails_to_register(void)
+{
+    struct server *x = server_dials("x");
+
+    says(x, "\x16\x03\x01 is no line of the protocol\r\n");
+    server_leaves(x);
+}
+
+Test(api_status, not_ready_while_nodes_fail_to_register)
+{
+    pass(60);
+    fails_to_register();
+    pass(14.9);
+    cr_expect_eq(ask("/readyz")->status, 503);
+    expect_answer("/startupz", 200, "{\"status\":\"ok\"}");
+    pass(0.2);
+    expect_answer("/readyz", 200, "{\"status\":\"ok\"}");
+}
+
+Test(api_status, check_of_the_port_is_no_attempt_to_register)
+{
+    pass(60);
+    server_leaves(server_dials("x"));
+    expect_answer("/readyz", 200, "{\"status\":\"ok\"}");
+}
+
+Test(api_status, not_ready_until_a_registered_node_is)
+{
+    struct server *a = server_registers_with("a", "shop", ",\"unready\":true");
+
+    pass(60);
+    cr_expect_eq(ask("/readyz")->status, 503);
+    says(a, "%s", info_line("a", "shop", ""));
+    expect_answer("/readyz", 200, "{\"status\":\"ok\"}");
+}
+
+Test(api_status, failed_attempts_do_not_affect_a_daemon_that_has_had_a_ready_node)
+{
+    server_leaves(server_registers("a"));
+    pass(60);
+    fails_to_register();
+    expect_answer("/readyz", 200, "{\"status\":\"ok\"}");
+}
+
 Test(api_status, not_ready_while_stopping)
 {
     pass(60);

@@ -1,0 +1,59 @@
+'use strict';
+// A new lookup daemon or node is not ready while it does not fit the servers that run.
+
+const { describe, it, before, after } = require('node:test');
+const assert = require('node:assert/strict');
+const { execFileSync } = require('node:child_process');
+const fs = require('node:fs');
+const os = require('node:os');
+const path = require('node:path');
+const { until, withCluster } = require('./cluster.js');
+
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
+const key = (name) => path.join(folder, name);
+const TLS = `tls { cert_file: "${key('server.pem')}", key_file: "${key('server.key')}", ca_file: "${key('ca.pem')}" }`;
+const login = (password) => `authorization { user: route, password: ${password} }`;
+
+// The cluster blocks of a daemon and of a node that do not fit together.
+const MISFITS = {
+    'another password': [login('new'), login('old')],
+    'another cluster name': ['name: other', ''],
+    'TLS only in the daemon': [TLS, ''],
+    'TLS only in the node': ['', TLS],
+};
+
+describe('readiness', { concurrency: true }, () => {
+    before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
+    after(() => fs.rmSync(folder, { recursive: true }));
+
+    for (const [name, [ofDaemon, ofNode]] of Object.entries(MISFITS)) {
+        it(`a new daemon is not ready with ${name}`, withCluster(async (cluster) => {
+            const daemon = await cluster.daemon({ lines: `cluster { ${ofDaemon} }`, isAwaited: false });
+            await cluster.node({ config: `cluster { ${ofNode} }` });
+            await until(() => daemon.log.includes('lookupd.no_usable_node'));
+
+            const { status, body } = await daemon.get('/readyz');
+            assert.deepEqual([status, JSON.parse(body).status], [503, 'no_usable_node']);
+        }));
+    }
+
+    it('a daemon is ready with one usable node, though it refuses another', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ lines: `cluster { ${login('new')} }` });
+        await cluster.node({ config: `cluster { ${login('old')} }` });
+        await until(() => daemon.log.includes('lookupd.no_usable_node'));
+        await cluster.node({ config: `cluster { ${login('new')} }` });
+        await until(async () => (await daemon.get('/readyz')).status === 200);
+    }));
+
+    it('a refused node does not log that it has joined, and the gate does not use it', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon();
+        await cluster.node({ name: 'old', config: `cluster { ${login('old')} }` });
+        await until(async () => (await daemon.readyNodes()).length === 1);
+        const refused = await cluster.node({ name: 'new', config: `cluster { ${login('new')} }` });
+        await until(() => refused.log.includes('cluster.alone gets_clients=no accepted_by=0 refused_by=1'));
+
+        assert.deepEqual((await daemon.readyNodes()).map(({ name }) => name), ['old']);
+        assert.match(refused.log, /lookupd\.joined/);
+        assert.doesNotMatch(refused.log, /cluster\.(joined|left)/);
+    }));
+});
