@@ -15,8 +15,7 @@ struct interest_node {
     uint32_t child_count;          /* <star>, and the others, which are in <edges> */
     uint32_t hash;                 /* of the parent and the first token, in <edges> */
     uint32_t label_len;
-    uint32_t visits; /* that a match counts for it */
-    char label[];    /* "orders.*.paid" */
+    char label[]; /* "orders.*.paid" */
 };
 
 struct edge {
@@ -128,20 +127,12 @@ static struct interest_node *node_child(const struct interest *in, const struct 
     return table_find(&in->edges, edge_hash(&edge), edge_is, &edge);
 }
 
-static uint32_t visits_for(struct bytes label)
-{
-    return label.len < INTEREST_TOKENS_A_VISIT
-               ? 1
-               : 1 + (uint32_t)(subject_token_count(label) / INTEREST_TOKENS_A_VISIT);
-}
-
 static struct interest_node *node_new(struct bytes label)
 {
     struct interest_node *node = calloc(1, sizeof *node + label.len);
 
     if (node != NULL) {
         node->label_len = (uint32_t)label.len;
-        node->visits = visits_for(label);
         memcpy(node->label, label.data, label.len);
     }
     return node;
@@ -196,7 +187,6 @@ static struct interest_node *node_split(struct interest *in, struct interest_nod
     node->hash = hash;
     node->label_len -= (uint32_t)at;
     memmove(node->label, node->label + at, node->label_len);
-    node->visits = visits_for(label_of(node));
     return upper;
 }
 
@@ -440,11 +430,12 @@ static bool visit_ring(const struct search *search, struct interest_entry *ring)
 }
 
 /* Removes the tokens that <label> matches. False if it does not match. */
-static bool take_label(struct bytes label, struct bytes *rest)
+static bool take_label(struct search *search, struct bytes label, struct bytes *rest)
 {
-    while (label.data != NULL) {
+    for (uint32_t count = 1; label.data != NULL; count++) {
         struct bytes token = take_token(&label);
 
+        search->visited += count % INTEREST_TOKENS_A_VISIT == 0;
         if (rest->data == NULL)
             return false;
         if (!bytes_equal(take_token(rest), token) && !subject_is_star(token))
@@ -458,12 +449,14 @@ static bool visit_subtree(struct search *search, const struct interest_node *nod
 
 static bool visit_child(struct search *search, const struct interest_node *child, struct bytes rest)
 {
+    bool matches;
+
     if (child == NULL)
         return true;
-    search->visited += child->visits;
-    if (search->visited > search->visited_max)
+    matches = take_label(search, label_of(child), &rest);
+    if (++search->visited > search->visited_max)
         return false;
-    return !take_label(label_of(child), &rest) || visit_subtree(search, child, rest);
+    return !matches || visit_subtree(search, child, rest);
 }
 
 /* <rest> is the part of the subject below <node>; its data is NULL if there is none. Recursive, at most as deep as the

@@ -43,7 +43,8 @@ struct interest_entry {
 #define INTEREST_TOKENS_MAX 4096
 
 /* A match gives up after this many tree nodes, which take several milliseconds. A node counts once more for each
- * INTEREST_TOKENS_A_VISIT of its tokens. */
+ * INTEREST_TOKENS_A_VISIT tokens of the subject that are compared with it. So a subject of up to 13 tokens never
+ * reaches the limit, whatever the patterns. */
 #define INTEREST_VISITS_MAX 16384
 #define INTEREST_TOKENS_A_VISIT 16
 

@@ -149,6 +149,26 @@ Test(work_budget, subject_with_too_many_matches_is_not_delivered)
     cr_expect_eq(received(), 0);
 }
 
+/* Otherwise a few subscriptions, also those of an importer, could make ordinary subjects undeliverable. */
+Test(work_budget, long_patterns_do_not_count_against_a_short_subject)
+{
+    char rest[2 * 1200 + 1] = {0};
+
+    for (size_t at = 0; at < sizeof rest - 1; at += 2)
+        memcpy(rest + at, ".d", 2);
+    for (int i = 0; i < 1 << 8; i++) {
+        for (int bit = 0; bit < 8; bit++)
+            add_line("%s%c", bit == 0 ? "SUB " : ".", i >> bit & 1 ? '*' : 'a');
+        add_line("%s %d\r\n", rest, i);
+    }
+    add_line("SUB a.a.a.a.a.a.a.a short\r\n");
+    say(subscriber, lines);
+    pass(1);
+    say(publisher, "PUB a.a.a.a.a.a.a.a 0\r\n\r\n");
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_TOO_MANY_WILDCARDS], 0);
+    cr_expect_eq(received(), 1);
+}
+
 Test(work_budget, long_patterns_count_for_the_limit_of_a_match)
 {
     char rest[2 * 110 + 1] = {0};
