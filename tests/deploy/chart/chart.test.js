@@ -143,7 +143,7 @@ describe("manifests", () => {
     const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions: [{ key: "pool", operator: "Exists" }] }] } };
     const all = pods(render("autoscaling", ...withValues(stringify({ toolbox: true, affinity: { nodeAffinity },
       imagePullSecrets: [{ name: "own" }], global: { image: { pullSecretNames: ["common", "own"] } } }))));
-    assert.equal(all.length, 6);
+    assert.equal(all.length, 7);
     for (const { name, metadata, spec } of all) {
       assert.deepEqual([spec.nodeSelector, spec.tolerations?.[0].key, spec.affinity?.nodeAffinity, spec.serviceAccountName, metadata.labels.team],
         [{ pool: "messaging" }, "pool", nodeAffinity, "natter", "shop"], name);

@@ -47,6 +47,9 @@ spec:
     spec:
       restartPolicy: Never
       {{- omit $pod.spec "affinity" "topologySpreadConstraints" "containers" "initContainers" "volumes" | toYaml | nindent 6 }}
+      {{- with ($pod.spec.affinity).nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
       containers:
         - name: check-steps
           {{- pick $container "image" "imagePullPolicy" "command" "securityContext" | toYaml | nindent 10 }}
