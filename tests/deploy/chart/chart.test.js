@@ -393,6 +393,7 @@ it("the guides name only events that the programs log", () => {
   const texts = execFileSync("grep", ["-rhoE", "--include=*.[ch]", '"[a-z_]+(\\.[a-z_0-9]+)+"', "node", "lookupd", "lib"], { cwd: top, encoding: "utf8" });
   const known = new Set(texts.replaceAll('"', "").split("\n")); // events, and options
   const areas = new Set([...known].map((name) => name.split(".")[0]));
+  for (const [, value] of read("deploy/helm/natter/README.md").matchAll(/^\| `(.*?)`/gm)) known.add(value);
   const unknown = readdirSync(join(top, "docs/guides")).filter((file) => file.endsWith(".md")).flatMap((file) =>
     [...read(`docs/guides/${file}`).matchAll(/(?:\blogs?|\blog has)\s+`([a-z_]+\.[a-z_]+)[` ]|^\| `([a-z_]+\.[a-z_]+)[` ]/gm)]
       .map(([, inText, inTable]) => inText ?? inTable).filter((name) => areas.has(name.split(".")[0]) && !known.has(name)));
