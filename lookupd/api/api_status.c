@@ -63,12 +63,13 @@ void api_startup(struct api_call *call)
 
 void api_readiness(struct api_call *call)
 {
+    static const char no_usable_node[] =
+        "{\"status\":\"no_usable_node\",\"error\":\"" REGISTRY_NO_USABLE_NODE_REASON "\"}";
+
     if (call->facts->process.is_stopping)
         fail_probe(call, "{\"status\":\"stopping\"}");
     else if (registry_lacks_usable_node(call->registry))
-        fail_probe(call,
-                   "{\"status\":\"no_usable_node\",\"error\":\"" REGISTRY_NO_USABLE_NODE_REASON
-                   "\"}");
+        fail_probe(call, no_usable_node);
     else
         api_startup(call);
 }

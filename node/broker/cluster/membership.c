@@ -622,12 +622,13 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     cluster_unindex_route(cluster, route);
     gossip_update_introducer(cluster, route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
-    if (route->is_accepted)
+    if (route->is_accepted) {
         log_event(LOG_INFO, route->is_lookupd ? "lookupd.left" : "cluster.left",
                   "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",
                   route_name(route), id, route->peer.ip, route->peer.port,
                   status_reason(route->peer.status), (unsigned long long)route->link.dropped,
                   *registered_count(cluster, route));
+    }
     if (cluster_find(cluster, id) == NULL) {
         dial_targets_route_closed(&cluster->dial_targets, id, now_of(cluster));
         gossip_node_lost(cluster, route);
