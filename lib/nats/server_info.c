@@ -60,6 +60,7 @@ static const struct field fields[] = {
     FIELD(ready_nodes, NUMBER, false),
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
+    FIELD(service_checks, FLAG, false),
     FIELD(import_allow, URLS, false),
     FIELD(import_deny, URLS, false),
     FIELD(nodes_digest, TEXT, false),

@@ -30,6 +30,15 @@
 #define SERVER_INFO_LOOKUPD_SUBJECT "$SYS.LOOKUPD"
 #define SERVER_INFO_LOOKUPD_PAYLOAD_MAX ((size_t)640 << 10)
 
+/* A lookup daemon receives the answers of micro-services at "_INBOX.<its id>.lookupd.<token>". The inboxes of clients
+ * have one token less, so no id lets a daemon read them. */
+#define SERVER_INFO_LOOKUPD_INBOX "lookupd."
+
+/* On this subject, a node tells a lookup daemon about the client that runs a micro-service. The daemon does not
+ * subscribe to it, so no client can do that. */
+#define SERVER_INFO_CLIENT_SUBJECT "$SYS.LOOKUPD.CLIENT"
+#define SERVER_INFO_CLIENT_NAME_MAX 128 /* bytes */
+
 /* <export> of a server that needs no interest from its peers. If a later INFO changes
  * <export>, the other side of the route sends its interest again. */
 #define SERVER_INFO_EXPORT_NOTHING "{\"deny\":[\">\"]}"
@@ -97,6 +106,8 @@ struct server_info {
     int64_t ready_nodes;  /* natter only: see admission_count_ready(); 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */
+    bool
+        service_checks; /* natter only: the node knows SERVER_INFO_LOOKUPD_INBOX and _CLIENT_SUBJECT */
     /* natter only: subjects that the node accepts messages to, as in cluster.permissions.import. Only the first word of
      * each counts. Without any: all subjects. */
     struct server_urls import_allow;

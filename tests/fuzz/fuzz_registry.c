@@ -45,7 +45,8 @@ static void check_heard(struct bytes text)
         assert(st == STATUS_OK);
         assert(event.kind != ROUTE_IGNORED && event.kind != ROUTE_CONNECT);
         assert(event.kind != ROUTE_MESSAGE || bytes_equal_str(event.account, "$SYS") ||
-               bytes_start_with(event.message.subject, bytes_of_str("$SRV.STATS.")));
+               bytes_start_with(event.message.subject, bytes_of_str("$SRV.STATS.")) ||
+               bytes_start_with(event.message.subject, bytes_of_str("$SRV.INFO.")));
         assert(event.kind != ROUTE_INTEREST || bytes_equal_str(event.account, "$SYS") ||
                bytes_start_with(event.message.subject, bytes_of_str("_INBOX.")));
     }

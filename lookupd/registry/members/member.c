@@ -105,6 +105,11 @@ struct member *member_new(struct server_session *session, struct server_info *in
 
 void member_free(struct member *member)
 {
+    char *account;
+
+    for (uint32_t at = 0; (account = table_next(&member->inboxes, &at)) != NULL;)
+        free(account);
+    table_fini(&member->inboxes);
     assert(table_count(&member->interest) == 0);
     server_info_fini(&member->info);
     free(member->routes.names);

@@ -61,8 +61,9 @@ struct member {
     bool has_no_load;                /* it sent no load report in time, which has been logged */
     struct ignored_interest ignored; /* beyond a limit */
     struct table interest;           /* struct holding, by account, subject and queue group */
-    uint32_t forgotten;              /* how far its interest has been removed, because it leaves */
-    bool needs_reset;                /* it leaves with too many subjects to report each */
+    struct table inboxes; /* names of the accounts in which it sends us answers: see requests.h */
+    uint32_t forgotten;   /* how far its interest has been removed, because it leaves */
+    bool needs_reset;     /* it leaves with too many subjects to report each */
 };
 
 enum member_state { MEMBER_UP, MEMBER_DRAINING, MEMBER_TOMBSTONED };

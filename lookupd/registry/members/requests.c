@@ -2,6 +2,7 @@
 
 #include "lib/base/buffer.h"
 #include "lib/base/list.h"
+#include "lib/base/random.h"
 #include "lib/nats/parser.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -16,6 +17,7 @@
 #define CLIENT_INBOX "_INBOX."
 
 #define TOKEN_DIGITS 16
+#define INBOXES_MAX 4096 /* accounts that are remembered for each member */
 
 static bool has_token(const void *item, const void *key)
 {
@@ -38,21 +40,80 @@ static void remove_request(struct requests *requests, struct request *request)
     QUEUE_REMOVE(requests, request);
 }
 
-/* Sends RS+ or RS- for the inbox of a request outside the system account. In that account, the interest in all inboxes
- * was announced when the server registered (registration.c). */
+/* --- inboxes ---------------------------------------------------------------------------------- */
+
+static bool is_system(const struct registry *registry, struct bytes account)
+{
+    return bytes_equal_str(account, registry->options->system_account);
+}
+
+/* Older natter nodes accept no wildcard from a daemon. */
+static bool has_lasting_inbox(const struct member *member)
+{
+    return member->info.service_checks || !member_is_natter(member);
+}
+
+static const char *inbox_infix(const struct member *member)
+{
+    return has_lasting_inbox(member) ? SERVER_INFO_LOOKUPD_INBOX : "";
+}
+
+/* Sends RS+ or RS- for the inbox of a single request to an older natter node. In the system account, the interest in
+ * all inboxes was announced when the server registered (registration.c). */
 static void send_interest(struct registry *registry, const struct request *request,
                           const char *operation)
 {
     char line[SUBJECTS_ACCOUNT_MAX + 256];
     int len;
 
-    if (request->account_len == 0 || request->member == NULL)
+    if (request->account_len == 0 || request->member == NULL || has_lasting_inbox(request->member))
         return;
     len =
         snprintf(line, sizeof line, "%s %.*s " CLIENT_INBOX "%s.%016" PRIx64 "\r\n", operation,
                  (int)request->account_len, request->account, registry->server_id, request->token);
     server_session_send(request->member->session, bytes_of(line, (size_t)len));
 }
+
+static bool is_account(const void *item, const void *key)
+{
+    return bytes_equal_str(*(const struct bytes *)key, item);
+}
+
+/* Subscribes to the answers in <account> until the member leaves. A repeated RS+ does no harm, so the account need not
+ * be remembered if there are too many, or memory runs out. */
+static void open_inbox(struct registry *registry, struct member *member, struct bytes account)
+{
+    char line[SUBJECTS_ACCOUNT_MAX + 256];
+    char *name;
+    int len;
+
+    if (table_find(&member->inboxes, bytes_hash(account), is_account, &account) != NULL)
+        return;
+    len = snprintf(line, sizeof line,
+                   "RS+ %.*s " CLIENT_INBOX "%s." SERVER_INFO_LOOKUPD_INBOX "*\r\n",
+                   BYTES_ARG(account), registry->server_id);
+    server_session_send(member->session, bytes_of(line, (size_t)len));
+    name = table_count(&member->inboxes) < INBOXES_MAX ? bytes_dup(account) : NULL;
+    if (name != NULL && !table_add(&member->inboxes, bytes_hash(account), name))
+        free(name);
+}
+
+/* A reload can make a nats-server forget the interest in an account. So the next request after one without an answer
+ * subscribes again. */
+static void doubt_inbox(const struct request *request)
+{
+    struct bytes account = bytes_of(request->account, request->account_len);
+    struct table *inboxes = request->member == NULL ? NULL : &request->member->inboxes;
+    char *name =
+        inboxes == NULL ? NULL : table_find(inboxes, bytes_hash(account), is_account, &account);
+
+    if (name == NULL)
+        return;
+    table_remove(inboxes, bytes_hash(account), name);
+    free(name);
+}
+
+/* --- sending ---------------------------------------------------------------------------------- */
 
 /* Passes the answer on, and frees the request. */
 static void end_request(struct registry *registry, struct request *request, struct bytes json)
@@ -66,24 +127,20 @@ static void end_request(struct registry *registry, struct request *request, stru
     free(request);
 }
 
-/* --- sending ---------------------------------------------------------------------------------- */
-
-static bool is_system(const struct registry *registry, struct bytes account)
-{
-    return bytes_equal_str(account, registry->options->system_account);
-}
-
 static void send_request(struct registry *registry, const struct request *request,
                          const struct request_text *text)
 {
     const char *inbox = request->account_len == 0 ? SYSTEM_INBOX : CLIENT_INBOX;
+    const char *infix = request->account_len == 0 ? "" : inbox_infix(request->member);
     struct buffer line;
 
+    if (request->account_len > 0 && has_lasting_inbox(request->member))
+        open_inbox(registry, request->member, text->account);
     send_interest(registry, request, "RS+");
     buffer_init(&line, SERVER_SESSION_LINE_MAX);
-    buffer_printf(&line, "RMSG %.*s %.*s %s%s.%016" PRIx64 " %zu\r\n%s\r\n",
+    buffer_printf(&line, "RMSG %.*s %.*s %s%s.%s%016" PRIx64 " %zu\r\n%s\r\n",
                   BYTES_ARG(text->account), BYTES_ARG(text->subject), inbox, registry->server_id,
-                  request->token, strlen(text->payload), text->payload);
+                  infix, request->token, strlen(text->payload), text->payload);
     if (!line.has_failed)
         server_session_send(request->member->session, buffer_bytes(&line));
     buffer_fini(&line);
@@ -96,16 +153,19 @@ bool requests_send(struct registry *registry, struct member *member,
     struct requests *requests = &registry->requests;
     size_t account_len = is_system(registry, text->account) ? 0 : text->account.len;
     struct request *request;
+    uint64_t token;
 
-    if (table_count(&requests->by_token) >= REQUESTS_MAX)
+    /* A tenant sees the tokens of its own instances, and must not be able to compute those of others. */
+    if (table_count(&requests->by_token) >= REQUESTS_MAX || !random_secure(&token, sizeof token))
         return false;
     request = calloc(1, sizeof *request + account_len);
     if (request == NULL)
         return false;
-    *request = (struct request){.token = random_next(&registry->random),
+    *request = (struct request){.token = token,
                                 .member = member,
                                 .due_ns = registry->now_ns + REQUESTS_WAIT_NS,
                                 .answered = answered,
+                                .introduced = text->introduced,
                                 .arg = arg,
                                 .tag = tag,
                                 .waiting = text->waiting,
@@ -145,6 +205,7 @@ void requests_cancel(struct registry *registry, const void *arg)
         if (r->arg != arg)
             continue;
         r->answered = NULL;
+        r->introduced = NULL;
         send_interest(registry, r, "RS-");
         r->account_len = 0;
     }
@@ -173,23 +234,70 @@ static bool read_token(struct bytes text, uint64_t *token)
     return text.len == TOKEN_DIGITS;
 }
 
-bool requests_receive(struct server_session *session, struct bytes account,
-                      const struct event *message)
+/* Returns the request that <inbox> belongs to, if the session's server was asked; or NULL. */
+static struct request *find_by_inbox(const struct server_session *session, struct bytes account,
+                                     struct bytes inbox)
 {
-    struct registry *registry = session->registry;
-    struct bytes rest = message->subject;
+    const struct registry *registry = session->registry;
+    bool is_for_node = is_system(registry, account);
     struct request *request;
     uint64_t token;
 
-    if (!bytes_skip(&rest, is_system(registry, account) ? SYSTEM_INBOX : CLIENT_INBOX) ||
-        !bytes_skip(&rest, registry->server_id) || !bytes_skip(&rest, ".") ||
-        !read_token(rest, &token))
-        return false;
+    if (!bytes_skip(&inbox, is_for_node ? SYSTEM_INBOX : CLIENT_INBOX) ||
+        !bytes_skip(&inbox, registry->server_id) || !bytes_skip(&inbox, ".") ||
+        !bytes_skip(&inbox, is_for_node ? "" : inbox_infix(session->member)) ||
+        !read_token(inbox, &token))
+        return NULL;
     request = find_request(&registry->requests, token);
-    if (request == NULL || request->member != session->member)
+    return request != NULL && request->member == session->member ? request : NULL;
+}
+
+/* Reads "<allowed or denied>[ <cid> <ip> <name>]". */
+static bool read_client(struct bytes text, struct request_client *client)
+{
+    struct bytes word;
+
+    *client = (struct request_client){.is_denied = bytes_skip(&text, "denied")};
+    if (!client->is_denied && !bytes_skip(&text, "allowed"))
         return false;
+    if (text.len == 0)
+        return true;
+    if (!bytes_take_word(&text, &word) || !bytes_to_u64(word, INT64_MAX, &client->cid) ||
+        !bytes_take_word(&text, &client->ip))
+        return false;
+    bytes_skip(&text, " ");
+    client->name = text;
+    return client->ip.len <= REQUEST_CLIENT_IP_MAX && text.len <= SERVER_INFO_CLIENT_NAME_MAX;
+}
+
+static void receive_client(struct registry *registry, struct request *request, struct bytes text)
+{
+    struct request_client client;
+
+    if (!read_client(text, &client))
+        return;
+    if (request->introduced != NULL)
+        request->introduced(request->arg, request->tag, &client);
+    if (client.is_denied)
+        end_request(registry, request, bytes_of(NULL, 0));
+}
+
+bool requests_receive(struct server_session *session, struct bytes account,
+                      const struct event *message)
+{
+    bool is_client = session->member->info.service_checks &&
+                     bytes_equal_str(message->subject, SERVER_INFO_CLIENT_SUBJECT);
+    struct request *request =
+        find_by_inbox(session, account, is_client ? message->reply : message->subject);
     /* A message with headers only is how nodes say that nobody can answer. */
-    end_request(registry, request, bytes_after(message->payload, message->header_len));
+    struct bytes body = bytes_after(message->payload, message->header_len);
+
+    if (request == NULL)
+        return false;
+    if (is_client)
+        receive_client(session->registry, request, body);
+    else
+        end_request(session->registry, request, body);
     return true;
 }
 
@@ -207,8 +315,10 @@ void requests_tick(struct registry *registry)
 {
     struct requests *requests = &registry->requests;
 
-    while (requests->oldest != NULL && requests->oldest->due_ns <= registry->now_ns)
+    while (requests->oldest != NULL && requests->oldest->due_ns <= registry->now_ns) {
+        doubt_inbox(requests->oldest);
         end_request(registry, requests->oldest, bytes_of(NULL, 0));
+    }
 }
 
 uint64_t requests_next_due(const struct registry *registry)

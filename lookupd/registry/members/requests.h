@@ -4,7 +4,8 @@
  *     answered(json)                                             <---  RMSG $SYS $SYS._INBOX.<own id>.<token>
  *
  * Only the node that was asked can answer. A micro-service is asked in its account, through a node that it is connected
- * to.
+ * to. The answer goes to an inbox that lasts as long as the node is registered. Only those who receive the request
+ * know its token. A natter node first says which client runs the instance.
  *
  * Ownership  Owns the requests that wait for an answer.
  * Threads    The registry's thread.
@@ -31,6 +32,21 @@ struct server_session;
  * request, by server_session_input() or registry_tick(). It may send and cancel requests, but not free a session. */
 typedef void request_answered_fn(void *arg, uint32_t tag, struct bytes json);
 
+#define REQUEST_CLIENT_IP_MAX 45 /* bytes */
+
+/* The client that runs a micro-service, as its node reports it. The texts are valid during the call. */
+struct request_client {
+    bool
+        is_denied; /* permissions keep it from answering, so the request ends now, without an answer */
+    uint64_t cid;      /* 0: it is behind a leaf node, and the texts are empty */
+    struct bytes ip;   /* at most REQUEST_CLIENT_IP_MAX bytes */
+    struct bytes name; /* chosen by the client; at most SERVER_INFO_CLIENT_NAME_MAX bytes */
+};
+
+/* Called before request_answered_fn, unless the server is a nats-server or an older natter node. It may cancel
+ * requests, but not free a session. */
+typedef void request_introduced_fn(void *arg, uint32_t tag, const struct request_client *client);
+
 struct request {
     struct request *older;
     struct request *newer;
@@ -38,11 +54,12 @@ struct request {
     struct member *member; /* NULL: it has left */
     uint64_t due_ns;
     request_answered_fn *answered; /* NULL: cancelled */
+    request_introduced_fn *introduced;
     void *arg;
     uint32_t tag;
     uint32_t *waiting; /* as in struct request_text */
     uint32_t account_len;
-    char account[]; /* whose interest must be withdrawn; empty: the system account */
+    char account[]; /* empty: the system account, or the request was cancelled */
 };
 
 struct requests {
@@ -57,6 +74,7 @@ struct request_text {
     const char *payload;
     /* Counts requests that have not ended, for those who wait for several. May be NULL. */
     uint32_t *waiting;
+    request_introduced_fn *introduced; /* for $SRV.STATS and $SRV.INFO; may be NULL */
 };
 
 /* Sends a request to <member>. <arg> and <tag> are passed to <answered>. False if there are too many requests, or

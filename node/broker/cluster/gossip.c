@@ -110,6 +110,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .lnoc = true,
         .lnocu = true,
         .value_versions = true,
+        .service_checks = true,
         .export = export,
     };
     char url_text[ROUTE_URL_SIZE];

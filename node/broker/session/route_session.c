@@ -4,7 +4,6 @@
 #include "lib/base/log.h"
 #include "lib/nats/connect.h"
 #include "lib/nats/route_parser.h"
-#include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
@@ -16,6 +15,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/session/link_session.h"
+#include "node/broker/session/service_checks.h"
 #include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -89,23 +89,12 @@ static enum status on_route_info(struct route *route, const struct route_event *
 
 /* --- interest and messages -------------------------------------------------------------------- */
 
-/* Whether a lookup daemon asks a micro-service for its statistics, or subscribes to the answers. */
-static bool is_about_services(const struct route *route, const struct route_event *e)
-{
-    struct bytes subject = e->message.subject;
-
-    if (e->kind == ROUTE_MESSAGE)
-        return bytes_skip(&subject, "$SRV.STATS.");
-    return bytes_skip(&subject, "_INBOX.") && bytes_skip(&subject, route->info.server_id) &&
-           bytes_skip(&subject, ".") && !subject_has_wildcard(subject) && e->message.queue.len == 0;
-}
-
 /* A lookup daemon may use the system account, and ask micro-services in the others. */
 static bool may_use_account(const struct route *route, const struct account *account,
                             const struct route_event *e)
 {
     return !route->is_lookupd || account == &route->peer.shard->broker->system ||
-           is_about_services(route, e);
+           service_checks_allow(route, e);
 }
 
 /* Finds the account of a line. NULL: ignore the line. */
@@ -180,6 +169,16 @@ static void pass_to_other_lookupds(const struct route *from, const struct route_
     }
 }
 
+/* Does the node's own part for a message from a lookup daemon. False if the message ends here. */
+__attribute__((noinline)) static bool
+on_lookupd_message(struct route *route, struct account *account, const struct route_event *e)
+{
+    if (!bytes_equal_str(e->message.subject, SERVER_INFO_LOOKUPD_SUBJECT))
+        return service_checks_introduce(route, account, &e->message);
+    pass_to_other_lookupds(route, e);
+    return false;
+}
+
 static enum status on_route_message(struct link *link, const struct route_event *e,
                                     struct block *holder)
 {
@@ -191,10 +190,8 @@ static enum status on_route_message(struct link *link, const struct route_event 
         membership_close_duplicates(route->cluster, route);
     if (account == NULL)
         return STATUS_OK;
-    if (route->is_lookupd && bytes_equal_str(e->message.subject, SERVER_INFO_LOOKUPD_SUBJECT)) {
-        pass_to_other_lookupds(route, e);
+    if (route->is_lookupd && !on_lookupd_message(route, account, e))
         return STATUS_OK;
-    }
     if (route->is_restricted &&
         !route_permissions_import(route->peer.shard, account, e->message.subject)) {
         if (e->queues.len == 0) {

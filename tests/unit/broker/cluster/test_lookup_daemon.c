@@ -216,6 +216,62 @@ Test(lookup_daemon, cannot_subscribe_to_the_inboxes_of_others)
     cr_expect_str_eq(fake_route_heard(l), "");
 }
 
+#define INBOX "_INBOX.id-l.lookupd."
+#define ASK_STATS "RMSG $G $SRV.STATS.adder.1 " INBOX "7 0\r\n\r\n"
+
+Test(lookup_daemon, receives_all_answers_of_an_account_at_one_inbox)
+{
+    struct fake_route *l = daemon_answers();
+    struct client *a = join(0);
+
+    say(a, "SUB $SRV.INFO.adder.1 1\r\n");
+    fake_route_heard(l);
+    fake_route_say(l, "RS+ $G " INBOX "*\r\nRS+ $G _INBOX.id-l.*\r\n"
+                      "RMSG $G $SRV.INFO.adder.1 " INBOX "7 0\r\n\r\n");
+    cr_expect_str_eq(heard(a), "MSG $SRV.INFO.adder.1 1 " INBOX "7 0\r\n\r\n");
+    say(a, "PUB " INBOX "7 2\r\n{}\r\nPUB _INBOX.id-l.8 2\r\n{}\r\n");
+    cr_expect_str_eq(fake_route_heard(l), "RMSG $G " INBOX "7 2\r\n{}\r\n");
+}
+
+Test(lookup_daemon, cannot_make_a_service_publish_elsewhere_or_send_it_data)
+{
+    struct fake_route *l = daemon_answers();
+    struct client *a = join(0);
+
+    say(a, "SUB > 1\r\n");
+    fake_route_say(l, "RMSG $G $SRV.STATS.adder.1 orders 0\r\n\r\n"
+                      "RMSG $G $SRV.STATS.adder.1 " INBOX "7 2\r\nhi\r\n");
+    cr_expect_str_eq(heard(a), "");
+}
+
+Test(lookup_daemon, learns_the_client_of_an_instance_and_the_beginning_of_its_name)
+{
+    struct fake_route *l = daemon_answers();
+    const char *name = text_of("%0*d", SERVER_INFO_CLIENT_NAME_MAX - 1, 0);
+    struct client *a = join_saying(0, text_of("{\"verbose\":false,\"name\":\"%s\xc3\xa4\"}", name));
+    const char *text =
+        text_of("allowed %llu %s %s", (unsigned long long)a->peer.cid, a->peer.ip, name);
+
+    say(a, "SUB $SRV.PING.adder.1 1\r\n");
+    fake_route_heard(l);
+    fake_route_say(l, "RS+ $G " INBOX "*\r\n" ASK_STATS);
+    cr_expect_str_eq(
+        fake_route_heard(l),
+        text_of("RMSG $G $SYS.LOOKUPD.CLIENT " INBOX "7 %zu\r\n%s\r\n", strlen(text), text));
+    fake_route_say(l, "RS+ $G $SYS.LOOKUPD.CLIENT\r\n");
+    say(a, "PUB $SYS.LOOKUPD.CLIENT " INBOX "7 6\r\ndenied\r\n");
+    cr_expect_str_eq(fake_route_heard(l), "", "a client cannot forge that");
+}
+
+Test(lookup_daemon, learns_no_client_for_an_instance_at_another_node)
+{
+    struct fake_route *l = daemon_answers();
+
+    fake_route_say(fake_route_dials_in("b"), "RS+ $G $SRV.PING.adder.1\r\n");
+    fake_route_say(l, ASK_STATS);
+    cr_expect_str_eq(fake_route_heard(l), "");
+}
+
 Test(lookup_daemon, receives_messages_in_the_system_account)
 {
     struct fake_route *l = daemon_answers();

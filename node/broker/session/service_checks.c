@@ -1,0 +1,132 @@
+#include "node/broker/session/service_checks.h"
+
+#include "lib/nats/route_parser.h"
+#include "lib/nats/subject.h"
+#include "node/auth/permissions.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/client/client.h"
+#include "node/broker/cluster/route.h"
+#include "node/broker/cluster/route_permissions.h"
+#include "node/broker/leafnode/leaf.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define PING_PREFIX "$SRV.PING."
+#define INSTANCE_MAX 4096  /* bytes of "<name>.<id>" */
+#define SUBSCRIBERS_MAX 16 /* that are looked at; other nodes may have the same instance */
+
+/* Removes the operation from the subject of a request, which leaves "<name>.<id>". False if it is no such request. */
+static bool skip_operation(struct bytes *subject)
+{
+    return bytes_skip(subject, "$SRV.STATS.") || bytes_skip(subject, "$SRV.INFO.");
+}
+
+static bool skip_inbox(const struct route *route, struct bytes *subject)
+{
+    return bytes_skip(subject, "_INBOX.") && bytes_skip(subject, route->info.server_id) &&
+           bytes_skip(subject, ".");
+}
+
+bool service_checks_allow(const struct route *route, const struct route_event *e)
+{
+    struct bytes subject = e->message.subject;
+    struct bytes inbox = e->kind == ROUTE_MESSAGE ? e->message.reply : subject;
+    struct bytes rest = inbox;
+
+    if (!skip_inbox(route, &rest))
+        return false;
+    if (e->kind == ROUTE_MESSAGE)
+        return skip_operation(&subject) && e->message.payload.len == 0 && e->queues.len == 0;
+    if (bytes_equal_str(rest, SERVER_INFO_LOOKUPD_INBOX "*"))
+        inbox.len -= strlen(".*");
+    return !subject_has_wildcard(inbox) && e->message.queue.len == 0;
+}
+
+/* Returns the client or leaf node that has subscribed to <ping>, or NULL. The account must be locked. A subscription
+ * that another account has imported is no instance of this account. */
+static struct peer *find_instance(const struct account *account, struct bytes ping)
+{
+    struct interest_entry *entry = interest_find_literal(&account->interest, ping);
+
+    for (unsigned i = 0; entry != NULL && i < SUBSCRIBERS_MAX; i++, entry = entry->next) {
+        const struct subscription *sub = subscription_of(entry);
+        const struct link *link = link_of(sub->peer);
+
+        if ((client_of(sub->peer) != NULL && subscription_has_sid(sub)) ||
+            (link != NULL && link->account == account && !link->is_gone && !link->source.is_hub))
+            return sub->peer;
+    }
+    return NULL;
+}
+
+/* Whether the permissions of a client or leaf node let it receive the request, and answer it. */
+static bool may_answer(struct peer *instance, const struct event *request)
+{
+    const struct client *c = client_of(instance);
+    const struct permissions *p = c == NULL ? NULL : c->login.permissions;
+
+    if (c == NULL)
+        return leaf_rules_check(leaf_of(instance), LEAF_OUTWARD, request->subject) ==
+                   LEAF_CROSSES &&
+               leaf_rules_check(leaf_of(instance), LEAF_INWARD, request->reply) == LEAF_CROSSES;
+    return p == NULL ||
+           (permissions_may_subscribe(p, request->subject, bytes_of("", 0)) != SUBSCRIBE_DENIED &&
+            (permissions_may_publish(p, request->reply) ||
+             (p->has_responses && !permissions_deny_by_name(p, request->reply))));
+}
+
+/* Writes " <cid> <ip> <name>", and returns its length. A long name is cut between two characters. The
+ * interface of a link-local address means nothing on another machine. */
+static size_t write_client(const struct client *c, char *out, size_t cap)
+{
+    const char *name = c->connect.name == NULL ? "" : c->connect.name;
+    size_t len = strnlen(name, SERVER_INFO_CLIENT_NAME_MAX);
+
+    while (len > 0 && ((unsigned char)name[len] & 0xc0) == 0x80)
+        len--;
+    return (size_t)snprintf(out, cap, " %" PRIu64 " %.*s %.*s", c->peer.cid,
+                            (int)strcspn(c->peer.ip, "%"), c->peer.ip, (int)len, name);
+}
+
+static void send_introduction(struct route *route, const struct account *account,
+                              struct bytes reply, bool is_allowed, struct bytes client)
+{
+    const char *verdict = is_allowed ? "allowed" : "denied";
+    char text[1024];
+    int len = snprintf(
+        text, sizeof text, "RMSG %s " SERVER_INFO_CLIENT_SUBJECT " %.*s %zu\r\n%s%.*s\r\n",
+        account->name, BYTES_ARG(reply), strlen(verdict) + client.len, verdict, BYTES_ARG(client));
+
+    if ((size_t)len < sizeof text)
+        peer_send(&route->peer, bytes_of(text, (size_t)len));
+}
+
+bool service_checks_introduce(struct route *route, struct account *account,
+                              const struct event *request)
+{
+    const struct shard *shard = route->peer.shard;
+    struct bytes name = request->subject;
+    struct bytes inbox = request->reply;
+    char ping[sizeof PING_PREFIX + INSTANCE_MAX];
+    char client[BYTES_U64_MAX + PEER_IP_MAX + SERVER_INFO_CLIENT_NAME_MAX + 4];
+    size_t client_len = 0;
+    struct peer *instance;
+    bool is_allowed;
+
+    if (!skip_operation(&name) || name.len > INSTANCE_MAX || !skip_inbox(route, &inbox) ||
+        !bytes_skip(&inbox, SERVER_INFO_LOOKUPD_INBOX))
+        return true;
+    name = bytes_of(ping, (size_t)snprintf(ping, sizeof ping, PING_PREFIX "%.*s", BYTES_ARG(name)));
+    is_allowed = route_permissions_import(shard, account, request->subject) &&
+                 route_permissions_export(shard, account, request->reply);
+    account_read(account);
+    instance = find_instance(account, name);
+    is_allowed = is_allowed && (instance == NULL || may_answer(instance, request));
+    if (instance != NULL && client_of(instance) != NULL)
+        client_len = write_client(client_of(instance), client, sizeof client);
+    account_read_end(account);
+    if (instance != NULL)
+        send_introduction(route, account, request->reply, is_allowed, bytes_of(client, client_len));
+    return is_allowed;
+}

@@ -1,0 +1,29 @@
+/* service_checks: what a lookup daemon may do in the accounts of clients, and what it learns about micro-services.
+ *
+ *     RS+ $G _INBOX.<daemon's id>.lookupd.*                                       once for each account
+ *     RMSG $G $SRV.STATS.adder.42 _INBOX.<daemon's id>.lookupd.<token> 0          or $SRV.INFO
+ *
+ * Before it delivers such a request, the node tells the daemon which client runs the instance, and whether permissions
+ * keep it from answering. In that case the node drops the request, so the client gets no errors. See
+ * docs/internals/lookupd-protocol.md. Older daemons subscribe to "_INBOX.<daemon's id>.<token>" for each request.
+ *
+ * Threads    The home shard's. It locks the account to read a client of another shard.
+ * Cost       One table lookup for each request, and one comparison for each entry in the client's permissions. */
+#ifndef NATTER_NODE_BROKER_SESSION_SERVICE_CHECKS_H
+#define NATTER_NODE_BROKER_SESSION_SERVICE_CHECKS_H
+
+#include <stdbool.h>
+
+struct account;
+struct event;
+struct route;
+struct route_event;
+
+/* Whether a line of the daemon at <route> is one of those above, or withdraws such interest. */
+bool service_checks_allow(const struct route *route, const struct route_event *e);
+
+/* Tells the daemon about the instance that an allowed <request> is for. False if the request must be dropped. */
+bool service_checks_introduce(struct route *route, struct account *account,
+                              const struct event *request);
+
+#endif
