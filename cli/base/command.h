@@ -19,6 +19,7 @@
     X(sub)                                                                                         \
     X(req)                                                                                         \
     X(reply)                                                                                       \
+    X(register)                                                                                    \
     X(trace)                                                                                       \
     X(rtt)                                                                                         \
     X(service_list)                                                                                \

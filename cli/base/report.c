@@ -15,6 +15,8 @@
 static void (*error_fn)(const char *text); /* NULL: print errors */
 static bool notices_are_off;
 static bool is_coloured;
+static bool skips_repeats;
+static char last_error[REPORT_LINE_MAX]; /* while <skips_repeats> */
 
 bool report_colour_suits(int fd)
 {
@@ -29,6 +31,13 @@ bool report_colour_suits(int fd)
 void report_errors_to(void (*fn)(const char *text))
 {
     error_fn = fn;
+}
+
+void report_skip_repeats(bool is_on)
+{
+    skips_repeats = is_on;
+    if (!is_on)
+        *last_error = '\0';
 }
 
 void report_open(bool is_quiet)
@@ -66,6 +75,11 @@ void report_error(const char *format, ...)
     va_start(values, format);
     write_text(text, format, values);
     va_end(values);
+    if (skips_repeats) {
+        if (strcmp(text, last_error) == 0)
+            return;
+        memcpy(last_error, text, strlen(text) + 1);
+    }
     if (error_fn != NULL)
         error_fn(text);
     else

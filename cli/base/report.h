@@ -17,6 +17,9 @@ void report_open(bool is_quiet);
 __attribute__((format(printf, 1, 2))) void report_error(const char *format, ...);
 __attribute__((format(printf, 1, 2))) void report_notice(const char *format, ...);
 
+/* While this is on, an error is not printed if it equals the one before. Only one thread may report errors then. */
+void report_skip_repeats(bool is_on);
+
 /* From now on, calls <fn> for an error instead of printing it. */
 void report_errors_to(void (*fn)(const char *text));
 

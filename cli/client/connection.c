@@ -24,6 +24,7 @@
 #define URL_SIZE 8192 /* with escaped credentials */
 #define HOST_SIZE 256
 #define NAMES_WAIT_MS 500
+#define REGISTER_PING_MS 2000 /* libnats reconnects after two PINGs without an answer */
 
 static const char default_url[] = CONNECTION_DEFAULT_URL;
 
@@ -164,11 +165,9 @@ static void on_reconnected(natsConnection *nats, void *arg)
 {
     char url[URL_SIZE] = "";
 
-    (void)arg;
     atomic_store(&is_lost, false);
     natsConnection_GetConnectedUrl(nats, url, sizeof url);
-    report_notice("reconnected to %s; messages published in the meantime were missed",
-                  server_url_address(url));
+    report_notice("reconnected to %s%s", server_url_address(url), (const char *)arg);
 }
 
 /* Without a handler, libnats prints errors itself. Dropped messages are reported here, because
@@ -185,8 +184,10 @@ static void on_error(natsConnection *nats, natsSubscription *sub, natsStatus sta
         report_error("losing messages: they arrive faster than they can be printed");
 }
 
-static natsStatus set_reconnect(natsOptions *options)
+static natsStatus set_reconnect(natsOptions *options, enum connection_use use)
 {
+    static char missed[] = "; messages published in the meantime were missed";
+    static char nothing[] = "";
     natsStatus s = natsOptions_SetMaxReconnect(options, -1);
 
     if (s == NATS_OK)
@@ -194,7 +195,10 @@ static natsStatus set_reconnect(natsOptions *options)
     if (s == NATS_OK)
         s = natsOptions_SetDisconnectedCB(options, on_disconnected, NULL);
     if (s == NATS_OK)
-        s = natsOptions_SetReconnectedCB(options, on_reconnected, NULL);
+        s = natsOptions_SetReconnectedCB(options, on_reconnected,
+                                         use == CONNECTION_TO_LISTEN ? missed : nothing);
+    if (s == NATS_OK && use == CONNECTION_TO_REGISTER)
+        s = natsOptions_SetPingInterval(options, REGISTER_PING_MS);
     if (s == NATS_OK)
         s = natsOptions_SetClosedCB(options, on_closed, NULL);
     /* One thread handles the messages of all subscriptions, in the order of their arrival. */
@@ -289,8 +293,9 @@ static natsStatus make_options(natsOptions **out, const struct server_list *serv
     if (s == NATS_OK)
         s = natsOptions_SetSendAsap(options, purpose->use != CONNECTION_TO_PUBLISH);
     if (s == NATS_OK)
-        s = purpose->use == CONNECTION_TO_LISTEN ? set_reconnect(options)
-                                                 : natsOptions_SetAllowReconnect(options, false);
+        s = purpose->use == CONNECTION_TO_LISTEN || purpose->use == CONNECTION_TO_REGISTER
+                ? set_reconnect(options, purpose->use)
+                : natsOptions_SetAllowReconnect(options, false);
     if (s != NATS_OK) {
         natsOptions_Destroy(options);
         return s;
@@ -356,6 +361,12 @@ static void explain_names(const struct server_list *servers, char *out, size_t s
 
     *out = '\0';
     for (int i = 0; i < servers->count; i++) {
+        if (gai_error(&requests[i]) == EAI_INPROGRESS)
+            return; /* from an earlier attempt */
+    }
+    for (int i = 0; i < servers->count; i++) {
+        if (requests[i].ar_result != NULL)
+            freeaddrinfo(requests[i].ar_result);
         snprintf(hosts[i], HOST_SIZE, "%.*s", BYTES_ARG(host_of(servers->urls[i])));
         requests[i] = (struct gaicb){.ar_name = hosts[i]};
         list[i] = *hosts[i] != '\0' && !servers->are_cut[i] ? &requests[i] : NULL;
@@ -551,6 +562,7 @@ enum command_status connection_open(struct connection *c, const struct command_c
     enum command_status result = COMMAND_USAGE;
 
     *c = (struct connection){0};
+    atomic_store(&has_ended, false);
     if (!add_variables(&common) || !check_tls_files(&common))
         return result;
     if (split_servers(&servers, common.server))

@@ -22,7 +22,8 @@
 enum connection_use {
     CONNECTION_TO_PUBLISH, /* collects messages and sends them in large blocks */
     CONNECTION_TO_REQUEST, /* sends at once, because the command waits for a reply */
-    CONNECTION_TO_LISTEN   /* sends at once, and reconnects without limit */
+    CONNECTION_TO_LISTEN,  /* sends at once, and reconnects without limit */
+    CONNECTION_TO_REGISTER /* the same, and notices a silent server within seconds */
 };
 
 struct connection {

@@ -2,7 +2,6 @@
 
 #include "cli/base/report.h"
 #include "lib/base/clock.h"
-#include "lib/nats/version.h"
 
 #include <ctype.h>
 #include <jansson.h>
@@ -26,6 +25,7 @@ static struct {
     uint64_t error_count;
     uint64_t busy_ns;
     char last_error[128];
+    json_t *check; /* the endpoint's "data"; may be NULL */
 } service = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static bool is_name_character(char c)
@@ -33,7 +33,7 @@ static bool is_name_character(char c)
     return isalnum((unsigned char)c) || c == '-' || c == '_';
 }
 
-bool micro_service_check_name(const char *name)
+bool micro_service_check_name(const char *what, const char *name)
 {
     size_t len = 0;
 
@@ -41,7 +41,7 @@ bool micro_service_check_name(const char *name)
         len++;
     if (len > 0 && len < NAME_SIZE && name[len] == '\0')
         return true;
-    report_error("--service takes letters, digits, '-' and '_', not '%.60s'", name);
+    report_error("%s takes letters, digits, '-' and '_', not '%.60s'", what, name);
     return false;
 }
 
@@ -69,14 +69,22 @@ static json_t *make_endpoint(void)
 {
     const struct micro_service_options *o = &service.options;
 
+    if (o->subject == NULL) {
+        return json_pack("{s:s, s:o, s:s}", "name", "check", "subject",
+                         json_sprintf("$SRV.STATS.%s.%s", service.name, service.id), "queue_group",
+                         "");
+    }
     return json_pack("{s:s, s:s, s:s}", "name", service.name, "subject", o->subject, "queue_group",
                      o->queue);
 }
 
 static json_t *make_common(const char *type)
 {
-    return json_pack("{s:s, s:s, s:s, s:s, s:{}}", "type", type, "name", service.name, "id",
-                     service.id, "version", NATTER_RELEASE, "metadata");
+    const struct micro_service_options *o = &service.options;
+
+    return json_pack("{s:s, s:s, s:s, s:s, s:o}", "type", type, "name", service.name, "id",
+                     service.id, "version", o->version, "metadata",
+                     o->metadata != NULL ? json_deep_copy(o->metadata) : json_object());
 }
 
 static json_t *make_ping(void)
@@ -107,6 +115,8 @@ static json_t *make_stats(void)
     json_object_set_new(endpoint, "processing_time", json_integer((json_int_t)service.busy_ns));
     json_object_set_new(endpoint, "average_processing_time",
                         json_integer((json_int_t)(requests > 0 ? service.busy_ns / requests : 0)));
+    if (service.check != NULL)
+        json_object_set_new(endpoint, "data", json_deep_copy(service.check));
     json_object_set_new(stats, "started", json_string(service.started));
     json_object_set_new(stats, "endpoints", json_pack("[o]", endpoint));
     return stats;
@@ -152,10 +162,8 @@ static natsStatus subscribe(struct connection *c, const struct verb *verb, const
     return s;
 }
 
-natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options)
+static natsStatus make_identity(const struct micro_service_options *options)
 {
-    char by_name[NAME_SIZE + 1];
-    char by_id[NAME_SIZE + ID_SIZE + 2];
     natsInbox *inbox = NULL;
     natsStatus s = natsInbox_Create(&inbox); /* "_INBOX." and 22 random characters */
 
@@ -169,6 +177,15 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
     else
         make_name(options->subject, service.name);
     clock_write(clock_wall_ns(), service.started);
+    return NATS_OK;
+}
+
+natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options)
+{
+    char by_name[NAME_SIZE + 1];
+    char by_id[NAME_SIZE + ID_SIZE + 2];
+    natsStatus s = *service.id == '\0' ? make_identity(options) : NATS_OK;
+
     snprintf(by_name, sizeof by_name, ".%s", service.name);
     snprintf(by_id, sizeof by_id, ".%s.%s", service.name, service.id);
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0] && s == NATS_OK; i++) {
@@ -179,6 +196,21 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
             s = subscribe(c, &verbs[i], by_id);
     }
     return s;
+}
+
+const char *micro_service_id(void)
+{
+    return service.id;
+}
+
+void micro_service_set_check(const char *failure)
+{
+    pthread_mutex_lock(&service.lock);
+    json_decref(service.check);
+    service.check = *failure == '\0'
+                        ? json_pack("{s:s}", "check", "passing")
+                        : json_pack("{s:s, s:s}", "check", "failing", "output", failure);
+    pthread_mutex_unlock(&service.lock);
 }
 
 void micro_service_count(uint64_t ns, const char *error)

@@ -11,6 +11,7 @@
 
 #include "cli/client/connection.h"
 
+#include <jansson.h>
 #include <stdint.h>
 
 #define MICRO_SERVICE_QUEUE "q" /* the queue group of services that do not choose one */
@@ -18,15 +19,23 @@
 struct micro_service_options {
     const char *name; /* letters, digits, '-' and '_'; NULL: made from <subject> */
     const char *description;
-    const char *subject;
+    const char *version;
+    json_t *metadata;    /* an object of strings; may be NULL */
+    const char *subject; /* NULL: the endpoint only reports a check */
     const char *queue;
 };
 
-/* Reports a name that is not allowed and returns false. */
-bool micro_service_check_name(const char *name);
+/* Reports a name that is not allowed and returns false. <what> is the option or operand. */
+bool micro_service_check_name(const char *what, const char *name);
 
-/* Subscribes. The texts must live as long as the process. */
+/* Subscribes. The texts must live as long as the process. On a later connection, the instance keeps its id. */
 natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options);
+
+/* Valid after micro_service_start(). */
+const char *micro_service_id(void);
+
+/* Sets the result of a health check, which the statistics then contain. <failure> is UTF-8; empty: it has passed. */
+void micro_service_set_check(const char *failure);
 
 /* Counts a request that took <ns>. <error>: why it failed; NULL: it did not. */
 void micro_service_count(uint64_t ns, const char *error);

@@ -11,6 +11,7 @@
 #include "cli/print/output.h"
 #include "lib/base/clock.h"
 #include "lib/base/random.h"
+#include "lib/nats/version.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -190,6 +191,7 @@ static enum command_status start_service(struct responder *r)
     const struct micro_service_options options = {
         .name = o->service,
         .description = o->description != NULL ? o->description : "",
+        .version = NATTER_RELEASE,
         .subject = o->subject,
         .queue = choose_queue(o),
     };
@@ -274,7 +276,8 @@ static enum command_status run_reply(const void *options)
         !outgoing_check_subject("subject", o->subject, OUTGOING_TO_SUBSCRIBE) ||
         (o->queue != NULL && !outgoing_check_queue(o->queue)) ||
         !outgoing_check_headers(&o->headers) ||
-        (o->service != NULL && !micro_service_check_name(o->service)) || !check_payload(o))
+        (o->service != NULL && !micro_service_check_name("--service", o->service)) ||
+        !check_payload(o))
         return COMMAND_USAGE;
     if (!o->is_echo && o->command == NULL && !payload_read(&r.payload, o->payload))
         return COMMAND_FAILED;

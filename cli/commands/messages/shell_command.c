@@ -31,10 +31,11 @@ struct child {
 /* Everything that the child needs, so that it allocates nothing: other threads may hold locks when it is forked. */
 struct arguments {
     char *words[TOKENS_MAX + 5];
-    char *subject; /* its tokens are in <words> */
-    char **variables;
+    char *subject;    /* its tokens are in <words> */
+    char **variables; /* NULL: those of natter */
     char *subject_variable;
     char *body_variable; /* may be NULL */
+    bool captures_errors;
 };
 
 static bool fits_variable(struct bytes payload)
@@ -70,6 +71,9 @@ static bool make_arguments(struct arguments *a, const struct shell_command *c)
     char *rest;
 
     *a = (struct arguments){.words = {"sh", "-c", (char *)(uintptr_t)c->command, "natter"}};
+    a->captures_errors = c->captures_errors;
+    if (c->subject == NULL)
+        return true;
     a->subject = rest = strdup(c->subject);
     for (int i = 4; rest != NULL && i < TOKENS_MAX + 4; i++)
         a->words[i] = strsep(&rest, ".");
@@ -97,7 +101,9 @@ static void exec_command(const struct arguments *a, int in, int out)
     signal(SIGXFSZ, SIG_DFL);
     dup2(in, STDIN_FILENO);
     dup2(out, STDOUT_FILENO);
-    execve("/bin/sh", a->words, a->variables);
+    if (a->captures_errors)
+        dup2(out, STDERR_FILENO);
+    execve("/bin/sh", a->words, a->variables != NULL ? a->variables : environ);
     _exit(127);
 }
 

@@ -1,4 +1,4 @@
-/* shell_command: runs a program that answers one request.
+/* shell_command: runs a program that answers one request, or a health check.
  *
  *     /bin/sh -c COMMAND natter TOKEN...      $1 is the subject's first token
  *     standard input                          the request's payload
@@ -17,9 +17,10 @@
 
 struct shell_command {
     const char *command;
-    const char *subject;
+    const char *subject; /* NULL: there is no request */
     struct bytes payload;
     int64_t timeout_ms;
+    bool captures_errors; /* standard error is part of the output */
 };
 
 /* Runs the command and appends its output to *out, whose limit is the largest reply. Returns false

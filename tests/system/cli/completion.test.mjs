@@ -29,7 +29,7 @@ function shell(program, args, script) {
 test('commands, options, contexts and files complete', async () => {
     await run(['context', 'add', 'shop', '-s', 'a'], { env })
     await run(['context', 'add', 'office', '-s', 'b'], { env })
-    assert.deepEqual(await complete('re'), ['req', 'reply'])
+    assert.deepEqual(await complete('re'), ['req', 'reply', 'register'])
     assert.deepEqual(await complete('server', 'report', ''), ['connections', 'accounts', 'routes', 'leafnodes', 'traffic', 'lost'])
     assert.deepEqual(await complete('micro', ''), ['list', 'info', 'stats', 'ping'])
     assert.deepEqual(await complete('-s', 'pub', 'subj'), ['subjects'], 'pub is a value')

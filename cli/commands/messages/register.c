@@ -1,0 +1,370 @@
+/* natter register: makes a program without NATS an instance of a service. */
+#include "cli/base/interrupt.h"
+#include "cli/base/report.h"
+#include "cli/base/supervisor.h"
+#include "cli/commands/messages/micro_service.h"
+#include "cli/commands/messages/shell_command.h"
+#include "lib/base/clock.h"
+#include "lib/base/system_file.h"
+#include "lib/base/utf8.h"
+
+#include <assert.h>
+#include <curl/curl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define OUTPUT_SIZE 200                    /* of the text that says why a check fails */
+#define COMMAND_OUTPUT_BYTES_MAX (1 << 20) /* a command that prints more fails */
+#define START_MS 5000 /* a program may take this long to pass its check, before it is `failing` */
+
+struct register_options {
+    struct command_common common;
+    const char *name;
+    struct args_list program;
+    const char *address;
+    uint32_t port; /* 0: none */
+    struct args_list tags;
+    struct args_list meta;
+    const char *version;
+    const char *description;
+    bool checks_tcp;
+    const char *check_url;
+    const char *check_command;
+    int64_t check_interval_ms;
+    int64_t check_timeout_ms;
+    int64_t stop_delay_ms;
+};
+static_assert(offsetof(struct register_options, common) == 0, "common comes first");
+
+struct registration {
+    const struct register_options *options;
+    struct micro_service_options service;
+    char failure[OUTPUT_SIZE]; /* of the last check; empty: it has passed */
+    uint64_t check_ns;         /* when the next check is due */
+};
+
+/* --- checks ----------------------------------------------------------------------------------- */
+
+static int count_checks(const struct register_options *o)
+{
+    return o->checks_tcp + (o->check_url != NULL) + (o->check_command != NULL);
+}
+
+static size_t ignore_body(char *data, size_t one, size_t size, void *arg)
+{
+    (void)data;
+    (void)arg;
+    return one * size;
+}
+
+/* --check-tcp and --check-http. libcurl limits the time for both, including DNS. */
+static void check_network(const struct register_options *o, char failure[OUTPUT_SIZE])
+{
+    const char *host = o->address != NULL ? o->address : "localhost";
+    char url[300];
+    long http_status = 0;
+    CURL *curl = curl_easy_init();
+    CURLcode code;
+
+    snprintf(url, sizeof url, strchr(host, ':') != NULL ? "[%.255s]:%u" : "%.255s:%u", host,
+             o->port);
+    curl_easy_setopt(curl, CURLOPT_URL, o->checks_tcp ? url : o->check_url);
+    curl_easy_setopt(curl, CURLOPT_DEFAULT_PROTOCOL, "http");
+    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
+    curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, (long)o->checks_tcp);
+    curl_easy_setopt(curl, CURLOPT_PROXY, "");
+    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)o->check_timeout_ms);
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_body);
+    if (system_file_ca_certificates() != NULL)
+        curl_easy_setopt(curl, CURLOPT_CAINFO, system_file_ca_certificates());
+    code = curl_easy_perform(curl);
+    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &http_status);
+    curl_easy_cleanup(curl);
+    if (code != CURLE_OK)
+        snprintf(failure, OUTPUT_SIZE, "%s", curl_easy_strerror(code));
+    else if (!o->checks_tcp && http_status / 100 != 2)
+        snprintf(failure, OUTPUT_SIZE, "HTTP status %ld", http_status);
+}
+
+/* The reason is the first line that the command has printed, or else how it has ended. */
+static void check_command(const struct register_options *o, char failure[OUTPUT_SIZE])
+{
+    const struct shell_command command = {
+        .command = o->check_command, .timeout_ms = o->check_timeout_ms, .captures_errors = true};
+    struct buffer output;
+
+    buffer_init(&output, COMMAND_OUTPUT_BYTES_MAX);
+    if (!shell_command_run(&command, &output, failure)) {
+        struct bytes rest = buffer_bytes(&output);
+        size_t len = 0;
+        size_t next;
+
+        while (len < rest.len && (next = utf8_printable_len(bytes_after(rest, len))) > 0 &&
+               len + next < OUTPUT_SIZE)
+            len += next;
+        if (len > 0)
+            snprintf(failure, OUTPUT_SIZE, "%.*s", (int)len, rest.data);
+    }
+    buffer_fini(&output);
+}
+
+/* Checks until the check passes or <patience_ms> are over, and reports a change. */
+static void check(struct registration *r, uint64_t patience_ms)
+{
+    const struct register_options *o = r->options;
+    uint64_t deadline_ns = clock_now_ns() + patience_ms * CLOCK_NS_A_MS;
+    char failure[OUTPUT_SIZE];
+
+    if (count_checks(o) == 0 || clock_now_ns() < r->check_ns)
+        return;
+    for (;; nats_Sleep(INTERRUPT_POLL_MS)) {
+        *failure = '\0';
+        (o->check_command != NULL ? check_command : check_network)(o, failure);
+        if (*failure == '\0' || clock_now_ns() >= deadline_ns)
+            break;
+    }
+    micro_service_set_check(failure);
+    if (*failure != '\0' && *r->failure == '\0')
+        report_error("the check of %s fails: %s", o->name, failure);
+    else if (*failure == '\0' && *r->failure != '\0')
+        report_notice("the check of %s passes", o->name);
+    memcpy(r->failure, failure, sizeof failure);
+    r->check_ns = clock_now_ns() + (uint64_t)o->check_interval_ms * CLOCK_NS_A_MS;
+}
+
+/* --- staying registered ----------------------------------------------------------------------- */
+
+/* Reports and returns true if the server has refused the subjects of this instance. Other refusals are reported once:
+ * a user may be denied $SRV.PING, or the answers, and is still registered. */
+static bool is_refused(const struct registration *r, struct connection *c, bool *has_warned)
+{
+    const char *name = r->options->name;
+    const char *text = NULL;
+
+    if (connection_is_lost() || natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
+        return false;
+    if (strstr(text, micro_service_id()) != NULL) {
+        report_error(
+            "this user may not register %s: it needs permission to subscribe to $SRV.*.%s.*", name,
+            name);
+        return true;
+    }
+    if (!*has_warned)
+        report_error("some requests about %s will get no answer: %s", name, text);
+    *has_warned = true;
+    return false;
+}
+
+/* Returns true when the connection has ended, and false if the server refuses the instance. */
+static bool serve(struct registration *r, struct connection *c)
+{
+    bool has_warned = false;
+    natsStatus s = micro_service_start(c, &r->service);
+
+    if (s != NATS_OK) {
+        connection_failed(c, s, "register");
+        return true;
+    }
+    natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS);
+    if (is_refused(r, c, &has_warned))
+        return false;
+    report_notice("registered %s as instance %s", r->options->name, micro_service_id());
+    while (!connection_has_ended()) {
+        nats_Sleep(INTERRUPT_POLL_MS);
+        check(r, 0);
+        if (is_refused(r, c, &has_warned))
+            return false;
+    }
+    return true;
+}
+
+/* The end of the process closes the connection at once, even if a check or libnats is blocked. */
+static void leave(int number)
+{
+    (void)number;
+    _exit(COMMAND_DONE);
+}
+
+/* <arg> is a struct registration. Returns only after an error that another attempt would not cure. */
+static enum command_status stay_registered(const void *arg)
+{
+    struct registration r = *(const struct registration *)arg;
+    char name[100];
+    const struct connection_purpose purpose = {.name = name, .use = CONNECTION_TO_REGISTER};
+    bool is_allowed = true;
+
+    snprintf(name, sizeof name, "natter register %s", r.options->name);
+    signal(SIGINT, leave);
+    signal(SIGTERM, leave);
+    signal(SIGPIPE, SIG_IGN);
+    curl_global_init(CURL_GLOBAL_DEFAULT);
+    check(&r, r.options->program.count > 0 ? START_MS : 0);
+    while (is_allowed) {
+        struct connection c;
+        enum command_status status;
+
+        report_skip_repeats(true);
+        status = connection_open(&c, &r.options->common, &purpose);
+        if (status == COMMAND_USAGE)
+            return status;
+        if (status == COMMAND_DONE) {
+            report_skip_repeats(false);
+            is_allowed = serve(&r, &c);
+            connection_close(&c);
+        }
+        if (is_allowed) {
+            nats_Sleep(CONNECTION_RECONNECT_WAIT_MS);
+            check(&r, 0);
+        }
+    }
+    return COMMAND_FAILED;
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+static bool check_options(const struct register_options *o)
+{
+    for (size_t i = 0; i < o->tags.count; i++) {
+        if (*o->tags.items[i] == '\0' || strchr(o->tags.items[i], ',') != NULL) {
+            report_error("--tag takes one tag, not '%.60s'; repeat it for more", o->tags.items[i]);
+            return false;
+        }
+    }
+    for (size_t i = 0; i < o->meta.count; i++) {
+        if (*o->meta.items[i] == '=' || strchr(o->meta.items[i], '=') == NULL) {
+            report_error("--meta takes KEY=VALUE, not '%.60s'", o->meta.items[i]);
+            return false;
+        }
+    }
+    if (o->port > UINT16_MAX)
+        report_error("--port takes a number from 1 to %d", UINT16_MAX);
+    else if (count_checks(o) > 1)
+        report_error("use only one of --check-tcp, --check-http and --check");
+    else if (o->checks_tcp && o->port == 0)
+        report_error("--check-tcp needs --port");
+    else
+        return micro_service_check_name("NAME", o->name);
+    return false;
+}
+
+/* NULL if a text of the instance is not UTF-8. */
+static json_t *make_metadata(const struct register_options *o)
+{
+    json_t *metadata = json_object();
+    json_t *texts = json_pack("[s, s]", o->version, o->description);
+    struct buffer tags;
+    int failed = 0;
+
+    for (size_t i = 0; i < o->meta.count; i++) {
+        const char *item = o->meta.items[i];
+        size_t len = strcspn(item, "=");
+
+        failed |= json_object_setn_new(metadata, item, len, json_string(item + len + 1));
+    }
+    if (o->address != NULL)
+        failed |= json_object_set_new(metadata, "address", json_string(o->address));
+    if (o->port != 0)
+        failed |= json_object_set_new(metadata, "port", json_sprintf("%u", o->port));
+    buffer_init(&tags, SIZE_MAX);
+    for (size_t i = 0; i < o->tags.count; i++)
+        buffer_printf(&tags, "%s%s", i > 0 ? "," : "", o->tags.items[i]);
+    if (tags.len > 0)
+        failed |=
+            json_object_set_new(metadata, "tags", json_stringn(buffer_bytes(&tags).data, tags.len));
+    buffer_fini(&tags);
+    failed |= texts == NULL;
+    json_decref(texts);
+    if (failed == 0)
+        return metadata;
+    json_decref(metadata);
+    return NULL;
+}
+
+static enum command_status run_register(const void *options)
+{
+    static struct registration r; /* libnats may use the metadata until the process ends */
+    const struct register_options *o = options;
+
+    if (!check_options(o))
+        return COMMAND_USAGE;
+    r.options = o;
+    r.service = (struct micro_service_options){.name = o->name,
+                                               .description = o->description,
+                                               .version = o->version,
+                                               .metadata = make_metadata(o)};
+    if (r.service.metadata == NULL) {
+        report_error("--address, --tag, --meta, --version and --description take text in UTF-8");
+        return COMMAND_USAGE;
+    }
+    if (o->program.count == 0)
+        return stay_registered(&r);
+    _exit(supervisor_run(&(struct supervisor_options){.program = &o->program,
+                                                      .stop_delay_ms = o->stop_delay_ms,
+                                                      .assist = stay_registered,
+                                                      .arg = &r}));
+}
+
+#define FIELD(name) offsetof(struct register_options, name)
+
+static const struct args_option instance_options[] = {
+    {'p', "port", "PORT", ARGS_NUMBER, 1, FIELD(port), "the port on which the program listens"},
+    {0, "address", "HOST", ARGS_TEXT, 0, FIELD(address),
+     "its address, if that is not the one from which\nnatter connects"},
+    {0, "tag", "TAG", ARGS_LIST, 0, FIELD(tags), "add a tag; may be repeated"},
+    {0, "meta", "KEY=VALUE", ARGS_LIST, 0, FIELD(meta), "add metadata; may be repeated"},
+    {0, "version", "VERSION", ARGS_TEXT, 0, FIELD(version), "the program's version"},
+    {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "description of the service"},
+    {0, "stop-delay", "DURATION", ARGS_DURATION, 0, FIELD(stop_delay_ms),
+     "time from leaving to stopping COMMAND"},
+};
+
+static const struct args_option check_rows[] = {
+    {0, "check-tcp", NULL, ARGS_FLAG, 0, FIELD(checks_tcp),
+     "--port at --address or localhost must\naccept a connection"},
+    {0, "check-http", "URL", ARGS_TEXT, 0, FIELD(check_url),
+     "a GET must get a status of 200 to 299"},
+    {0, "check", "COMMAND", ARGS_TEXT, 0, FIELD(check_command), "this shell command must succeed"},
+    {0, "check-interval", "DURATION", ARGS_DURATION, 0, FIELD(check_interval_ms),
+     "time between two checks"},
+    {0, "check-timeout", "DURATION", ARGS_DURATION, 0, FIELD(check_timeout_ms),
+     "a check fails after this time"},
+};
+
+static const struct args_group instance_group = ARGS_GROUP("Options", instance_options);
+static const struct args_group check_group = ARGS_GROUP("Health check", check_rows);
+
+const struct command command_register = {
+    .name = "register",
+    .summary = "make any program an instance of a service",
+    .details = "Registers an instance of the service NAME for as long as it runs. Lookup daemons\n"
+               "then tell others its address and its health; see 'natter services'. It keeps\n"
+               "trying if no server answers. It is an ordinary NATS micro-service, and exits\n"
+               "with status 1 if its user may not register NAME.\n"
+               "\n"
+               "After --, it runs COMMAND, passes signals on, and ends with its exit status.\n"
+               "COMMAND runs even if registering fails, and is killed if natter is killed. On\n"
+               "SIGTERM or Ctrl-C the instance leaves first, and COMMAND gets the signal after\n"
+               "--stop-delay, so that load balancers have stopped sending requests.\n",
+    .examples = "  natter register postgres --port 5432 --tag primary --check-tcp\n"
+                "  natter register redis --port 6379 --check 'redis-cli ping'\n"
+                "  natter register web --port 8080 --check-http http://localhost:8080/ \\\n"
+                "      -- python3 -m http.server 8080\n",
+    .groups =
+        (const struct args_group *const[]){&instance_group, &check_group, &command_connection_group,
+                                           &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){
+            {"NAME", true, FIELD(name), "the service: letters, digits, '-' and '_'"},
+            {"COMMAND...", false, FIELD(program), "a program and its arguments, after --"},
+            {.name = NULL}},
+    .defaults = &(const struct register_options){.version = "0.0.0",
+                                                 .description = "",
+                                                 .check_interval_ms = 1000,
+                                                 .check_timeout_ms = 2000,
+                                                 .stop_delay_ms = 3000},
+    .options_bytes = sizeof(struct register_options),
+    .run = run_register,
+};
