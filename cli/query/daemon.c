@@ -284,6 +284,12 @@ static const char *find_advice(const char *message)
         {"WRONG_CREDENTIALS", "does not accept this user, password or token"},
         {"TOO_MANY_FAILED_LOGINS", "has seen too many failed logins; try again in a minute"},
         {"NOT_AN_OPERATOR", "lets this user only read; log in as a user with role: operator"},
+        {"LIMITED_TO_ACCOUNTS",
+         "limits this user to accounts, and this command concerns all accounts"},
+        {"FOREIGN_ACCOUNT", "does not let this user see this account"},
+        {"MISSING_ARG_ACCOUNT", "needs to know the account: set --account"},
+        {"UNKNOWN_HOST", "does not answer at this host name without a login; add the name to "
+                         "http.allowed_hosts in its configuration, or use its IP address"},
         {"NO_USERS",
          "only answers reads, because it has no users; add an operator to http.users in "
          "its configuration, and log in with --user and --password"},

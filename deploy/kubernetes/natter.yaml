@@ -214,6 +214,7 @@ data:
       port: 4162
     }
     http: {
+      allowed_hosts: ["natter-lookupd.natter"]
       no_tls: true
       port: 4161
       public_reads: true

@@ -49,8 +49,12 @@ static struct api_caller anonymous_caller(const struct access *access)
 
 static struct api_caller caller_of(const struct user *user)
 {
-    return (struct api_caller){
-        .login = LOGIN_RIGHT, .role = user->role, .name = user->name, .has_users = true};
+    return (struct api_caller){.login = LOGIN_RIGHT,
+                               .role = user->role,
+                               .name = user->name,
+                               .has_users = true,
+                               .accounts = user->accounts,
+                               .account_count = user->account_count};
 }
 
 /* Answers a request with wrong credentials (LOGIN_WRONG), or with some that were not checked (LOGIN_LIMITED). <user> is

@@ -2,6 +2,7 @@
 
 #include "lib/base/secret.h"
 #include "lib/login/password.h"
+#include "lookupd/registry/catalog/subjects.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -47,6 +48,42 @@ static void read_role(struct reading *r, const struct conf_value *value, enum ap
         complain(r, value->place, "expected the role viewer or operator");
 }
 
+static void read_account(struct reading *r, const struct conf_value *value, struct user *user)
+{
+    const char *name = NULL;
+
+    read_text(r, value, &name);
+    if (name == NULL)
+        return;
+    /* For /events, "*" means all accounts. */
+    if (strcmp(name, "*") == 0 || strlen(name) > SUBJECTS_ACCOUNT_MAX)
+        complain(r, value->place, "expected the name of an account, with up to 255 bytes");
+    else
+        user->accounts[user->account_count++] = name;
+}
+
+/* An empty list is an error: it must not mean all accounts. */
+static void read_accounts(struct reading *r, const struct conf_value *list, struct user *user)
+{
+    size_t count = 0;
+
+    if (list->kind != CONF_ARRAY || list->first == NULL) {
+        complain(r, list->place, "expected an array with at least one account, such as [SHOP]");
+        return;
+    }
+    for (const struct conf_value *value = list->first; value != NULL; value = value->next)
+        count++;
+    free(user->accounts);
+    user->account_count = 0;
+    user->accounts = calloc(count, sizeof *user->accounts);
+    if (user->accounts == NULL) {
+        complain(r, list->place, "out of memory");
+        return;
+    }
+    for (const struct conf_value *value = list->first; value != NULL; value = value->next)
+        read_account(r, value, user);
+}
+
 static void read_field(struct reading *r, const struct conf_value *value, struct user *user)
 {
     if (is_key(value, "user", "username"))
@@ -57,8 +94,11 @@ static void read_field(struct reading *r, const struct conf_value *value, struct
         read_text(r, value, &user->token);
     else if (is_key(value, "role", "role"))
         read_role(r, value, &user->role);
+    else if (is_key(value, "accounts", "accounts"))
+        read_accounts(r, value, user);
     else if (!value->used_as_variable)
-        complain(r, value->key_place, "expected the fields user, password, token and role");
+        complain(r, value->key_place,
+                 "expected the fields user, password, token, role and accounts");
 }
 
 /* Returns what is wrong with the user, or NULL. */
@@ -81,6 +121,8 @@ static const char *check_user(const struct users *users, const struct user *user
         return "a token cannot be a bcrypt hash; use a password instead";
     if (has_token && strlen(user->token) < USERS_TOKEN_MIN)
         return "a token needs at least 16 bytes; 'openssl rand -hex 16' prints a good one";
+    if (user->account_count > 0 && user->role != ROLE_VIEWER)
+        return "a user with accounts must be a viewer, because an operator acts on all accounts";
     return NULL;
 }
 
@@ -97,10 +139,12 @@ static void read_user(struct reading *r, const struct conf_value *map)
         read_field(r, value, &user);
     problem = r->users->count == USERS_MAX ? "there are more than 256 users"
                                            : check_user(r->users, &user);
-    if (problem != NULL)
+    if (problem != NULL) {
         complain(r, map->place, problem);
-    else
+        free(user.accounts);
+    } else {
         r->users->items[r->users->count++] = user;
+    }
 }
 
 struct users *users_read(const struct conf_value *list, const struct users_listener *listener)
@@ -121,6 +165,8 @@ struct users *users_read(const struct conf_value *list, const struct users_liste
 
 void users_free(struct users *users)
 {
+    for (uint32_t i = 0; users != NULL && i < users->count; i++)
+        free(users->items[i].accounts);
     free(users);
 }
 

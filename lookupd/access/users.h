@@ -4,6 +4,7 @@
  *         users = [
  *             { user: admin, password: $ADMIN_PASSWORD, role: operator }
  *             { user: prometheus, token: $METRICS_TOKEN, role: viewer }
+ *             { user: shop, password: $SHOP_PASSWORD, accounts: [SHOP] }
  *         ]
  *     }
  *
@@ -25,6 +26,8 @@ struct user {
     const char *password; /* may be a bcrypt hash */
     const char *token;
     enum api_role role;
+    const char **accounts;  /* the only ones that the user may see; the array belongs to the user */
+    uint32_t account_count; /* 0: all */
 };
 
 struct users {

@@ -4,49 +4,78 @@
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
 
+#include <stdio.h>
+
+/* What a route shows to a user who is limited to accounts. tests/unit/lookupd/test_api_limited.c tries each route. */
+enum reach {
+    WHOLE_CLUSTER, /* It may show something of any account, so such users are refused. */
+    ONE_ACCOUNT,   /* It shows only the account of call_account(), which must be the user's. */
+    OWN_ACCOUNTS,  /* It leaves out the accounts that caller_may_see() refuses. */
+    NO_ACCOUNT     /* It shows nothing that belongs to an account. */
+};
+
+/* Probes of other programs may add parameters, and must not fail for that. */
+#define ANY_PARAMETERS NULL
+#define PAGED " limit offset"
+
 struct route {
     enum http_method method; /* HTTP_GET includes HEAD */
     enum api_role role;      /* the caller needs it */
     const char *path;        /* '*' matches one component, which becomes the call's name */
     api_function *answer;
+    enum reach reach;
+    const char *parameters; /* their names, separated by blanks; others get 400 */
 };
 
 static const struct route routes[] = {
-    {HTTP_GET, ROLE_VIEWER, "/nodes", api_nodes_list},
-    {HTTP_GET, ROLE_VIEWER, "/nodes/*", api_nodes_one},
-    {HTTP_GET, ROLE_VIEWER, "/nodes/*/config", api_nodes_config},
-    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/drain", api_nodes_drain},
-    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/undrain", api_nodes_undrain},
-    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/tombstone", api_nodes_tombstone},
-    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/dismiss", api_nodes_dismiss},
-    {HTTP_GET, ROLE_VIEWER, "/clients", api_clients},
-    {HTTP_GET, ROLE_VIEWER, "/routes", api_routes},
-    {HTTP_GET, ROLE_VIEWER, "/leafnodes", api_leafnodes},
-    {HTTP_GET, ROLE_VIEWER, "/traffic", api_traffic},
-    {HTTP_GET, ROLE_VIEWER, "/history", api_history},
-    {HTTP_GET, ROLE_VIEWER, "/problems", api_problems},
-    {HTTP_GET, ROLE_VIEWER, "/incidents", api_incidents},
-    {HTTP_GET, ROLE_VIEWER, "/daemons", api_daemons},
-    {HTTP_GET, ROLE_VIEWER, "/lookup", api_lookup},
-    {HTTP_GET, ROLE_VIEWER, "/subjects", api_subjects},
-    {HTTP_GET, ROLE_VIEWER, "/accounts", api_accounts},
-    {HTTP_GET, ROLE_VIEWER, "/services", api_services_list},
-    {HTTP_GET, ROLE_VIEWER, "/services/*", api_services_one},
-    {HTTP_GET, ROLE_VIEWER, "/connect", api_connect},
-    {HTTP_GET, ROLE_VIEWER, "/events", api_events},
-    {HTTP_POST, ROLE_OPERATOR, "/publish", api_publish},
-    {HTTP_POST, ROLE_OPERATOR, "/listen", api_listen},
-    {HTTP_POST, ROLE_OPERATOR, "/request", api_request},
-    {HTTP_GET, ROLE_NONE, "/ping", api_ping},
-    {HTTP_GET, ROLE_VIEWER, "/info", api_info},
-    {HTTP_GET, ROLE_VIEWER, "/whoami", api_whoami},
-    {HTTP_GET, ROLE_NONE, "/logout", api_logout},
-    {HTTP_GET, ROLE_NONE, "/healthz", api_health},
-    {HTTP_GET, ROLE_NONE, "/livez", api_health},
-    {HTTP_GET, ROLE_NONE, "/readyz", api_readiness},
-    {HTTP_GET, ROLE_NONE, "/startupz", api_startup},
-    {HTTP_GET, ROLE_VIEWER, "/metrics", api_metrics},
+    {HTTP_GET, ROLE_VIEWER, "/nodes", api_nodes_list, WHOLE_CLUSTER, "cluster zone" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/nodes/*", api_nodes_one, WHOLE_CLUSTER, ""},
+    {HTTP_GET, ROLE_VIEWER, "/nodes/*/config", api_nodes_config, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/drain", api_nodes_drain, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/undrain", api_nodes_undrain, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/tombstone", api_nodes_tombstone, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/nodes/*/dismiss", api_nodes_dismiss, WHOLE_CLUSTER, ""},
+    {HTTP_GET, ROLE_VIEWER, "/clients", api_clients, ONE_ACCOUNT,
+     "search sort state account subject node cid" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/routes", api_routes, WHOLE_CLUSTER, "node" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/leafnodes", api_leafnodes, WHOLE_CLUSTER, "account node" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/traffic", api_traffic, ONE_ACCOUNT,
+     "account cluster node sort recent limit"},
+    {HTTP_GET, ROLE_VIEWER, "/history", api_history, WHOLE_CLUSTER, "samples hour node sum"},
+    {HTTP_GET, ROLE_VIEWER, "/problems", api_problems, WHOLE_CLUSTER, ""},
+    {HTTP_GET, ROLE_VIEWER, "/incidents", api_incidents, ONE_ACCOUNT,
+     "since until kind node account cluster search" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/daemons", api_daemons, WHOLE_CLUSTER, ""},
+    {HTTP_GET, ROLE_VIEWER, "/lookup", api_lookup, ONE_ACCOUNT, "subject account cluster" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/subjects", api_subjects, ONE_ACCOUNT, "prefix account cluster" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/accounts", api_accounts, OWN_ACCOUNTS, "cluster subject" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/services", api_services_list, ONE_ACCOUNT,
+     "account cluster refresh" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/services/*", api_services_one, ONE_ACCOUNT,
+     "account cluster refresh" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/connect", api_connect, NO_ACCOUNT, "zone cluster n"},
+    {HTTP_GET, ROLE_VIEWER, "/events", api_events, ONE_ACCOUNT, "account cluster since"},
+    {HTTP_POST, ROLE_OPERATOR, "/publish", api_publish, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/listen", api_listen, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/request", api_request, WHOLE_CLUSTER, ""},
+    {HTTP_GET, ROLE_NONE, "/ping", api_ping, NO_ACCOUNT, ANY_PARAMETERS},
+    {HTTP_GET, ROLE_VIEWER, "/info", api_info, NO_ACCOUNT, ""},
+    {HTTP_GET, ROLE_VIEWER, "/whoami", api_whoami, NO_ACCOUNT, "login"},
+    {HTTP_GET, ROLE_NONE, "/logout", api_logout, NO_ACCOUNT, ""},
+    {HTTP_GET, ROLE_NONE, "/healthz", api_health, NO_ACCOUNT, ANY_PARAMETERS},
+    {HTTP_GET, ROLE_NONE, "/livez", api_health, NO_ACCOUNT, ANY_PARAMETERS},
+    {HTTP_GET, ROLE_NONE, "/readyz", api_readiness, NO_ACCOUNT, ANY_PARAMETERS},
+    {HTTP_GET, ROLE_NONE, "/startupz", api_startup, NO_ACCOUNT, ANY_PARAMETERS},
+    {HTTP_GET, ROLE_VIEWER, "/metrics", api_metrics, WHOLE_CLUSTER, ""},
 };
+
+const char *api_route(size_t index, enum http_method *method)
+{
+    if (index >= sizeof routes / sizeof routes[0])
+        return NULL;
+    *method = routes[index].method;
+    return routes[index].path;
+}
 
 /* Removes "/part" from the front of the path. False at the end. */
 static bool next_component(struct bytes *path, struct bytes *part)
@@ -131,6 +160,45 @@ static bool check_caller(struct api_call *call, const struct api_caller *caller,
     return false;
 }
 
+/* A caller without a login may be a web page whose name now points to this daemon (DNS rebinding). A browser has no
+ * login for such a name. */
+static bool check_host(struct api_call *call, enum api_role needed)
+{
+    if (needed == ROLE_NONE || call->caller->login == LOGIN_RIGHT ||
+        origin_host_is_known(call->request, call->facts->allowed_hosts))
+        return true;
+    call_explain(call, 403, "UNKNOWN_HOST",
+                 "Without a login, this lookup daemon answers only at IP addresses and private "
+                 "names. Add the host name of this request to http.allowed_hosts in its "
+                 "configuration, or use its IP address.");
+    return false;
+}
+
+/* Checks the request of a user who is limited to accounts. If it has only one, that becomes the call's default. */
+static bool check_reach(struct api_call *call, const struct route *route)
+{
+    const struct api_caller *caller = call->caller;
+    char account[CALL_ACCOUNT_SIZE];
+
+    if (caller->account_count == 0 || route->reach == NO_ACCOUNT || route->reach == OWN_ACCOUNTS)
+        return true;
+    if (route->reach != ONE_ACCOUNT) {
+        call_explain(call, 403, "LIMITED_TO_ACCOUNTS",
+                     "This user is limited to accounts, and this request concerns all accounts.");
+        return false;
+    }
+    if (caller->account_count == 1)
+        snprintf(call->own_account, sizeof call->own_account, "%s", caller->accounts[0]);
+    if (!call_account(call, account))
+        return false;
+    if (account[0] == '\0')
+        call_explain(call, 400, "MISSING_ARG_ACCOUNT",
+                     "This user has several accounts. Name one of them.");
+    else if (!caller_may_see(caller, bytes_of_str(account)))
+        call_explain(call, 403, "FOREIGN_ACCOUNT", "This user may not see this account.");
+    return call->reply->status == 200;
+}
+
 static void begin_reply(struct api_reply *reply)
 {
     *reply =
@@ -145,6 +213,7 @@ void api_answer_later(struct registry *registry, const struct api_facts *facts,
         .registry = registry, .facts = facts, .request = request, .reply = reply, .later = later};
 
     begin_reply(reply);
+    memcpy(call.own_account, later->own_account, sizeof call.own_account);
     find_route(request->path, call.name)->answer(&call);
     if (reply->body.has_failed)
         call_refuse(&call, 500, "ANSWER_TOO_LARGE");
@@ -177,14 +246,14 @@ void api_answer(struct registry *registry, const struct api_facts *facts,
 
     begin_reply(reply);
     reply->is_action = needed == ROLE_OPERATOR;
-    if (!check_caller(&call, caller, needed)) {
+    if (!check_caller(&call, caller, needed) || !check_host(&call, needed)) {
         /* answered */
     } else if (route == NULL) {
         call_refuse(&call, 404, "NOT_FOUND");
     } else if (!allows_method(route, request->method)) {
         call_refuse(&call, 405, "METHOD_NOT_ALLOWED");
         reply->allow = route->method == HTTP_GET ? "GET, HEAD" : "POST";
-    } else {
+    } else if (check_reach(&call, route) && call_check_names(&call, route->parameters)) {
         route->answer(&call);
         check_later(&call);
     }

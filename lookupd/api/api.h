@@ -43,6 +43,7 @@ struct api_facts {
     uint64_t resident_bytes;
     struct tls_report certificates;
     struct api_process process;
+    const char *allowed_hosts; /* see origin_host_is_known() */
 };
 
 /* The events that a reader of /events has asked for. */
@@ -72,6 +73,9 @@ struct api_reply {
     /* If set, there is no answer yet: wait for api_later_is_ready(). */
     struct api_later *later;
 };
+
+/* Lists the routes: returns the path of number <index>, in which '*' stands for a name. NULL after the last. */
+const char *api_route(size_t index, enum http_method *method);
 
 /* Returns the role that a request needs. With ROLE_NONE, nobody has to find out who the caller is. */
 enum api_role api_needed_role(const struct http_request *request);

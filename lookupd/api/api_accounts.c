@@ -109,7 +109,7 @@ void api_accounts(struct api_call *call)
     json_put_open(out, NULL, '{');
     json_put_open(out, "accounts", '[');
     for (size_t i = 0; i < count; i++) {
-        if (page_takes(&page))
+        if (caller_may_see(call->caller, all[i].scope.account) && page_takes(&page))
             put_account(out, subjects, &all[i]);
     }
     page_end_subjects(&page, call);

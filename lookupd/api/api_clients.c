@@ -230,8 +230,7 @@ static bool read_parameters(struct api_call *call, struct parameters *p)
 
     if (!call_text(call, "search", p->search, sizeof p->search) ||
         !call_text(call, "subject", p->subject, sizeof p->subject) ||
-        !call_text(call, "account", p->account, sizeof p->account) ||
-        !call_text(call, "node", p->node, sizeof p->node) ||
+        !call_account(call, p->account) || !call_text(call, "node", p->node, sizeof p->node) ||
         !call_number(call, "cid", (struct number_range){0, 1, INT64_MAX}, &p->cid) ||
         !read_choice(call, "sort", order_names, "INVALID_ARG_SORT", &p->order) ||
         !read_choice(call, "state", state_names, "INVALID_ARG_STATE", &p->state) ||
@@ -260,6 +259,7 @@ static struct clients *new_clients(struct api_call *call, const struct parameter
     clients->state = (enum state)p->state;
     clients->rows.order = (enum client_order)p->order;
     clients->rows.cid = p->cid;
+    clients->rows.account = clients->account;
     memcpy(clients->rows.subject, p->subject, sizeof p->subject);
     memcpy(clients->rows.search, p->search, sizeof p->search);
     memcpy(clients->account, p->account, sizeof p->account);

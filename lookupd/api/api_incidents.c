@@ -82,7 +82,7 @@ static bool read_incident_filter(struct api_call *call, struct incident_filter *
            read_moment(call, "until", "INVALID_ARG_UNTIL", &filter->until_ns) &&
            read_kinds(call, filter->kinds) &&
            call_text(call, "node", filter->node, sizeof filter->node) &&
-           call_text(call, "account", filter->account, sizeof filter->account) &&
+           call_account(call, filter->account) &&
            call_text(call, "cluster", filter->cluster, sizeof filter->cluster) &&
            call_text(call, "search", filter->search, sizeof filter->search);
 }

@@ -82,8 +82,7 @@ static void ask_nodes(struct api_call *call, bool is_routes, const struct page *
     struct api_later *later;
     struct buffer payload;
 
-    if (!call_text(call, "account", account, sizeof account) ||
-        !call_text(call, "node", only, sizeof only))
+    if (!call_account(call, account) || !call_text(call, "node", only, sizeof only))
         return;
     links = new_links(call->registry, only, page->offset + page->limit);
     if (links == NULL) {

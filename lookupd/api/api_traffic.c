@@ -46,7 +46,7 @@ static bool read_parameters(struct api_call *call, struct parameters *out)
     char sort[16];
     char recent[16];
 
-    if (!call_text(call, "account", out->account, sizeof out->account) ||
+    if (!call_account(call, out->account) ||
         !call_text(call, "cluster", out->cluster, sizeof out->cluster) ||
         !call_text(call, "node", out->node, sizeof out->node) ||
         !call_text(call, "sort", sort, sizeof sort) ||

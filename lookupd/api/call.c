@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-void call_refuse(struct api_call *call, int status, const char *message)
+void call_explain(struct api_call *call, int status, const char *message, const char *text)
 {
     struct buffer *body = &call->reply->body;
 
@@ -15,7 +15,14 @@ void call_refuse(struct api_call *call, int status, const char *message)
     call->reply->content_type = "application/json";
     json_put_open(body, NULL, '{');
     json_put_str(body, "message", message);
+    if (text != NULL)
+        json_put_str(body, "text", text);
     json_put_close(body, '}');
+}
+
+void call_refuse(struct api_call *call, int status, const char *message)
+{
+    call_explain(call, status, message, NULL);
 }
 
 void call_refuse_login(struct api_call *call, const char *message)
@@ -37,6 +44,7 @@ struct api_later *call_wait(struct api_call *call, void *state, void (*free_stat
     }
     *later =
         (struct api_later){.registry = call->registry, .state = state, .free_state = free_state};
+    memcpy(later->own_account, call->own_account, sizeof later->own_account);
     call->reply->later = later;
     return later;
 }
@@ -70,6 +78,42 @@ static void reject_argument(struct api_call *call, const char *what, const char 
             text[i] = (char)(text[i] - 'a' + 'A');
     }
     call_refuse(call, 400, text);
+}
+
+static bool has_word(const char *words, struct bytes word)
+{
+    for (struct bytes rest = bytes_of_str(words); rest.len > 0;) {
+        if (bytes_equal(bytes_take_until(&rest, ' '), word))
+            return true;
+    }
+    return false;
+}
+
+bool call_check_names(struct api_call *call, const char *known)
+{
+    for (struct bytes rest = call->request->query; known != NULL && rest.len > 0;) {
+        struct bytes pair = bytes_take_until(&rest, '&');
+        struct bytes name = bytes_take_until(&pair, '=');
+        char text[512];
+
+        if (name.len == 0 || has_word(known, name))
+            continue;
+        snprintf(text, sizeof text, "The parameter '%.*s' is unknown. This path takes %s%s.",
+                 name.len < 64 ? (int)name.len : 64, name.data,
+                 known[0] == '\0' ? "none" : "these: ", known);
+        call_explain(call, 400, "UNKNOWN_PARAMETER", text);
+        return false;
+    }
+    return true;
+}
+
+bool call_account(struct api_call *call, char out[CALL_ACCOUNT_SIZE])
+{
+    if (!call_text(call, "account", out, CALL_ACCOUNT_SIZE))
+        return false;
+    if (out[0] == '\0')
+        memcpy(out, call->own_account, CALL_ACCOUNT_SIZE);
+    return true;
 }
 
 bool call_text(struct api_call *call, const char *name, char *out, size_t size)
@@ -106,7 +150,7 @@ bool call_number(struct api_call *call, const char *name, struct number_range ra
 
 bool call_scope(struct api_call *call, struct subjects_scope *out)
 {
-    if (!call_text(call, "account", call->account, sizeof call->account) ||
+    if (!call_account(call, call->account) ||
         !call_text(call, "cluster", call->cluster, sizeof call->cluster))
         return false;
     out->account = bytes_of_str(call->account[0] == '\0' ? REGISTRY_GLOBAL_ACCOUNT : call->account);

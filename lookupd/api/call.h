@@ -22,14 +22,18 @@ struct api_call {
     char name[CALL_NAME_SIZE];       /* the decoded path component matched by '*', or "" */
     char account[CALL_ACCOUNT_SIZE]; /* these two are set by call_scope() */
     char cluster[CALL_CLUSTER_SIZE];
-    struct api_later *later; /* set when the answers have arrived; see call_wait() */
-    uint32_t later_max;      /* the caller's part of API_LATER_MAX */
+    char own_account[CALL_ACCOUNT_SIZE]; /* of a user who is limited to one account, otherwise "" */
+    struct api_later *later;             /* set when the answers have arrived; see call_wait() */
+    uint32_t later_max;                  /* the caller's part of API_LATER_MAX */
 };
 
 /* Replaces the answer by an error: this status and {"message":<message>}. */
 void call_refuse(struct api_call *call, int status, const char *message);
 
-/* The same with status 401, which makes browsers ask for a login. */
+/* The same with a "text" for people. */
+void call_explain(struct api_call *call, int status, const char *message, const char *text);
+
+/* Like call_refuse() with status 401, which makes browsers ask for a login. */
 void call_refuse_login(struct api_call *call, const char *message);
 
 /* --- answers that need those of nodes or micro-services --------------------------------------- */
@@ -41,6 +45,7 @@ struct api_later {
     uint32_t waiting;
     void *state; /* of the route's function; also the <arg> of its requests */
     void (*free_state)(void *state);
+    char own_account[CALL_ACCOUNT_SIZE]; /* of the call */
 };
 
 /* Postpones the answer. Takes over <state>, which may be NULL. Returns NULL if that is not possible, and the error has
@@ -48,6 +53,13 @@ struct api_later {
 struct api_later *call_wait(struct api_call *call, void *state, void (*free_state)(void *state));
 
 /* --- parameters: on a bad one, these functions write the error answer and return false -------- */
+
+/* Checks that each parameter is one of <known>: names that are separated by blanks. NULL allows all. */
+bool call_check_names(struct api_call *call, const char *known);
+
+/* Reads "account". If it is missing, <out> is the only account of a limited user, otherwise "". Never read this
+ * parameter with call_text(). */
+bool call_account(struct api_call *call, char out[CALL_ACCOUNT_SIZE]);
 
 /* "" if the parameter is missing. */
 bool call_text(struct api_call *call, const char *name, char *out, size_t size);
@@ -62,7 +74,7 @@ struct number_range {
 };
 bool call_number(struct api_call *call, const char *name, struct number_range range, uint64_t *out);
 
-/* Reads "account" (by default the global account) and "cluster". The texts in <out> belong to
+/* Reads call_account() (by default the global account) and "cluster". The texts in <out> belong to
  * <call>. */
 bool call_scope(struct api_call *call, struct subjects_scope *out);
 

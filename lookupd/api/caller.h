@@ -6,12 +6,14 @@
 #ifndef NATTER_LOOKUPD_API_CALLER_H
 #define NATTER_LOOKUPD_API_CALLER_H
 
+#include "lib/base/bytes.h"
+
 #include <stdbool.h>
 
 /* Each role includes those before it. */
 enum api_role {
     ROLE_NONE,    /* may ask whether the daemon is alive */
-    ROLE_VIEWER,  /* may read everything */
+    ROLE_VIEWER,  /* may read */
     ROLE_OPERATOR /* may also drain nodes */
 };
 
@@ -25,8 +27,19 @@ enum api_login {
 struct api_caller {
     enum api_login login;
     enum api_role role;
-    const char *name; /* of the user, for the log; "" if the caller has not logged in */
-    bool has_users;   /* users are configured */
+    const char *name;            /* of the user, for the log; "" if the caller has not logged in */
+    bool has_users;              /* users are configured */
+    const char *const *accounts; /* the only ones that the caller may see */
+    uint32_t account_count;      /* 0: it may see all */
 };
+
+static inline bool caller_may_see(const struct api_caller *caller, struct bytes account)
+{
+    for (uint32_t i = 0; i < caller->account_count; i++) {
+        if (bytes_equal_str(account, caller->accounts[i]))
+            return true;
+    }
+    return caller->account_count == 0;
+}
 
 #endif

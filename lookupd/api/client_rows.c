@@ -13,7 +13,8 @@
 
 bool client_rows_init(struct client_rows *rows, uint32_t max)
 {
-    *rows = (struct client_rows){.max = max, .rows = calloc(max + 1, sizeof *rows->rows)};
+    *rows = (struct client_rows){
+        .max = max, .account = "", .rows = calloc(max + 1, sizeof *rows->rows)};
     return rows->rows != NULL;
 }
 
@@ -215,6 +216,9 @@ bool client_rows_take(struct client_rows *rows, struct bytes json, const char *n
 
         if (rows->hides_users)
             json_object_del(connection, "authorized_user");
+        /* A nats-server that is asked for a cid ignores the account. */
+        if (rows->account[0] != '\0' && strcmp(rows->account, account_of(connection)) != 0)
+            continue;
         if (matches(rows, connection))
             add_connection(rows, connection, node, node_id);
     }

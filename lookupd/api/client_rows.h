@@ -41,7 +41,8 @@ struct client_rows {
     char search[CLIENT_ROWS_SEARCH_SIZE]; /* part of a name, user or address; "" for all clients */
     char subject
         [CLIENT_ROWS_SUBJECT_SIZE]; /* if not "", rows list the subscriptions that overlap it */
-    uint64_t cid; /* if not 0, only this client is wanted, with all its subscriptions */
+    uint64_t cid;        /* if not 0, only this client is wanted, with all its subscriptions */
+    const char *account; /* only its clients; "": all */
     enum client_order order;
     uint32_t max;
     struct client_row *rows;

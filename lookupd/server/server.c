@@ -167,7 +167,8 @@ bool server_set_options(struct server *server, const struct options *options)
     }
     server->options = options;
     apply_origins(server);
-    web_set_users(&server->web, options->users, options->http_public_reads);
+    web_set_users(&server->web, options->users, options->http_public_reads,
+                  options->http_allowed_hosts);
     registry_set_options(&server->registry, now);
     server->chosen_now = 1 - server->chosen_now;
     zones_fini(&before->zones);
@@ -277,6 +278,7 @@ static bool open_web(struct server *server)
                                     .process = &server->process,
                                     .users = server->options->users,
                                     .allows_public_reads = server->options->http_public_reads,
+                                    .allowed_hosts = server->options->http_allowed_hosts,
                                     .host = server->options->http_host,
                                     .port = (int)server->options->http_port};
 

@@ -192,9 +192,15 @@ static const struct option options_table[] = {
      .is_reloadable = true,
      .help = "An array of users, such as { user: admin, password: $ADMIN_PASSWORD, role: "
              "operator }, or with a token instead of the password. A viewer can read, an operator "
-             "can also drain nodes. See [the guide](../guides/lookup-daemons.md#add-users)"},
+             "can also drain nodes. With accounts: [SHOP], a viewer sees only these accounts. See "
+             "[the guide](../guides/lookup-daemons.md#add-users)"},
     {"http.public_reads", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL, FIELD(http_public_reads),
      .is_reloadable = true, .help = "Let everybody read without a login, even if there are users"},
+    {"http.allowed_hosts", NULL, NULL, NULL, SECTION_HTTP, OPTION_WORDS, FIELD(http_allowed_hosts),
+     .default_label = "only IP addresses and private names", .is_reloadable = true,
+     .help = "More host names at which the API answers without a login, such as lookup.example.com "
+             "or \"*.example.com\". \"*\" allows all. See [the "
+             "guide](../guides/lookup-daemons.md#host-names)"},
 
     /* encryption */
     TLS_OPTIONS("tls.", SECTION_TLS, tls, TLS_FLAG),
@@ -271,6 +277,14 @@ static void derive(struct reading *reading, struct options *options)
     const struct users_listener listener = {.complain = complain_of_user, .arg = reading};
 
     options->users = users_read(options->http_users, &listener);
+    for (uint32_t i = 0; options->users != NULL && i < options->users->count; i++) {
+        if (options->users->items[i].account_count == 0 || !options->http_public_reads)
+            continue;
+        reading_report(reading, true, reading_place(reading, "http.public_reads", NULL),
+                       "http.public_reads: a user with accounts could read all accounts without "
+                       "its login; set public_reads: false");
+        break;
+    }
 }
 
 static void release(struct options *options)

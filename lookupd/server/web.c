@@ -240,7 +240,8 @@ static void collect_facts(const struct web *web, struct api_facts *facts)
                                 .later_count = web->waiting_count,
                                 .resident_bytes = resident_bytes(),
                                 .certificates = *web->certificates,
-                                .process = *web->process};
+                                .process = *web->process,
+                                .allowed_hosts = web->allowed_hosts};
     memcpy(facts->http_answers, counts.answers, sizeof facts->http_answers);
 }
 
@@ -418,7 +419,7 @@ bool web_open(struct web *web, const struct web_setup *setup)
                         .certificates = setup->certificates,
                         .process = setup->process};
     access_open(&web->access, setup->loop, &access_callbacks);
-    web_set_users(web, setup->users, setup->allows_public_reads);
+    web_set_users(web, setup->users, setup->allows_public_reads, setup->allowed_hosts);
     if (!visits_open(&web->visits, setup->loop, setup->registry)) {
         log_event(LOG_ERROR, "http.failed", "reason=\"out of memory\"");
         access_close(&web->access);
@@ -439,8 +440,10 @@ bool web_open(struct web *web, const struct web_setup *setup)
     return true;
 }
 
-void web_set_users(struct web *web, const struct users *users, bool allows_public_reads)
+void web_set_users(struct web *web, const struct users *users, bool allows_public_reads,
+                   const char *allowed_hosts)
 {
+    web->allowed_hosts = allowed_hosts;
     access_set_users(&web->access, users, allows_public_reads);
 }
 

@@ -34,6 +34,7 @@ struct web {
     const struct gates *gates;
     const struct tls_report *certificates;
     const struct api_process *process;
+    const char *allowed_hosts;
     struct ev_loop *loop;
     struct access access;
     struct http_server *http;
@@ -56,6 +57,7 @@ struct web_setup {
     const struct api_process *process;
     const struct users *users; /* see web_set_users() */
     bool allows_public_reads;
+    const char *allowed_hosts;
     const char *host;
     int port;
 };
@@ -64,8 +66,10 @@ struct web_setup {
  * web_close() in either case. */
 bool web_open(struct web *web, const struct web_setup *setup);
 
-/* Sets the users for new requests. They must live until the next call, or web_close(). */
-void web_set_users(struct web *web, const struct users *users, bool allows_public_reads);
+/* Sets the users for new requests, and the host names for those without a login (see origin_host_is_known()). Both
+ * must live until the next call, or web_close(). */
+void web_set_users(struct web *web, const struct users *users, bool allows_public_reads,
+                   const char *allowed_hosts);
 
 /* Sets the TLS context for new connections. NULL: no encryption. */
 void web_encrypt(struct web *web, struct tls_context *context);

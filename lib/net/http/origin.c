@@ -4,6 +4,10 @@
 
 #include <strings.h>
 
+/* Domains that are reserved, or that private networks use and the root zone does not have. */
+#define PRIVATE_DOMAINS                                                                            \
+    "*.localhost *.localdomain *.local *.internal *.home.arpa *.lan *.test *.svc *.natter"
+
 struct origin {
     char scheme[8];
     struct address address;
@@ -114,6 +118,46 @@ bool origin_is_own(const struct http_request *request)
     /* A proxy may have removed the encryption, so take the default port from the page's URL. */
     return parse_origin(text, &origin) &&
            is_from_request_host(&origin, request, default_port(origin.scheme) == 443);
+}
+
+static bool is_host_listed(struct bytes host, const char *list)
+{
+    for (struct bytes rest = bytes_of_str(list); rest.len > 0;) {
+        struct bytes name = bytes_take_until(&rest, ' ');
+        bool is_suffix =
+            bytes_equal_str(name, "*") || (name.len > 1 && memcmp(name.data, "*.", 2) == 0);
+
+        name = bytes_after(name, is_suffix);
+        if ((is_suffix ? host.len > name.len : host.len == name.len) &&
+            strncasecmp(host.data + host.len - name.len, name.data, name.len) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Browsers take a name that ends in a number for an IPv4 address, and never look it up. */
+static bool ends_in_number(struct bytes host)
+{
+    while (host.len > 0 && host.data[host.len - 1] >= '0' && host.data[host.len - 1] <= '9')
+        host.len--;
+    return host.len == 0 || host.data[host.len - 1] == '.';
+}
+
+bool origin_host_is_known(const struct http_request *request, const char *allowed)
+{
+    struct bytes header;
+    struct bytes host;
+
+    if (!http_request_header(request, "Host", &header))
+        return true;
+    host = bytes_take_until(&header, ':'); /* of an IPv6 address, a part without a dot remains */
+    if (host.len > 0 && host.data[host.len - 1] == '.')
+        host.len--;
+    if (host.len == 0 || memchr(host.data, '.', host.len) == NULL)
+        return true;
+    return (host.data[host.len - 1] != '.' && ends_in_number(host)) ||
+           is_host_listed(host, PRIVATE_DOMAINS) ||
+           (allowed != NULL && is_host_listed(host, allowed));
 }
 
 const char *origin_check(const char *url)

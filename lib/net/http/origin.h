@@ -32,6 +32,14 @@ bool origin_is_allowed(const struct origin_policy *policy, const struct http_req
  * and port must then be those of the Host header. */
 bool origin_is_own(const struct http_request *request);
 
+/* Whether the Host header names this server in a way that no foreign web page can use. The owner of a public name can
+ * point it at any address (DNS rebinding), and the browser then lets the owner's page read this server's answers.
+ *
+ * Known are IP addresses, names without a dot, domains that nobody can register (such as .local, .internal and .svc),
+ * and <allowed>: names that are separated by blanks, in which "*.example.com" means all below that domain, and "*" all.
+ * <allowed> may be NULL. The port, case and a final dot do not matter. A request without Host is not from a browser. */
+bool origin_host_is_known(const struct http_request *request, const char *allowed);
+
 /* Checks an entry of <allowed>. Returns NULL if it is valid, or what was expected instead. */
 const char *origin_check(const char *url);
 

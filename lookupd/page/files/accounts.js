@@ -1,5 +1,6 @@
 // accounts: the account whose subjects and services are shown. The address contains it: #/subjects?account=SHOP
 
+import { cluster } from './cluster.js';
 import { whole } from './format.js';
 import { addressOf, selectField } from './parts.js';
 import { watchedEvery } from './poll.js';
@@ -29,7 +30,7 @@ export function accountOf(route) {
         if (answer === null && problem === null) return null;
         const count = COUNTS[route.view];
         const some = knownAccounts().filter((account) => count(account) > 0).sort((a, b) => count(b) - count(a));
-        if (some.length === 0) return GLOBAL_ACCOUNT;
+        if (some.length === 0) return cluster.me?.accounts?.[0] ?? GLOBAL_ACCOUNT;
         const { name } = some.find((account) => account.name === last) ?? some[0];
         route.query.set('account', name);
         // The address may have changed already, before its event.

@@ -5,7 +5,7 @@
 // changes what differs.
 
 import * as clients from './clients.js';
-import { cluster, onChange, redraw, refresh, start } from './cluster.js';
+import { cluster, isLimited, onChange, redraw, refresh, start } from './cluster.js';
 import { h, update } from './dom.js';
 import * as events from './events.js';
 import { duration } from './format.js';
@@ -17,6 +17,7 @@ import { daemonsMenu, userMenu } from './session.js';
 import * as subjects from './subjects.js';
 
 const views = { overview, nodes, clients, subjects, services, events };
+const isOffered = (view) => !isLimited() || ['clients', 'subjects', 'services'].includes(view);
 const NOTICE_MS = 15_000;
 
 // --- the address
@@ -64,10 +65,10 @@ const themeButton = () => h('button', { type: 'button', class: 'theme', title: `
 const header = () => h('header', { class: 'top' },
     h('a', { class: 'skip', href: '#main', onclick: (event) => { event.preventDefault(); document.getElementById('main').focus(); } }, 'Skip to the content'),
     h('a', { class: 'brand', href: '#/', 'aria-label': 'natter: overview' }, h('img', { src: 'icon.svg', alt: '', width: 22, height: 22 }), h('span', {}, 'natter')),
-    h('nav', { 'aria-label': 'Views' }, Object.entries(views).map(([key, { title }]) =>
+    h('nav', { 'aria-label': 'Views' }, Object.entries(views).filter(([key]) => isOffered(key)).map(([key, { title }]) =>
         h('a', { key, href: key === 'overview' ? '#/' : `#/${key}`, 'aria-current': key === route.view ? 'page' : null }, title,
             key === 'overview' && cluster.problems.length > 0 && h('span', { class: 'count' }, cluster.problems.length, h('span', { class: 'for-readers' }, ' problems'))))),
-    daemonsMenu(), userMenu(), themeButton());
+    !isLimited() && daemonsMenu(), userMenu(), themeButton());
 
 let announced = '';
 
@@ -88,6 +89,9 @@ function banner() {
 function content() {
     if (cluster.connection === 'refused')
         return [note('The lookup daemon wants a login. '), h('button', { type: 'button', class: 'primary', onclick: refresh }, 'Log in')];
+    if (cluster.info === null && cluster.refusal !== null) return note(cluster.refusal);
+    if (!isOffered(route.view))
+        return [h('h1', {}, views[route.view].title), note('This view shows all accounts, and your user is limited to some. Open Clients, Subjects or Services.')];
     if (cluster.info === null) return note(cluster.connection === 'lost' ? 'The lookup daemon does not answer. The page tries again every second.' : 'Connecting to the lookup daemon…');
     return views[route.view].view(route);
 }
@@ -96,7 +100,7 @@ let entered = null; // the view that reads what it needs
 
 // Views read only after the page is connected, so that the browser asks for a password once.
 function enterView() {
-    const next = cluster.info === null || cluster.connection === 'refused' ? null : route.view;
+    const next = cluster.info === null || cluster.connection === 'refused' || !isOffered(route.view) ? null : route.view;
     if (next === entered) return;
     views[entered]?.leave?.();
     entered = next;
@@ -104,6 +108,7 @@ function enterView() {
 }
 
 function draw() {
+    if (isLimited() && route.view === 'overview') location.replace(`${location.href.split('#')[0]}#/services`);
     enterView();
     document.title = `${titleOfRoute()} – natter`;
     update(document.getElementById('app'), header(), banner(),

@@ -23,6 +23,7 @@ const RATES = ['in_client_msgs', 'out_client_msgs', 'in_client_bytes', 'out_clie
 export const cluster = {
     connection: 'connecting', // then 'live', 'lost', or 'refused': the daemon wants a login
     lostAt: null,
+    refusal: null, // the daemon's reason, if it does not answer at this host name
     notice: null, // { text, at }: what has happened to the connection
     info: null,
     nodes: [], // as the API has them, with `rates`: null or for each of RATES a number per second
@@ -33,6 +34,9 @@ export const cluster = {
     daemons: [], // the first one serves this page
     me: null, // the answer of /whoami
 };
+
+// The user sees only some accounts, and nothing of the cluster as a whole.
+export const isLimited = () => cluster.me?.accounts !== undefined;
 
 export const hasSeveralClusters = () => cluster.nodes.some((node) => node.cluster !== cluster.nodes[0].cluster);
 
@@ -143,16 +147,21 @@ async function connect() {
     else if (cluster.connection === 'lost') say('The lookup daemon answers again.');
     cluster.me = await get('whoami');
     cluster.info = info;
-    await readFirstRates();
+    if (!isLimited()) await readFirstRates();
 }
 
-async function readAll() {
-    if (cluster.connection !== 'live') await connect();
+async function readCluster() {
     const { nodes, tombstones } = await readNodes();
     addRates(nodes);
     nodes.sort((a, b) => compareNames(a.cluster, b.cluster) || compareNames(a.name, b.name));
     Object.assign(cluster, { nodes, tombstones });
     [{ problems: cluster.problems }] = await Promise.all([get('problems'), readDaemons()]);
+}
+
+async function readAll() {
+    if (cluster.connection !== 'live') await connect();
+    if (isLimited()) cluster.me = await get('whoami'); // to notice a lost connection
+    else await readCluster();
     cluster.connection = 'live';
     cluster.lostAt = null;
 }
@@ -176,6 +185,7 @@ export async function refresh() {
     } catch (error) {
         if (!('status' in error)) console.error(error);
         failures++;
+        cluster.refusal = error.message === 'UNKNOWN_HOST' ? error.text : null;
         cluster.lostAt ??= Date.now();
         // One failure may be a change of the browser's network.
         if (failures > 1 || cluster.info === null) cluster.connection = error.status === 401 ? 'refused' : 'lost';
@@ -194,6 +204,6 @@ export function start() {
     refresh();
     // A hidden page does not poll.
     document.addEventListener('visibilitychange', () => {
-        if (!document.hidden) readFirstRates().catch(() => {}).then(refresh);
+        if (!document.hidden) (isLimited() ? Promise.resolve() : readFirstRates()).catch(() => {}).then(refresh);
     });
 }

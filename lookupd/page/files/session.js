@@ -62,7 +62,7 @@ export function userMenu() {
     const name = me.logged_in ? me.user || me.role : 'guest';
     return menu('user', { class: 'user', 'aria-label': `User: ${name}` }, [icon('user'), h('bdi', { class: 'wide-only' }, shorten(name, 16))], [
         h('h2', {}, me.logged_in ? [h('bdi', {}, name), h('span', { class: 'muted' }, ` ${me.role}`)] : 'Not logged in'),
-        h('p', {}, me.has_users ? ROLES[me.role] : 'This lookup daemon has no users: everybody may read, and nobody may change anything.'),
+        h('p', {}, me.accounts ? `You may read only these accounts: ${me.accounts.join(', ')}.` : me.has_users ? ROLES[me.role] : 'This lookup daemon has no users: everybody may read, and nobody may change anything.'),
         failure !== null && h('p', { class: 'error', role: 'alert' }, failure),
         me.has_users && h('button', { type: 'button', onclick: () => run(me.logged_in ? leave : logIn) }, me.logged_in ? 'Log out' : 'Log in')]);
 }

@@ -4,6 +4,7 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
+const { connect } = require('nats');
 const { programs, run, until, withCluster } = require('./cluster.js');
 
 // The hash of "sesame", with the cost that nats-server uses.
@@ -40,6 +41,13 @@ describe('a lookup daemon without users', () => {
         assert.equal(refused.status, 1);
         assert.match(refused.stderr, /only answers reads, because it has no users; add an operator to http\.users/);
         assert.equal((await daemon.json('/nodes/a')).state, 'up');
+    }));
+
+    it('answers only at host names that no web page can own', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ http: 'allowed_hosts: [lookup.example.com, "*.example.org"]' });
+        assert.equal(await ask(daemon, '/nodes', '-H', 'Host: evil.example.com'), '403 UNKNOWN_HOST');
+        assert.equal(await ask(daemon, '/livez', '-H', 'Host: evil.example.com'), 200);
+        assert.equal(await ask(daemon, '/nodes', '-H', 'Host: a.example.org:4161'), 200);
     }));
 });
 
@@ -100,5 +108,41 @@ describe('a lookup daemon with users', () => {
         assert.equal(await ask(daemon, '/nodes', '-u', 'ali:secret'), '401 WRONG_CREDENTIALS');
         assert.equal(await ask(daemon, '/nodes', '-u', 'ali:changed'), 200);
         assert.match(daemon.log, /reload\.changed option=http\.users from="\*\*\*" to="\*\*\*"/);
+    }));
+});
+
+describe('a user who is limited to an account', () => {
+    const http = 'users = [ { user: shop, password: secret, accounts: [SHOP] } ]';
+    const accounts = 'accounts { SHOP { users: [ { user: shop, password: x } ] }, OTHER { users: [ { user: other, password: x } ] } }';
+
+    it('sees nothing of other accounts at natter-nodes and nats-servers', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ http });
+        const nodes = await Promise.all([cluster.node({ name: 'a', config: accounts }), cluster.natsServer({ name: 'b', lines: accounts })]);
+        const join = (node, user) => connect({ servers: node.url, user, pass: 'x', name: `${user}-program` });
+        const clients = await Promise.all(nodes.flatMap((node) => [join(node, 'shop'), join(node, 'other')]));
+        const read = async (path) => (await fetch(daemon.url + path, { headers: { authorization: `Basic ${btoa('shop:secret')}` } })).text();
+        try {
+            for (const node of nodes) await (await join(node, 'other')).close();
+            for (const client of clients) {
+                client.subscribe(`${client.options.user}.news`, { callback: () => {} });
+                client.publish(`${client.options.user}.nobody`);
+                await client.flush();
+            }
+            await until(async () => JSON.parse(await read('/clients')).clients?.length === 2, 'both nodes list their client');
+            await until(async () => (await natter(daemon, 'subjects', '--user', 'shop', '--password', 'secret')).stdout.includes('shop.news'));
+            const byCid = clients.map(({ info }) => `/clients?node=${info.server_name}&cid=${info.client_id}`);
+            for (const path of ['/clients?state=all', '/clients?state=closed', '/clients?search=program', '/traffic', '/accounts', '/subjects', '/incidents', ...byCid])
+                assert.doesNotMatch(await read(path), /other/i, path);
+            assert.match((await natter(daemon, 'nodes', '--user', 'shop', '--password', 'secret')).stderr, /limits this user to accounts/);
+        } finally {
+            await Promise.all(clients.map((client) => client.close()));
+        }
+    }));
+
+    it('cannot be configured together with public reads', withCluster(async (cluster) => {
+        await assert.rejects(cluster.daemon({ http: `${http}, public_reads: true` }));
+        const [daemon] = cluster.daemons;
+        await until(() => daemon.log.includes('set public_reads: false'));
+        await daemon.kill();
     }));
 });

@@ -3,6 +3,7 @@
 
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
+const { connect } = require('nats');
 const { Cluster, until } = require('../lookupd/cluster');
 const { startTenants } = require('./tenants');
 const { openBrowser } = require('./browser');
@@ -194,5 +195,27 @@ test('the answers of a full daemon are called incomplete, and not empty', async 
         await page.goTo(`${view}?account=FULL`);
         await page.sees(/This is incomplete/, part);
         await until(() => page.evaluate(() => !/Nobody subscribes|No service is running|is not running/.test(document.body.innerText)));
+    }
+});
+
+test('a user who is limited to an account gets its services, subjects and clients', async () => {
+    const small = new Cluster();
+    try {
+        const daemon = await small.daemon({ http: 'users: [ { user: store, password: sesame, accounts: [STORE] } ]' });
+        const node = await small.node({ config: 'accounts { STORE { users: [ { user: store, password: sesame } ] } }' });
+        const client = await connect({ servers: node.url, user: 'store', pass: 'sesame', name: 'stock-1', reconnect: false });
+        (await client.services.add({ name: 'stock', version: '1.4.0' })).addEndpoint('level', () => {});
+        page = await browser.look(daemon, '', { user: 'store:sesame' });
+        await page.sees('stock', 'main.services');
+        await page.seesNot('Nodes', 'nav');
+        await page.goTo('subjects');
+        await page.sees('level', 'main');
+        await page.goTo('clients');
+        await page.sees('stock-1', 'main');
+        await page.goTo('nodes');
+        await page.sees('your user is limited');
+        await Promise.all([client.close(), browser.open('about:blank')]);
+    } finally {
+        await small.end();
     }
 });

@@ -74,9 +74,9 @@ Test(api, long_or_malformed_texts_are_rejected)
     expect_answer("/subjects?prefix=%00", 400, "{\"message\":\"INVALID_ARG_PREFIX\"}");
 }
 
-Test(api, unknown_parameters_are_ignored)
+Test(api, parameters_without_a_name_are_ignored)
 {
-    expect_part("/nodes?colour=green&limit=7&&=", "limit", "7");
+    expect_part("/nodes?limit=7&&=", "limit", "7");
 }
 
 Test(api, pages_include_the_total)

@@ -108,6 +108,66 @@ Test(api_callers, only_an_operator_may_publish_listen_and_request)
     expect_refused(visits, COUNT(visits), 403, "FOREIGN_ORIGIN");
 }
 
+static int status_at(const char *host, const char *question)
+{
+    ask_header = (struct http_header){bytes_of_str("Host"), bytes_of_str(host)};
+    return ask(question)->status;
+}
+
+Test(api_callers, reading_without_a_login_needs_a_host_name_that_no_web_page_can_own)
+{
+    static const char *const known[] = {"127.0.0.1:4161",
+                                        "10.0.0.1",
+                                        "[::1]:4161",
+                                        "[::ffff:10.0.0.1]",
+                                        "localhost",
+                                        "lookupd-1:4161",
+                                        "a.b.svc",
+                                        "a.b.SVC.cluster.local.:80",
+                                        "host.docker.internal",
+                                        "shop-natter-lookupd.natter",
+                                        "Lookup.example.com:443",
+                                        "a.b.example.org",
+                                        ""};
+    static const char *const foreign[] = {
+        "evil.com",           "evil.com.:4161", "127.0.0.1.evil.com",
+        "localhost.evil.com", "a.svc.evil.com", "evil.xlocal",
+        "evil.com1",          "evil.com..",     "xlookup.example.com",
+        "example.org",        "evilexample.org"};
+
+    begin(LOGIN_NONE, ROLE_VIEWER, false);
+    facts.allowed_hosts = "lookup.example.com *.example.org";
+    for (size_t i = 0; i < COUNT(known); i++)
+        cr_expect_eq(status_at(known[i], "/nodes"), 200, "%s", known[i]);
+    for (size_t i = 0; i < COUNT(foreign); i++)
+        cr_expect_eq(status_at(foreign[i], "/nodes"), 403, "%s", foreign[i]);
+    expect_status(reads, COUNT(reads), 403);
+    cr_expect_not_null(strstr(ask_text("/nodes"), "http.allowed_hosts"));
+    expect_status(probes, COUNT(probes), 200);
+    facts.allowed_hosts = "*";
+    expect_status(reads, COUNT(reads), 200);
+}
+
+Test(api_callers, host_name_matters_for_public_reads_but_not_after_a_login)
+{
+    begin(LOGIN_NONE, ROLE_VIEWER, true);
+    cr_expect_eq(status_at("evil.com", "/nodes"), 403);
+    ask_caller.login = LOGIN_RIGHT;
+    cr_expect_eq(status_at("evil.com", "/nodes"), 200);
+}
+
+Test(api_callers, unknown_parameter_is_refused_with_the_known_ones_except_by_probes)
+{
+    begin(LOGIN_NONE, ROLE_VIEWER, false);
+    expect_answer("/connect?n=1&zones=a", 400,
+                  "{\"message\":\"UNKNOWN_PARAMETER\",\"text\":\"The parameter 'zones' is unknown. "
+                  "This path takes these: zone cluster n.\"}");
+    expect_part("/info?x", "text", "\"The parameter 'x' is unknown. This path takes none.\"");
+    expect_part("/info?\xff\"", "message", "\"UNKNOWN_PARAMETER\"");
+    cr_expect_eq(ask("/nodes?&limit=1&&zone&")->status, 200);
+    cr_expect_eq(ask("/healthz?js-enabled-only=true")->status, 200);
+}
+
 Test(api_callers, whoami_asks_for_a_login_only_on_request)
 {
     begin(LOGIN_NONE, ROLE_VIEWER, true);

@@ -177,7 +177,8 @@ Test(api_clients, of_a_subject_have_the_subscriptions_that_receive_it)
     text = hears(a);
     cr_expect_eq(count_of(text, "\"filter_subject\":\"a.b\""), 1, "%s", text);
     answers_daemon(a, text,
-                   answer_with(5, "{\"subscriptions_list_detail\":[{\"subject\":\"c\"},{},"
+                   answer_with(5, "{\"account\":\"SHOP\","
+                                  "\"subscriptions_list_detail\":[{\"subject\":\"c\"},{},"
                                   "{\"subject\":\"a.*\",\"qgroup\":\"q\",\"msgs\":3}]}"));
     text = later_part("/clients?account=SHOP&subject=a.b", "");
     cr_expect_eq(

@@ -103,7 +103,15 @@ Test(users, mistakes_are_reported)
         {"[ { token: short } ]",
          "a token needs at least 16 bytes; 'openssl rand -hex 16' prints a good one"},
         {"[ { user: a, password: b, rolle: viewer } ]",
-         "expected the fields user, password, token and role"},
+         "expected the fields user, password, token, role and accounts"},
+        {"[ { user: a, password: b, accounts: [] } ]",
+         "expected an array with at least one account, such as [SHOP]"},
+        {"[ { user: a, password: b, accounts: SHOP } ]",
+         "expected an array with at least one account, such as [SHOP]"},
+        {"[ { user: a, password: b, accounts: [\"*\"] } ]",
+         "expected the name of an account, with up to 255 bytes"},
+        {"[ { user: a, password: b, accounts: [A], role: operator } ]",
+         "a user with accounts must be a viewer, because an operator acts on all accounts"},
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

@@ -158,6 +158,8 @@ http:
   users: [{user: operator, password: << $OPERATOR_PASSWORD >>, role: operator}]
   # Prometheus reads without a login. The NetworkPolicy restricts who reaches the port.
   public_reads: true
+  allowed_hosts:
+    - {{ include "natter.name" . }}-lookupd.{{ include "natter.namespace" . }}
 # It survives a restart of the container. A new pod learns the incidents from the other daemons.
 incidents_file: /var/lib/natter-lookupd/incidents.jsonl
 drain_timeout: 5s
