@@ -340,6 +340,12 @@ void channel_write(struct channel *channel, struct bytes bytes)
     mark_dirty(channel);
 }
 
+void channel_flush(struct channel *channel)
+{
+    if (channel->phase <= PHASE_FLUSHING)
+        write_out(channel);
+}
+
 size_t channel_pending(const struct channel *channel)
 {
     return channel->out.len;
@@ -615,6 +621,7 @@ void channel_pause(struct channel *channel)
 void channel_resume(struct channel *channel)
 {
     channel->is_paused = false;
+    channel->has_input_left = channel->in.len > 0;
     mark_dirty(channel);
 }
 

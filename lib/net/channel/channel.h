@@ -109,6 +109,9 @@ bool channel_encrypt_client(struct channel *channel, struct tls_context *context
  * the channel ends. Does nothing if the channel is closing. */
 void channel_write(struct channel *channel, struct bytes bytes);
 
+/* Sends at once as much of the pending output as the socket accepts, for example before channels_fini(). */
+void channel_flush(struct channel *channel);
+
 /* Bytes that wait to be sent. */
 size_t channel_pending(const struct channel *channel);
 
@@ -119,7 +122,8 @@ void channel_set_output_max(struct channel *channel, size_t bytes);
  * without waiting for more. */
 void channel_yield(struct channel *channel);
 
-/* Call this from input() to read and receive nothing more until channel_resume(). Output is still sent. */
+/* Call this from input() to read and receive nothing more until channel_resume(). Output is still sent.
+ * channel_resume() presents the input that is kept again, also without a pause before. */
 void channel_pause(struct channel *channel);
 void channel_resume(struct channel *channel);
 

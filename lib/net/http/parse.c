@@ -362,6 +362,11 @@ static bool set_request(const struct http_parse *parse, struct http_request *req
     return set_target(parse, request);
 }
 
+void http_parse_repeat(const struct http_parse *parse, struct http_request *request)
+{
+    (void)set_request(parse, request); /* it has succeeded before */
+}
+
 /* Passes up to <max> bytes of *in to the library, and returns those that it used. Any error but our own pause means
  * that this is not HTTP. */
 static struct bytes run_parser(struct http_parse *parse, struct bytes *in, size_t max)

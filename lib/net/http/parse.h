@@ -36,6 +36,9 @@ enum http_parse_result {
 enum http_parse_result http_parse_next(struct http_parse *parse, struct bytes *in,
                                        struct http_request *request);
 
+/* Sets *request again. The last call of http_parse_next() must have returned HTTP_PARSE_WHOLE. */
+void http_parse_repeat(const struct http_parse *parse, struct http_request *request);
+
 /* The status of a rejected request: 400, 413, 431, 503 or 505. */
 int http_parse_status(const struct http_parse *parse);
 

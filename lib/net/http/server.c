@@ -23,7 +23,6 @@
 
 /* The program uses the loop for other work too. When a turn has spent this much time on requests, the others wait. */
 #define ANSWERING_NS_A_TURN CLOCK_NS_A_MS
-#define ANSWERING_NS_A_TURN CLOCK_NS_A_MS
 
 struct http_stream {
     struct http_connection *connection;
@@ -35,7 +34,6 @@ struct http_stream {
 struct http_wait {
     struct http_connection *connection;
     struct http_wait_callbacks callbacks;
-    struct http_request request; /* the parser keeps its texts until it is called again */
 };
 
 struct http_connection {
@@ -49,6 +47,7 @@ struct http_connection {
     struct http_stream stream;
     struct http_wait *wait; /* NULL: no answer is postponed */
     bool is_streaming;
+    bool waits_long;           /* now, or it has before: see HTTP_LONG_WAITS_MAX */
     bool is_leaving;           /* disconnected to make room for another connection */
     uint64_t pending_since_ns; /* when output began to wait */
 };
@@ -61,6 +60,7 @@ struct http_server {
     struct http_limits limits;
     struct http_connection *connections;
     struct http_counts counts;
+    uint32_t long_waits;             /* connections with waits_long; none of them is leaving */
     uint32_t leaving;                /* connections with is_leaving */
     struct http_connection *waiting; /* those with a request for the next turn, oldest first */
     struct http_connection **waiting_end;
@@ -315,29 +315,60 @@ static void serve_request(struct http_connection *connection, const struct http_
     call_serve(connection, request, callbacks->serve, callbacks->arg);
 }
 
+static void make_leave(struct http_connection *connection)
+{
+    connection->server->long_waits -= connection->waits_long;
+    connection->waits_long = false;
+    connection->is_leaving = true;
+    connection->server->leaving++;
+    channel_abort(connection->channel);
+}
+
+/* Moves the connection to those that wait long. If necessary, it replaces one that does not wait at the moment. */
+static bool admit_long_wait(struct http_connection *connection)
+{
+    struct http_server *server = connection->server;
+
+    if (connection->waits_long)
+        return true;
+    for (struct http_connection *at = server->connections;
+         at != NULL && server->long_waits >= HTTP_LONG_WAITS_MAX; at = at->next) {
+        if (at->waits_long && at->wait == NULL)
+            make_leave(at);
+    }
+    if (connection->is_leaving || server->long_waits >= HTTP_LONG_WAITS_MAX)
+        return false;
+    connection->waits_long = true;
+    server->long_waits++;
+    return true;
+}
+
 struct http_wait *http_exchange_wait(struct http_exchange *exchange,
                                      const struct http_wait_callbacks *callbacks)
 {
     struct http_connection *connection = exchange->connection;
-    struct http_wait *wait = malloc(sizeof *wait);
+    struct http_wait *wait =
+        !callbacks->is_long || admit_long_wait(connection) ? malloc(sizeof *wait) : NULL;
 
     assert(!exchange->is_answered && connection->wait == NULL);
     if (wait == NULL)
         return NULL;
-    *wait = (struct http_wait){
-        .connection = connection, .callbacks = *callbacks, .request = *exchange->request};
+    *wait = (struct http_wait){.connection = connection, .callbacks = *callbacks};
     connection->wait = wait;
-    channel_pause(connection->channel);
+    if (!callbacks->is_long) /* a paused channel does not notice the end of its input */
+        channel_pause(connection->channel);
     return wait;
 }
 
 void http_wait_end(struct http_wait *wait)
 {
     struct http_connection *connection = wait->connection;
+    struct http_request request;
 
+    http_parse_repeat(connection->parse, &request);
     connection->wait = NULL;
     channel_resume(connection->channel);
-    call_serve(connection, &wait->request, wait->callbacks.answer, wait->callbacks.arg);
+    call_serve(connection, &request, wait->callbacks.answer, wait->callbacks.arg);
     free(wait);
 }
 
@@ -363,7 +394,8 @@ static bool read_request(struct http_connection *connection, struct bytes *in)
 /* Whether the connection's next request can be parsed now. */
 static bool accepts_request(const struct http_connection *connection)
 {
-    return !connection->is_streaming && !channel_is_closing(connection->channel) &&
+    return !connection->is_streaming && connection->wait == NULL &&
+           !channel_is_closing(connection->channel) &&
            channel_pending(connection->channel) <= ANSWERS_HIGH;
 }
 
@@ -420,6 +452,7 @@ static void free_connection(struct http_connection *connection)
     LIST_REMOVE(connection);
     connection->server->counts.connections--;
     connection->server->leaving -= connection->is_leaving;
+    connection->server->long_waits -= connection->waits_long;
     http_parse_free(connection->parse);
     free(connection);
 }
@@ -456,9 +489,15 @@ static struct http_connection *new_connection(struct http_server *server)
     return connection;
 }
 
+/* The connections that count for connections_max. */
 static uint32_t connections_staying(const struct http_server *server)
 {
-    return server->counts.connections - server->leaving;
+    return server->counts.connections - server->leaving - server->long_waits;
+}
+
+static bool is_staying(const struct http_connection *connection)
+{
+    return !connection->is_leaving && !connection->waits_long;
 }
 
 /* Whether the client neither reads a response nor waits for one. */
@@ -482,7 +521,7 @@ static struct http_connection *oldest_with_wait(const struct http_server *server
     struct http_connection *oldest = NULL;
 
     for (struct http_connection *at = server->connections; at != NULL; at = at->next) {
-        if (at->wait != NULL && !at->is_leaving)
+        if (at->wait != NULL && is_staying(at))
             oldest = at;
     }
     return oldest;
@@ -497,19 +536,16 @@ static void disconnect_oldest(struct http_server *server)
     struct http_connection *oldest = NULL;
 
     for (struct http_connection *at = server->connections; at != NULL; at = at->next) {
-        if (!at->is_leaving && (is_idle(at) || is_slow_reader(at, now_ns)))
+        if (is_staying(at) && (is_idle(at) || is_slow_reader(at, now_ns)))
             oldest = at;
     }
     for (struct http_connection *at = server->waiting; oldest == NULL && at != NULL;
          at = at->next_waiting)
-        oldest = at->is_leaving ? NULL : at;
+        oldest = is_staying(at) ? at : NULL;
     if (oldest == NULL)
         oldest = oldest_with_wait(server);
-    if (oldest == NULL)
-        return;
-    oldest->is_leaving = true;
-    server->leaving++;
-    channel_abort(oldest->channel);
+    if (oldest != NULL)
+        make_leave(oldest);
 }
 
 static void on_accepted(void *arg, const struct listener_accepted *accepted)
@@ -586,6 +622,7 @@ void http_server_close(struct http_server *server)
     for (struct http_connection *at = server->connections; at != NULL; at = at->next) {
         end_stream(at);
         drop_wait(at);
+        channel_flush(at->channel);
     }
     channels_fini(&server->channels);
     for (struct http_connection *at = server->connections, *next; at != NULL; at = next) {

@@ -24,6 +24,8 @@
 /* Open connections. When there are this many, a new one replaces the oldest that waits for no response, or reads it
  * slowly. If there is none, the new one gets 503. */
 #define HTTP_CONNECTIONS_MAX 1024
+/* Connections that have made a long wait. They do not count for HTTP_CONNECTIONS_MAX, also between two waits. */
+#define HTTP_LONG_WAITS_MAX 4096
 #define HTTP_STREAMS_MAX 256 /* open streams; then http_exchange_stream() returns NULL */
 /* Bytes pending for one client of a stream; if there are more, its connection closes. */
 #define HTTP_STREAM_PENDING_MAX ((size_t)1 << 20)
@@ -76,8 +78,8 @@ struct http_server *http_server_open(struct ev_loop *loop, const char *host, int
                                      const struct http_server_callbacks *callbacks,
                                      struct net_error *error);
 
-/* Closes the port and all connections, and calls gone() for each stream. Do not call it from serve() or another
- * callback of the server. Ignores NULL. */
+/* Sends the output that the sockets accept at once, closes the port and all connections, and calls gone() for each
+ * stream. Do not call it from serve() or another callback of the server. Ignores NULL. */
 void http_server_close(struct http_server *server);
 
 /* New connections use TLS with <context>; NULL: plain text. */
@@ -124,10 +126,12 @@ struct http_wait_callbacks {
     /* The connection has closed, and the http_wait is freed when this returns. */
     void (*gone)(void *arg);
     void *arg;
+    /* The wait may take minutes. The server notices when the client closes its side of the connection. */
+    bool is_long;
 };
 
 /* Postpones the answer to the request: serve() returns without one. The connection reads no further requests until
- * then, and has no time limit. Returns NULL if out of memory; then answer now. */
+ * then, and has no time limit. Returns NULL if out of memory, or beyond HTTP_LONG_WAITS_MAX; then answer now. */
 struct http_wait *http_exchange_wait(struct http_exchange *exchange,
                                      const struct http_wait_callbacks *callbacks);
 

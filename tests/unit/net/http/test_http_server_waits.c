@@ -23,7 +23,8 @@ static void on_gone(void *arg)
 /* "/now..." is answered at once, any other path later. */
 static void serve(void *arg, const struct http_request *request, struct http_exchange *exchange)
 {
-    const struct http_wait_callbacks later = {.answer = answer_path, .gone = on_gone};
+    const struct http_wait_callbacks later = {
+        .answer = answer_path, .gone = on_gone, .is_long = bytes_equal_str(request->path, "/long")};
 
     cr_expect_str_eq(http_exchange_ip(exchange), "127.0.0.1");
     if (bytes_start_with(request->path, bytes_of_str("/now")))
@@ -124,4 +125,55 @@ Test(http_waits, oldest_makes_room_if_all_wait_for_answers)
     cr_expect_eq(gone_count, 1);
     http_wait_end(waits[1]);
     expect_received(second, "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n/later");
+}
+
+#define LONG "GET /long HTTP/1.1\r\n" HOST "\r\n"
+#define LONG_ANSWER "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n/long"
+
+Test(http_waits, long_waits_leave_the_room_of_other_connections)
+{
+    int fds[5];
+    int other;
+
+    for (int i = 0; i < 5; i++)
+        fds[i] = ask(LONG);
+    other = ask("GET /later HTTP/1.1\r\n" HOST "\r\n");
+    ask("GET /later HTTP/1.1\r\n" HOST "\r\n");
+    cr_expect_eq(gone_count, 0);
+    for (int i = 0; i < 5; i++) {
+        http_wait_end(waits[i]);
+        expect_received(fds[i], LONG_ANSWER);
+    }
+    expect_nothing(other);
+}
+
+Test(http_waits, long_wait_ends_when_the_client_goes_away)
+{
+    int fd = ask(LONG);
+
+    cr_assert_eq(shutdown(fd, SHUT_WR), 0);
+    expect_end(fd);
+    cr_expect_eq(gone_count, 1);
+    cr_expect_eq(http_server_counts(server).connections, 0);
+}
+
+Test(http_waits, requests_that_arrive_during_a_long_wait_are_answered_after_it)
+{
+    int fd = ask(LONG);
+
+    send_text(fd, "GET /now HTTP/1.1\r\n" HOST "\r\n");
+    for (int i = 0; i < 4; i++)
+        expect_nothing(fd); /* longer than idle_seconds */
+    http_wait_end(waits[0]);
+    expect_received(fd, LONG_ANSWER "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n/now");
+}
+
+Test(http_waits, answer_just_before_the_server_closes_is_sent)
+{
+    int fd = ask(LONG);
+
+    http_wait_end(waits[0]);
+    http_server_close(server);
+    server = NULL;
+    expect_received(fd, LONG_ANSWER);
 }
