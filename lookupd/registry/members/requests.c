@@ -115,9 +115,19 @@ static void doubt_inbox(const struct request *request)
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
+static void introduce(struct request *request, const struct request_client *client)
+{
+    request->is_introduced = true;
+    if (request->introduced != NULL)
+        request->introduced(request->arg, request->tag, client);
+}
+
 /* Passes the answer on, and frees the request. */
 static void end_request(struct registry *registry, struct request *request, struct bytes json)
 {
+    if (!request->is_introduced && (json.data != NULL || request->is_at_leaf))
+        introduce(request,
+                  &(struct request_client){.ip = bytes_of("", 0), .name = bytes_of("", 0)});
     remove_request(&registry->requests, request);
     send_interest(registry, request, "RS-");
     if (request->waiting != NULL)
@@ -257,7 +267,8 @@ static bool read_client(struct bytes text, struct request_client *client)
 {
     struct bytes word;
 
-    *client = (struct request_client){.is_denied = bytes_skip(&text, "denied")};
+    *client = (struct request_client){
+        .is_denied = bytes_skip(&text, "denied"), .ip = bytes_of("", 0), .name = bytes_of("", 0)};
     if (!client->is_denied && !bytes_skip(&text, "allowed"))
         return false;
     if (text.len == 0)
@@ -276,8 +287,9 @@ static void receive_client(struct registry *registry, struct request *request, s
 
     if (!read_client(text, &client))
         return;
-    if (request->introduced != NULL)
-        request->introduced(request->arg, request->tag, &client);
+    request->is_at_leaf = client.cid == 0;
+    if (client.is_denied || !request->is_at_leaf) /* the leaf node may still deny it */
+        introduce(request, &client);
     if (client.is_denied)
         end_request(registry, request, bytes_of(NULL, 0));
 }
@@ -294,7 +306,8 @@ bool requests_receive(struct server_session *session, struct bytes account,
 
     if (request == NULL)
         return false;
-    if (is_client)
+    /* A leaf node answers "denied" in the place of its client. */
+    if (is_client || (!request->is_introduced && bytes_equal_str(body, "denied")))
         receive_client(session->registry, request, body);
     else
         end_request(session->registry, request, body);

@@ -38,13 +38,13 @@ typedef void request_answered_fn(void *arg, uint32_t tag, struct bytes json);
 struct request_client {
     bool
         is_denied; /* permissions keep it from answering, so the request ends now, without an answer */
-    uint64_t cid;      /* 0: it is behind a leaf node, and the texts are empty */
+    uint64_t cid;      /* 0: the client is not known, and the texts are empty */
     struct bytes ip;   /* at most REQUEST_CLIENT_IP_MAX bytes */
     struct bytes name; /* chosen by the client; at most SERVER_INFO_CLIENT_NAME_MAX bytes */
 };
 
-/* Called before request_answered_fn, unless the server is a nats-server or an older natter node. It may cancel
- * requests, but not free a session. */
+/* Called once before request_answered_fn, unless the server sends nothing at all. It may cancel requests, but not free
+ * a session. */
 typedef void request_introduced_fn(void *arg, uint32_t tag, const struct request_client *client);
 
 struct request {
@@ -57,6 +57,8 @@ struct request {
     request_introduced_fn *introduced;
     void *arg;
     uint32_t tag;
+    bool is_introduced;
+    bool is_at_leaf;
     uint32_t *waiting; /* as in struct request_text */
     uint32_t account_len;
     char account[]; /* empty: the system account, or the request was cancelled */

@@ -19,6 +19,7 @@
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/leaf_move.h"
 #include "node/broker/session/link_session.h"
+#include "node/broker/session/service_checks.h"
 #include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -557,7 +558,8 @@ static enum status on_message(struct link *link, const struct route_event *e, st
                !login_rate_limit_spend(&leaf->peer, e->message.payload.len)) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
         value_exchange_missed(link, leaf->account, e->message.subject);
-    } else {
+    } else if (e->message.reply.len == 0 || !leaf->is_hub ||
+               !service_checks_refuse(leaf, &e->message)) {
         delivery_publish_routed(&leaf->peer, leaf->account, kind, e, holder);
     }
     return STATUS_OK;

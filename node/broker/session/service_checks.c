@@ -7,6 +7,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
+#include "node/broker/delivery/delivery.h"
 #include "node/broker/leafnode/leaf.h"
 
 #include <inttypes.h>
@@ -43,12 +44,28 @@ bool service_checks_allow(const struct route *route, const struct route_event *e
     return !subject_has_wildcard(inbox) && e->message.queue.len == 0;
 }
 
-/* Returns the client or leaf node that has subscribed to <ping>, or NULL. The account must be locked. A subscription
- * that another account has imported is no instance of this account. */
-static struct peer *find_instance(const struct account *account, struct bytes ping)
+/* Whether a message looks like the request of a daemon that understands what this node says about the instance. */
+static bool is_check(const struct event *message)
 {
-    struct interest_entry *entry = interest_find_literal(&account->interest, ping);
+    struct bytes subject = message->subject;
 
+    return skip_operation(&subject) &&
+           subject_matches(bytes_of_str("_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"), message->reply);
+}
+
+/* Returns the client or leaf node that has subscribed to the instance's $SRV.PING subject, or NULL. The account must be
+ * locked. A subscription that another account has imported is no instance of this account. */
+static struct peer *find_instance(const struct account *account, const struct event *request)
+{
+    char ping[sizeof PING_PREFIX + INSTANCE_MAX];
+    struct bytes name = request->subject;
+    struct interest_entry *entry;
+    int len;
+
+    if (!skip_operation(&name) || name.len > INSTANCE_MAX)
+        return NULL;
+    len = snprintf(ping, sizeof ping, PING_PREFIX "%.*s", BYTES_ARG(name));
+    entry = interest_find_literal(&account->interest, bytes_of(ping, (size_t)len));
     for (unsigned i = 0; entry != NULL && i < SUBSCRIBERS_MAX; i++, entry = entry->next) {
         const struct subscription *sub = subscription_of(entry);
         const struct link *link = link_of(sub->peer);
@@ -66,10 +83,11 @@ static bool may_answer(struct peer *instance, const struct event *request)
     const struct client *c = client_of(instance);
     const struct permissions *p = c == NULL ? NULL : c->login.permissions;
 
-    if (c == NULL)
+    if (c == NULL) {
         return leaf_rules_check(leaf_of(instance), LEAF_OUTWARD, request->subject) ==
                    LEAF_CROSSES &&
                leaf_rules_check(leaf_of(instance), LEAF_INWARD, request->reply) == LEAF_CROSSES;
+    }
     return p == NULL ||
            (permissions_may_subscribe(p, request->subject, bytes_of("", 0)) != SUBSCRIBE_DENIED &&
             (permissions_may_publish(p, request->reply) ||
@@ -106,22 +124,17 @@ bool service_checks_introduce(struct route *route, struct account *account,
                               const struct event *request)
 {
     const struct shard *shard = route->peer.shard;
-    struct bytes name = request->subject;
-    struct bytes inbox = request->reply;
-    char ping[sizeof PING_PREFIX + INSTANCE_MAX];
     char client[BYTES_U64_MAX + PEER_IP_MAX + SERVER_INFO_CLIENT_NAME_MAX + 4];
     size_t client_len = 0;
     struct peer *instance;
     bool is_allowed;
 
-    if (!skip_operation(&name) || name.len > INSTANCE_MAX || !skip_inbox(route, &inbox) ||
-        !bytes_skip(&inbox, SERVER_INFO_LOOKUPD_INBOX))
+    if (!is_check(request))
         return true;
-    name = bytes_of(ping, (size_t)snprintf(ping, sizeof ping, PING_PREFIX "%.*s", BYTES_ARG(name)));
     is_allowed = route_permissions_import(shard, account, request->subject) &&
                  route_permissions_export(shard, account, request->reply);
     account_read(account);
-    instance = find_instance(account, name);
+    instance = find_instance(account, request);
     is_allowed = is_allowed && (instance == NULL || may_answer(instance, request));
     if (instance != NULL && client_of(instance) != NULL)
         client_len = write_client(client_of(instance), client, sizeof client);
@@ -129,4 +142,22 @@ bool service_checks_introduce(struct route *route, struct account *account,
     if (instance != NULL)
         send_introduction(route, account, request->reply, is_allowed, bytes_of(client, client_len));
     return is_allowed;
+}
+
+bool service_checks_refuse(struct leaf *hub, const struct event *message)
+{
+    const struct event answer = {
+        .kind = EVENT_PUBLISH, .subject = message->reply, .payload = bytes_of_str("denied")};
+    struct peer *instance;
+    bool is_denied;
+
+    if (!is_check(message))
+        return false;
+    account_read(hub->account);
+    instance = find_instance(hub->account, message);
+    is_denied = instance != NULL && !may_answer(instance, message);
+    account_read_end(hub->account);
+    if (is_denied)
+        delivery_publish_own(hub->peer.shard, hub->account, &answer);
+    return is_denied;
 }

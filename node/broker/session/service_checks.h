@@ -7,7 +7,7 @@
  * keep it from answering. In that case the node drops the request, so the client gets no errors. See
  * docs/internals/lookupd-protocol.md. Older daemons subscribe to "_INBOX.<daemon's id>.<token>" for each request.
  *
- * Threads    The home shard's. It locks the account to read a client of another shard.
+ * Threads    The link's shard. It locks the account to read a client of another shard.
  * Cost       One table lookup for each request, and one comparison for each entry in the client's permissions. */
 #ifndef NATTER_NODE_BROKER_SESSION_SERVICE_CHECKS_H
 #define NATTER_NODE_BROKER_SESSION_SERVICE_CHECKS_H
@@ -16,6 +16,7 @@
 
 struct account;
 struct event;
+struct leaf;
 struct route;
 struct route_event;
 
@@ -25,5 +26,9 @@ bool service_checks_allow(const struct route *route, const struct route_event *e
 /* Tells the daemon about the instance that an allowed <request> is for. False if the request must be dropped. */
 bool service_checks_introduce(struct route *route, struct account *account,
                               const struct event *request);
+
+/* For a message from a hub. If it is such a request, and permissions keep the instance from answering, answers
+ * "denied" in its place and returns true. The caller then drops the message. */
+bool service_checks_refuse(struct leaf *hub, const struct event *message);
 
 #endif

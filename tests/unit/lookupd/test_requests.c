@@ -76,7 +76,7 @@ Test(requests, one_inbox_serves_an_account_until_an_answer_is_missing)
 
     cr_expect_eq(count_of(ask_in(a, "$G"), "RS+ $G _INBOX.OWN.lookupd.*\r\n"), 1);
     says(a, "RMSG $G %s 2\r\n{}\r\n", ask(a));
-    cr_expect_str_eq(calls, "{};");
+    cr_expect_str_eq(calls, "no client;{};");
     cr_expect_str_eq(hears(a), "");
     cr_expect_eq(count_of(ask_in(a, "$G"), "RS+ "), 0);
     cr_expect_eq(count_of(ask_in(a, "SHOP"), "RS+ SHOP "), 1);
@@ -92,7 +92,7 @@ Test(requests, older_node_gets_an_inbox_for_each_request)
     cr_expect_eq(count_of(text, "RS+ $G _INBOX.OWN."), 1);
     cr_expect_eq(count_of(text, "lookupd"), 0);
     says(a, "RMSG $G %s 2\r\n{}\r\n", ask(a));
-    cr_expect_str_eq(calls, "{};");
+    cr_expect_str_eq(calls, "no client;{};");
     cr_expect_eq(count_of(hears(a), "RS- $G _INBOX.OWN."), 1);
 }
 
@@ -129,4 +129,17 @@ Test(requests, only_a_valid_report_of_the_natter_node_that_was_asked_counts)
     introduces(a, ask(a), "denied 17");
     introduces(a, ask(a), text_of("denied 17 ::1 %0*d", SERVER_INFO_CLIENT_NAME_MAX + 1, 0));
     cr_expect_str_eq(calls, "");
+}
+
+Test(requests, leaf_node_can_deny_a_request_but_a_known_client_cannot)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    const char *inbox = ask(a);
+
+    introduces(a, inbox, "allowed");
+    says(a, "RMSG $G %s 6\r\ndenied\r\n", inbox);
+    inbox = ask(a);
+    introduces(a, inbox, "allowed 17 ::1 ");
+    says(a, "RMSG $G %s 6\r\ndenied\r\n", inbox);
+    cr_expect_str_eq(calls, "no client;denied;none;17,::1,;denied;");
 }
