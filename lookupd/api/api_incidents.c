@@ -59,7 +59,7 @@ static bool read_kinds(struct api_call *call, bool kinds[INCIDENT_KINDS])
 
     if (!call_text(call, "kind", text, sizeof text))
         return false;
-    for (rest = bytes_of_str(text[0] == '\0' ? "node,client" : text); rest.len > 0;) {
+    for (rest = bytes_of_str(text[0] == '\0' ? "node,client,service" : text); rest.len > 0;) {
         struct bytes word = bytes_take_until(&rest, ',');
         bool is_known = false;
 
@@ -91,7 +91,7 @@ static bool read_incident_filter(struct api_call *call, struct incident_filter *
 
 #define WORDS_SIZE (INCIDENT_TEXT_MAX + 80)
 
-/* Says what happened, after the name of the node or client. */
+/* Says what happened, after the name of the node, client or service. */
 static void describe_incident(const struct incident *incident, char out[WORDS_SIZE])
 {
     static const char *const words[INCIDENT_KINDS] = {
@@ -104,6 +104,10 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
         [INCIDENT_DRAINED] = "began to drain",
         [INCIDENT_UNDRAINED] = "was undrained",
         [INCIDENT_CUT_OFF] = "was cut off",
+        [INCIDENT_SERVICE_DOWN] = "lost its last healthy instance",
+        [INCIDENT_SERVICE_UP] = "has a healthy instance again",
+        [INCIDENT_INSTANCE_BROKEN] = "has a broken instance",
+        [INCIDENT_INSTANCE_RECOVERED] = "has an instance that works again",
     };
     const char *reason = incident->texts[INCIDENT_REASON];
     const char *by = incident->texts[INCIDENT_BY];

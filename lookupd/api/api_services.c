@@ -73,8 +73,8 @@ static void put_average(struct buffer *out, const struct instance_stats *stats)
 /* --- GET /services ---------------------------------------------------------------------------- */
 
 /* A service in one cluster. */
-struct service {
-    struct service *next; /* the same service in another cluster */
+struct listed {
+    struct listed *next; /* the same service in another cluster */
     struct bytes cluster;
     uint64_t instance_count;
     uint64_t silent_count; /* instances that did not answer */
@@ -90,12 +90,12 @@ struct services {
     struct buffer *out;
     struct bytes name; /* the service being collected */
     struct table by_cluster;
-    struct service *first;
-    struct service **end;
+    struct listed *first;
+    struct listed **end;
     struct page page;
 };
 
-static void put_service(struct buffer *out, struct bytes name, const struct service *service)
+static void put_service(struct buffer *out, struct bytes name, const struct listed *service)
 {
     json_put_open(out, NULL, '{');
     json_put_text(out, "name", name);
@@ -113,10 +113,10 @@ static void put_service(struct buffer *out, struct bytes name, const struct serv
 /* Writes the service that has been collected, and frees it. */
 static void write_service(struct services *services)
 {
-    struct service *service = services->first;
+    struct listed *service = services->first;
 
     while (service != NULL) {
-        struct service *next = service->next;
+        struct listed *next = service->next;
 
         if (service->nodes.has_failed)
             services->out->has_failed = true;
@@ -133,14 +133,14 @@ static void write_service(struct services *services)
 
 static bool has_cluster(const void *item, const void *key)
 {
-    return bytes_equal(((const struct service *)item)->cluster, *(const struct bytes *)key);
+    return bytes_equal(((const struct listed *)item)->cluster, *(const struct bytes *)key);
 }
 
 /* Finds or adds the service's entry for <cluster>. NULL if memory runs out. */
-static struct service *find_or_add_service(struct services *services, struct bytes cluster)
+static struct listed *find_or_add_service(struct services *services, struct bytes cluster)
 {
     uint32_t hash = bytes_hash(cluster);
-    struct service *service = table_find(&services->by_cluster, hash, has_cluster, &cluster);
+    struct listed *service = table_find(&services->by_cluster, hash, has_cluster, &cluster);
 
     if (service != NULL)
         return service;
@@ -156,7 +156,7 @@ static struct service *find_or_add_service(struct services *services, struct byt
     return service;
 }
 
-static void add_statistics(const struct registry *registry, struct service *service,
+static void add_statistics(const struct registry *registry, struct listed *service,
                            const struct subject *subject)
 {
     const struct subject_name name = subject_name(subject);
@@ -174,7 +174,7 @@ static void add_statistics(const struct registry *registry, struct service *serv
 /* Counts one instance. False if memory runs out. */
 static bool count_instance(struct services *services, const struct subject *subject)
 {
-    struct service *service = NULL;
+    struct listed *service = NULL;
 
     for (const struct holding *h = subject->holdings; h != NULL; h = h->next) {
         if (!is_shown(services->registry, h))
@@ -242,6 +242,7 @@ static void put_statistics(struct buffer *out, const struct instance *instance)
     json_put_number(out, "requests", instance->stats.requests);
     json_put_number(out, "errors", instance->stats.errors);
     put_average(out, &instance->stats);
+    json_put_text_if(out, "version", instance->profile.version);
     json_put_raw(out, NULL, instance->stats.details);
 }
 

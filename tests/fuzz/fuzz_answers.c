@@ -5,7 +5,7 @@
 #include "lib/nats/traffic_sum.h"
 #include "lookupd/api/client_rows.h"
 #include "lookupd/api/link_rows.h"
-#include "lookupd/registry/members/instances.h"
+#include "lookupd/registry/services/instance.h"
 
 #include <assert.h>
 #include <jansson.h>
@@ -13,6 +13,23 @@
 #include <string.h>
 
 #define INPUT_MAX 65536
+
+static void check_profile(struct bytes answer)
+{
+    struct instance_profile profile;
+    struct buffer object;
+
+    if (!instance_profile_read(answer, &profile))
+        return;
+    buffer_init(&object, profile.metadata.len + 2);
+    buffer_put_str(&object, "{");
+    buffer_put(&object, profile.metadata);
+    buffer_put_str(&object, "}");
+    check_json(buffer_bytes(&object));
+    buffer_fini(&object);
+    assert(instance_address_read(profile.address).text.len <= profile.address.len);
+    free(profile.memory);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -96,5 +113,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_leafs(answer);
     check_traffic(answer);
     check_statistics(answer);
+    check_profile(answer);
     return 0;
 }

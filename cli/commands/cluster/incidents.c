@@ -20,7 +20,8 @@ static const struct table_column columns[] = {
     {"TIME", "at", TABLE_TEXT, 4},         {"AGO", "at", TABLE_AGE, 0},
     {"CLUSTER", "cluster", TABLE_TEXT, 3}, {"NODE", "node", TABLE_ID, 0},
     {"CLIENT", "client", TABLE_TEXT, 0},   {"CID", "cid", TABLE_NUMBER, 2},
-    {"ACCOUNT", "account", TABLE_TEXT, 1}, {"WHAT", "text", TABLE_TEXT, 0},
+    {"ACCOUNT", "account", TABLE_TEXT, 1}, {"SERVICE", "service", TABLE_TEXT, 0},
+    {"WHAT", "text", TABLE_TEXT, 0},
 };
 
 static enum command_status run_incidents(const void *options)
@@ -68,7 +69,8 @@ const struct command command_incidents = {
                "\n"
                "  node     joined, left, lost, returned, replaced, dismissed,\n"
                "           drained, undrained\n"
-               "  client   cut_off: a slow consumer, a stale connection, and others\n",
+               "  client   cut_off: a slow consumer, a stale connection, and others\n"
+               "  service  down, up; broken, recovered: one instance\n",
     .examples = "  natter incidents --since 1h\n"
                 "  natter incidents --kind lost,drained\n"
                 "  natter incidents 'slow consumer' --account SHOP\n",

@@ -7,11 +7,19 @@
 const char *incident_kind_name(enum incident_kind kind)
 {
     static const char *const names[INCIDENT_KINDS] = {
-        [INCIDENT_JOINED] = "node.joined",     [INCIDENT_LEFT] = "node.left",
-        [INCIDENT_LOST] = "node.lost",         [INCIDENT_RETURNED] = "node.returned",
-        [INCIDENT_REPLACED] = "node.replaced", [INCIDENT_DISMISSED] = "node.dismissed",
-        [INCIDENT_DRAINED] = "node.drained",   [INCIDENT_UNDRAINED] = "node.undrained",
+        [INCIDENT_JOINED] = "node.joined",
+        [INCIDENT_LEFT] = "node.left",
+        [INCIDENT_LOST] = "node.lost",
+        [INCIDENT_RETURNED] = "node.returned",
+        [INCIDENT_REPLACED] = "node.replaced",
+        [INCIDENT_DISMISSED] = "node.dismissed",
+        [INCIDENT_DRAINED] = "node.drained",
+        [INCIDENT_UNDRAINED] = "node.undrained",
         [INCIDENT_CUT_OFF] = "client.cut_off",
+        [INCIDENT_SERVICE_DOWN] = "service.down",
+        [INCIDENT_SERVICE_UP] = "service.up",
+        [INCIDENT_INSTANCE_BROKEN] = "service.broken",
+        [INCIDENT_INSTANCE_RECOVERED] = "service.recovered",
     };
 
     return names[kind];
@@ -70,13 +78,18 @@ static struct incident *copy_incident(const struct incident *incident)
 
 static struct incident_entry entry_of(struct incident *incident)
 {
-    bool is_of_client = incident->kind == INCIDENT_CUT_OFF;
+    bool is_of_client = !incident_is_of_node(incident);
     uint32_t share = is_of_client ? bytes_hash(bytes_of_str(incident->texts[INCIDENT_ACCOUNT])) >> 8
                                   : (uint32_t)incident->kind;
 
+    uint32_t node_hash = bytes_hash(bytes_of_str(incident->texts[INCIDENT_NODE_ID]));
+
+    if (incident->texts[INCIDENT_SERVICE][0] != '\0') {
+        node_hash ^= bytes_hash(bytes_of_str(incident->texts[INCIDENT_SERVICE])) * 31 ^
+                     bytes_hash(bytes_of_str(incident->texts[INCIDENT_INSTANCE])) * 97;
+    }
     return (struct incident_entry){.incident = incident,
-                                   .node_hash =
-                                       bytes_hash(bytes_of_str(incident->texts[INCIDENT_NODE_ID])),
+                                   .node_hash = node_hash,
                                    .share = (uint16_t)(share % INCIDENTS_SHARES),
                                    .is_of_client = is_of_client};
 }
@@ -88,12 +101,20 @@ static uint64_t time_between(const struct incident *a, const struct incident *b)
     return a->at_ns > b->at_ns ? a->at_ns - b->at_ns : b->at_ns - a->at_ns;
 }
 
+static bool have_same(const struct incident *a, const struct incident *b, enum incident_text text)
+{
+    return strcmp(a->texts[text], b->texts[text]) == 0;
+}
+
 /* A client is cut off once, and a process starts once. A daemon that reports the other kinds twice has seen them
  * twice. */
 static bool is_same(const struct incident *a, const struct incident *b)
 {
-    if (a->kind != b->kind || a->cid != b->cid ||
-        strcmp(a->texts[INCIDENT_NODE_ID], b->texts[INCIDENT_NODE_ID]) != 0)
+    if (a->kind != b->kind || a->cid != b->cid || !have_same(a, b, INCIDENT_NODE_ID))
+        return false;
+    if (a->texts[INCIDENT_SERVICE][0] != '\0' &&
+        !(have_same(a, b, INCIDENT_SERVICE) && have_same(a, b, INCIDENT_INSTANCE) &&
+          have_same(a, b, INCIDENT_ACCOUNT) && have_same(a, b, INCIDENT_CLUSTER)))
         return false;
     if (a->kind == INCIDENT_CUT_OFF || a->kind == INCIDENT_JOINED || a->at_ns == b->at_ns)
         return true;

@@ -1,4 +1,4 @@
-/* incidents: what has happened to nodes and clients in the last days, in the order of time.
+/* incidents: what has happened to nodes, clients and services in the last days, in the order of time.
  *
  * Several lookup daemons see the same incident, each at a slightly different time. The list keeps it once.
  *
@@ -7,6 +7,7 @@
  * Limits     Incidents of nodes and those of clients have INCIDENTS_MAX and INCIDENTS_BYTES_MAX each, so neither can
  *            push out the other. At a limit, the account with the most incidents loses its oldest. For nodes, the most
  *            frequent kind does.
+ *            Those of services count as those of clients.
  * Cost       Adding looks at each entry once. */
 #ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
 #define NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
@@ -33,7 +34,11 @@ enum incident_kind {
     INCIDENT_DISMISSED,
     INCIDENT_DRAINED,
     INCIDENT_UNDRAINED,
-    INCIDENT_CUT_OFF, /* a client */
+    INCIDENT_CUT_OFF,      /* a client */
+    INCIDENT_SERVICE_DOWN, /* it has no healthy instance */
+    INCIDENT_SERVICE_UP,
+    INCIDENT_INSTANCE_BROKEN, /* silent or failing */
+    INCIDENT_INSTANCE_RECOVERED,
     INCIDENT_KINDS
 };
 
@@ -49,6 +54,8 @@ enum incident_text {
     INCIDENT_ACCOUNT,
     INCIDENT_IP,
     INCIDENT_SEEN_BY, /* the beginning of a daemon's ID */
+    INCIDENT_SERVICE,
+    INCIDENT_INSTANCE, /* its ID */
     INCIDENT_TEXTS
 };
 
@@ -63,7 +70,7 @@ struct incident {
 
 struct incident_entry {
     struct incident *incident;
-    uint32_t node_hash; /* bytes_hash() of the node's ID */
+    uint32_t node_hash; /* of the node's ID, the service and the instance */
     uint16_t share;
     bool is_of_client;
 };
@@ -94,6 +101,12 @@ void incidents_expire(struct incidents *incidents, uint64_t wall_ns);
 
 /* The index of the first incident at or after this time. <count> if there is none. */
 size_t incidents_find_time(const struct incidents *incidents, uint64_t wall_ns);
+
+/* The others belong to an account. */
+static inline bool incident_is_of_node(const struct incident *incident)
+{
+    return incident->kind < INCIDENT_CUT_OFF;
+}
 
 const char *incident_kind_name(enum incident_kind kind); /* such as "node.lost" */
 

@@ -171,7 +171,7 @@ static bool take_incidents(const struct member *member, const json_t *list)
             strcmp(incident.texts[INCIDENT_CLUSTER], member_cluster(member)) == 0 &&
             !is_contradicted(registry, &incident) &&
             incidents_add(&registry->incidents, &incident, registry->wall_ns))
-            has_news_of_nodes |= incident.kind != INCIDENT_CUT_OFF;
+            has_news_of_nodes |= incident_is_of_node(&incident);
     }
     return has_news_of_nodes;
 }

@@ -85,77 +85,91 @@ void events_changed(struct registry *registry, const struct member *member)
 
 /* --- subjects and services -------------------------------------------------------------------- */
 
-/* A cluster has gained or lost a subscriber of a subject. */
-struct change {
-    struct registry *registry;
-    const struct member *member;
-    const struct subject_name *subject;
-    bool is_added;
-};
-
 /* Events of the global account do not name it. */
-static void begin_interest_event(const struct change *change, struct buffer *data)
+static void begin_account_event(struct buffer *data, struct bytes account)
 {
     begin_event(data);
-    if (!bytes_equal_str(change->subject->account, REGISTRY_GLOBAL_ACCOUNT))
-        json_put_text(data, "account", change->subject->account);
+    if (!bytes_equal_str(account, REGISTRY_GLOBAL_ACCOUNT))
+        json_put_text(data, "account", account);
 }
 
-static void add_interest_event(const struct change *change, const char *type, struct buffer *data)
+void events_interest(struct registry *registry, const struct subject_name *subject,
+                     struct bytes queue, enum subjects_change change)
 {
-    const struct event_scope scope = {.cluster = change->subject->cluster,
-                                      .account = change->subject->account};
-
-    add_event(change->registry, &scope, type, data);
-}
-
-static void add_service_event(const struct change *change, struct bytes name, struct bytes id)
-{
+    const struct event_scope scope = {.cluster = subject->cluster, .account = subject->account};
     struct buffer data;
 
-    begin_interest_event(change, &data);
-    json_put_text(&data, "service", name);
-    json_put_text(&data, "id", id);
-    put_node(&data, change->member);
-    add_interest_event(change, change->is_added ? "service.added" : "service.removed", &data);
-}
-
-/* A service instance runs as long as anybody in the cluster subscribes to its subject, with or
- * without a queue group. */
-static bool has_service_started_or_stopped(const struct change *change)
-{
-    const struct subject *subject = subjects_find(&change->registry->subjects, change->subject);
-    const struct holding *first = subject == NULL ? NULL : subject->holdings;
-
-    return change->is_added ? first != NULL && first->next == NULL : first == NULL;
-}
-
-static void add_subject_event(const struct change *change, struct bytes queue)
-{
-    struct buffer data;
-
-    begin_interest_event(change, &data);
-    json_put_text(&data, "subject", change->subject->pattern);
-    json_put_text_if(&data, "queue", queue);
-    add_interest_event(change, change->is_added ? "subject.added" : "subject.removed", &data);
-}
-
-void events_interest(struct registry *registry, const struct member *member,
-                     const struct subject_name *subject, struct bytes queue,
-                     enum subjects_change change)
-{
-    const struct change event = {registry, member, subject, .is_added = change == SUBJECTS_ADDED};
-    struct bytes name;
-    struct bytes id;
-
-    if (change != SUBJECTS_ADDED && change != SUBJECTS_REMOVED)
+    if ((change != SUBJECTS_ADDED && change != SUBJECTS_REMOVED) ||
+        subject->pattern.data[0] == '$' || subject->pattern.data[0] == '_')
         return;
-    if (subjects_service(subject->pattern, &name, &id)) {
-        if (has_service_started_or_stopped(&event))
-            add_service_event(&event, name, id);
-    } else if (subject->pattern.data[0] != '$' && subject->pattern.data[0] != '_') {
-        add_subject_event(&event, queue);
-    }
+    begin_account_event(&data, subject->account);
+    json_put_text(&data, "subject", subject->pattern);
+    json_put_text_if(&data, "queue", queue);
+    add_event(registry, &scope, change == SUBJECTS_ADDED ? "subject.added" : "subject.removed",
+              &data);
+}
+
+static void begin_service_event(struct buffer *data, const struct service *service)
+{
+    begin_account_event(data, service->account);
+    json_put_text(data, "service", service->name);
+}
+
+static void add_service_event(struct registry *registry, const struct service *service,
+                              const char *type, struct buffer *data)
+{
+    const struct event_scope scope = {.cluster = service->cluster, .account = service->account};
+
+    add_event(registry, &scope, type, data);
+}
+
+static void begin_instance_event(struct buffer *data, const struct instance *instance)
+{
+    begin_service_event(data, instance->service);
+    json_put_text(data, "id", instance->id);
+    json_put_open(data, "node", '{');
+    json_put_str(data, "id", instance->node->id);
+    json_put_str(data, "name", instance->node->name);
+    json_put_str(data, "zone", instance->node->zone);
+    json_put_close(data, '}');
+}
+
+void events_instance_added(struct registry *registry, const struct instance *instance)
+{
+    struct buffer data;
+
+    begin_instance_event(&data, instance);
+    add_service_event(registry, instance->service, "service.added", &data);
+}
+
+void events_instance_changed(struct registry *registry, const struct instance *instance)
+{
+    char reason[INSTANCE_REASON_SIZE];
+    struct buffer data;
+
+    begin_instance_event(&data, instance);
+    json_put_str(&data, "status", instance_status_name(instance->status));
+    json_put_text_if(&data, "reason", instance_reason(instance, reason));
+    json_put_text_if(&data, "address", instance->address.text);
+    json_put_number_if(&data, "port", instance->profile.port);
+    add_service_event(registry, instance->service, "service.changed", &data);
+}
+
+void events_instance_removed(struct registry *registry, const struct instance *instance)
+{
+    struct buffer data;
+
+    begin_instance_event(&data, instance);
+    add_service_event(registry, instance->service, "service.removed", &data);
+}
+
+void events_service(struct registry *registry, const struct service *service)
+{
+    struct buffer data;
+
+    begin_service_event(&data, service);
+    add_service_event(registry, service,
+                      service->down_since_wall_ns != 0 ? "service.down" : "service.up", &data);
 }
 
 /* --- too many changes at once ----------------------------------------------------------------- */

@@ -12,12 +12,17 @@ void events_joined(struct registry *registry, const struct member *member);
 void events_left(struct registry *registry, const struct member *member, const char *reason);
 void events_changed(struct registry *registry, const struct member *member); /* its state */
 
-/* Reports that a cluster's interest in <subject> has changed because <member> subscribed or
- * unsubscribed. Subjects that begin with '$' or '_' are not reported, except services that start
- * and stop. */
-void events_interest(struct registry *registry, const struct member *member,
-                     const struct subject_name *subject, struct bytes queue,
-                     enum subjects_change change);
+/* Reports that a cluster's interest in <subject> has changed. Subjects that begin with '$' or '_' are not reported. */
+void events_interest(struct registry *registry, const struct subject_name *subject,
+                     struct bytes queue, enum subjects_change change);
+
+void events_instance_added(struct registry *registry, const struct instance *instance);
+void events_instance_changed(struct registry *registry,
+                             const struct instance *instance); /* its status or node */
+void events_instance_removed(struct registry *registry, const struct instance *instance);
+
+/* Reports that <service> has lost its last healthy instance, or has one again. */
+void events_service(struct registry *registry, const struct service *service);
 
 /* Reports that too much has changed to list each change. Readers must reload everything. */
 void events_reset(struct registry *registry, const struct member *member);

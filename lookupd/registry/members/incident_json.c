@@ -7,10 +7,19 @@
 #define LINE_BYTES_MAX 8192
 
 static const char *const text_names[INCIDENT_TEXTS] = {
-    [INCIDENT_CLUSTER] = "cluster", [INCIDENT_NODE] = "node",       [INCIDENT_NODE_ID] = "node_id",
-    [INCIDENT_REASON] = "reason",   [INCIDENT_BY] = "by",           [INCIDENT_CLIENT] = "client",
-    [INCIDENT_USER] = "user",       [INCIDENT_ACCOUNT] = "account", [INCIDENT_IP] = "ip",
-    [INCIDENT_SEEN_BY] = "seen_by", [INCIDENT_ZONE] = "zone",
+    [INCIDENT_CLUSTER] = "cluster",
+    [INCIDENT_NODE] = "node",
+    [INCIDENT_NODE_ID] = "node_id",
+    [INCIDENT_REASON] = "reason",
+    [INCIDENT_BY] = "by",
+    [INCIDENT_CLIENT] = "client",
+    [INCIDENT_USER] = "user",
+    [INCIDENT_ACCOUNT] = "account",
+    [INCIDENT_IP] = "ip",
+    [INCIDENT_SEEN_BY] = "seen_by",
+    [INCIDENT_ZONE] = "zone",
+    [INCIDENT_SERVICE] = "service",
+    [INCIDENT_INSTANCE] = "instance",
 };
 
 void incident_json_begin(struct buffer *out, const struct incident *incident)
@@ -35,7 +44,9 @@ bool incident_json_read(const json_t *object, struct incident *out)
         out->kind++;
     for (size_t i = 0; i < INCIDENT_TEXTS; i++)
         out->texts[i] = json_read_text(object, text_names[i]);
-    return out->kind < INCIDENT_KINDS && out->at_ns != 0 && out->texts[INCIDENT_NODE_ID][0] != '\0';
+    return out->kind < INCIDENT_KINDS && out->at_ns != 0 &&
+           out->texts[out->kind >= INCIDENT_SERVICE_DOWN ? INCIDENT_SERVICE : INCIDENT_NODE_ID]
+                     [0] != '\0';
 }
 
 void incident_json_write_lines(struct buffer *out, const struct incidents *incidents,

@@ -1,366 +1,630 @@
 #include "lookupd/registry/members/instances.h"
 
 #include "lib/base/list.h"
-#include "lookupd/registry/members/registry.h"
+#include "lookupd/registry/members/events.h"
+#include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/server_session.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SUBJECT_PREFIX "$SRV.PING."
+#define SLOT_NS (50 * CLOCK_NS_A_MS) /* instances are asked in batches, to save system calls */
+#define NEW_INSTANCE_BYTES 16384     /* more than a new instance and its service take */
 
-/* --- the table -------------------------------------------------------------------------------- */
-
-static uint32_t hash_name(const struct subject_name *name)
+static bool has_status(const struct instance *instance, unsigned statuses)
 {
-    return bytes_hash(name->pattern) ^ bytes_hash(name->account) * 31 ^
-           bytes_hash(name->cluster) * 97;
+    return (DIRECTORY_STATUS(instance->status) & statuses) != 0;
 }
 
-static bool has_name(const void *item, const void *key)
-{
-    const struct subject_name *a = &((const struct instance *)item)->name;
-    const struct subject_name *b = key;
+/* --- the status of services and instances ----------------------------------------------------- */
 
-    return bytes_equal(a->pattern, b->pattern) && bytes_equal(a->account, b->account) &&
-           bytes_equal(a->cluster, b->cluster);
+/* Notices when a service has lost its last healthy instance, or has one again. Frees a service that is empty, unless
+ * it is down. */
+static void review_service(struct registry *registry, struct service *service)
+{
+    struct timers *timers = &registry->instances.service_timers;
+    bool is_healthy = service_count(service, DIRECTORY_HEALTHY) > 0;
+    bool was_down = service->down_since_wall_ns != 0;
+    bool is_down = !is_healthy && (was_down || service->was_healthy ||
+                                   service_count(service, DIRECTORY_BROKEN) > 0);
+
+    service->was_healthy = is_healthy;
+    if (is_down != was_down) {
+        service->down_since_wall_ns = is_down ? registry->wall_ns : 0;
+        service->has_lasted = false;
+        events_service(registry, service);
+        if (is_down) {
+            (void)timers_set(timers, &service->timer, registry->now_ns + INSTANCES_LASTING_NS);
+        } else {
+            timers_cancel(timers, &service->timer);
+            incident_watch_service(registry, service);
+        }
+    }
+    if (service->instances.count > 0)
+        return;
+    if (!timer_is_set(&service->timer) &&
+        !(is_down && timers_set(timers, &service->timer, registry->now_ns + INSTANCES_MISSED_NS)))
+        directory_remove_service(&registry->directory, service);
 }
 
-static struct instance *find_instance(const struct registry *registry,
-                                      const struct subject_name *name)
+/* The service has been down for INSTANCES_LASTING_NS, or has been empty for the rest of INSTANCES_MISSED_NS. */
+static void on_service_timer(struct registry *registry, struct service *service)
 {
-    return table_find(&registry->instances.by_name, hash_name(name), has_name, name);
+    bool was_reported = service->has_lasted;
+
+    service->has_lasted = true;
+    incident_watch_service(registry, service);
+    if (service->instances.count == 0 &&
+        (was_reported ||
+         !timers_set(&registry->instances.service_timers, &service->timer,
+                     registry->now_ns + INSTANCES_MISSED_NS - INSTANCES_LASTING_NS)))
+        directory_remove_service(&registry->directory, service);
+}
+
+static enum instance_status find_status(const struct instance *instance)
+{
+    enum instance_status health = instance->health;
+
+    if (health != INSTANCE_FAILING && (instance->member == NULL || instance->has_mute_node))
+        return INSTANCE_MOVING;
+    if (instance->may_not_answer && (health == INSTANCE_NEW || health == INSTANCE_SILENT))
+        return INSTANCE_UNKNOWN;
+    return health;
+}
+
+/* Call this after each change of an instance. */
+static void review_instance(struct registry *registry, struct instance *instance)
+{
+    enum instance_status before = instance->status;
+    bool was_broken = has_status(instance, DIRECTORY_BROKEN);
+
+    instance->status = find_status(instance);
+    directory_update(&registry->directory, instance);
+    if (has_status(instance, DIRECTORY_BROKEN) != was_broken)
+        instance->status_since_wall_ns = registry->wall_ns;
+    if (instance->status != before)
+        events_instance_changed(registry, instance);
+    incident_watch_instance(registry, instance);
+    review_service(registry, instance->service);
+}
+
+/* Whether it stays listed for a while when its node cannot be reached. */
+static bool may_move(const struct instance *instance)
+{
+    return has_status(instance, DIRECTORY_HEALTHY | DIRECTORY_STATUS(INSTANCE_FAILING));
+}
+
+/* --- turns ------------------------------------------------------------------------------------ */
+
+static void review_turn(struct instances *instances, struct directory_account *account)
+{
+    bool has_turn = account->due.oldest != NULL && account->asked < INSTANCES_ASKED_OF_ACCOUNT_MAX;
+
+    if (has_turn && !account->has_turn)
+        QUEUE_ADD(&instances->turns, account);
+    if (!has_turn && account->has_turn)
+        QUEUE_REMOVE(&instances->turns, account);
+    account->has_turn = has_turn;
+}
+
+static void set_due(struct instances *instances, struct instance *instance, bool is_due)
+{
+    struct directory_account *account = instance->service->owner;
+
+    if (is_due && !instance->is_due)
+        QUEUE_ADD(&account->due, instance);
+    if (!is_due && instance->is_due)
+        QUEUE_REMOVE(&account->due, instance);
+    instance->is_due = is_due;
+    review_turn(instances, account);
+}
+
+/* <slot> is one of the two requests of <instance>. NULL means that it has ended. */
+static void set_request(struct instances *instances, const struct instance *instance,
+                        struct request **slot, struct request *request)
+{
+    uint32_t more = (uint32_t)(request != NULL) - (uint32_t)(*slot != NULL);
+
+    *slot = request;
+    instances->asked += more;
+    instance->service->owner->asked += more;
+    review_turn(instances, instance->service->owner);
+}
+
+static void stop_asking(struct registry *registry, struct instance *instance)
+{
+    struct request **slots[] = {&instance->request, &instance->info_request};
+
+    for (size_t i = 0; i < 2; i++) {
+        if (*slots[i] != NULL)
+            requests_drop(registry, *slots[i]);
+        set_request(&registry->instances, instance, slots[i], NULL);
+    }
+    set_due(&registry->instances, instance, false);
+}
+
+/* --- nodes ------------------------------------------------------------------------------------ */
+
+static void release_node(struct instance_node *node)
+{
+    if (node != NULL && --node->users == 0)
+        free(node);
+}
+
+static void describe_node(const struct registry *registry, const struct member *member,
+                          struct instance_node *node)
+{
+    node->is_hidden = member_state(registry, member) == MEMBER_TOMBSTONED;
+    snprintf(node->id, sizeof node->id, "%.63s", member->info.server_id);
+    snprintf(node->name, sizeof node->name, "%.256s", member_name(member));
+    snprintf(node->zone, sizeof node->zone, "%s", member->zone);
+}
+
+/* False if memory runs out. */
+static bool prepare_node(const struct registry *registry, struct member *member)
+{
+    if (member->instance_node != NULL)
+        return true;
+    member->instance_node = calloc(1, sizeof *member->instance_node);
+    if (member->instance_node == NULL)
+        return false;
+    member->instance_node->users = 1;
+    describe_node(registry, member, member->instance_node);
+    return true;
+}
+
+void instances_member_changed(struct registry *registry, struct member *member)
+{
+    const struct directory_list *services = &registry->directory.services;
+    struct instance_node *node = member->instance_node;
+    struct instance_node before;
+
+    if (node == NULL)
+        return;
+    before = *node;
+    describe_node(registry, member, node);
+    if (node->is_hidden == before.is_hidden && strcmp(node->name, before.name) == 0 &&
+        strcmp(node->zone, before.zone) == 0)
+        return;
+    for (uint32_t at = 0; at < services->count; at++) {
+        const struct service *service = services->items[at];
+
+        for (uint32_t i = 0; i < service->instances.count; i++) {
+            struct instance *instance = service->instances.items[i];
+
+            if (instance->node == node)
+                review_instance(registry, instance);
+        }
+    }
+}
+
+/* --- whether the directory is known ----------------------------------------------------------- */
+
+static void set_known(struct registry *registry, bool is_known)
+{
+    registry->instances.settle_due_ns = 0;
+    registry->directory.is_known = is_known;
+    registry->directory.changes++;
+}
+
+void instances_member_joined(struct registry *registry)
+{
+    if (registry->member_count > 1)
+        return;
+    registry->instances.first_join_ns = registry->now_ns;
+    registry->instances.settle_due_ns = registry->now_ns + INSTANCES_SETTLE_NS;
+}
+
+void instances_member_left(struct registry *registry, struct member *member)
+{
+    release_node(member->instance_node);
+    member->instance_node = NULL;
+    if (registry->member_count == 0)
+        set_known(registry, false);
+}
+
+static void settle(struct registry *registry)
+{
+    const struct directory_list *services = &registry->directory.services;
+    bool may_wait = registry->now_ns < registry->instances.first_join_ns + INSTANCES_SETTLE_MAX_NS;
+
+    for (uint32_t at = 0; may_wait && at < services->count; at++) {
+        if (service_count(services->items[at], DIRECTORY_STATUS(INSTANCE_NEW)) > 0) {
+            registry->instances.settle_due_ns = registry->now_ns + SLOT_NS;
+            return;
+        }
+    }
+    set_known(registry, true);
+}
+
+/* --- adding, moving and removing -------------------------------------------------------------- */
+
+/* Leaves its service, even if that is empty. */
+static void free_instance(struct registry *registry, struct instance *instance)
+{
+    stop_asking(registry, instance);
+    timers_cancel(&registry->instances.timers, &instance->timer);
+    release_node(instance->node);
+    directory_remove(&registry->directory, instance);
+}
+
+static void remove_instance(struct registry *registry, struct instance *instance)
+{
+    struct service *service = instance->service;
+
+    if (instance->member == NULL || !instance->member->needs_reset)
+        events_instance_removed(registry, instance);
+    free_instance(registry, instance);
+    review_service(registry, service);
+}
+
+/* Removes instances and services of the accounts that have most, until there is room for <bytes>. Returns false when it
+ * would be the turn of <spared>, the name of an account. */
+static bool make_room(struct registry *registry, size_t bytes, struct bytes spared)
+{
+    struct service *service;
+
+    while ((service = directory_find_excess(&registry->directory, bytes)) != NULL) {
+        if (bytes_equal(service->account, spared))
+            return false;
+        if (service->instances.count > 0) {
+            remove_instance(registry, service->instances.items[service->instances.count - 1]);
+        } else {
+            timers_cancel(&registry->instances.service_timers, &service->timer);
+            directory_remove_service(&registry->directory, service);
+        }
+    }
+    return true;
+}
+
+/* The node of <member> must have been prepared, and the timer be set or reserved. */
+static void place_instance(struct registry *registry, struct instance *instance,
+                           struct member *member)
+{
+    stop_asking(registry, instance);
+    member->instance_node->users++;
+    release_node(instance->node);
+    instance->node = member->instance_node;
+    instance->member = member;
+    instance->has_mute_node = false;
+    instance->since_wall_ns = registry->wall_ns / CLOCK_NS_A_SECOND * CLOCK_NS_A_SECOND;
+    if (registry->options->asks_new_services)
+        (void)timers_set(&registry->instances.timers, &instance->timer,
+                         registry->now_ns + INSTANCES_DELAY_NS);
+    review_instance(registry, instance);
+}
+
+/* Does nothing if there is no room, or memory runs out. */
+static void add_instance(struct registry *registry, struct member *member,
+                         const struct service_name *name, struct bytes id)
+{
+    struct instance *instance;
+
+    if (!make_room(registry, NEW_INSTANCE_BYTES, name->account) ||
+        !prepare_node(registry, member) || !timers_reserve(&registry->instances.timers))
+        return;
+    instance = directory_add(&registry->directory, name, id);
+    if (instance == NULL)
+        return;
+    place_instance(registry, instance, member);
+    events_instance_added(registry, instance);
+}
+
+/* Nobody subscribes to its subject any more. If its node is well, the program has ended. */
+static void lose_instance(struct registry *registry, struct instance *instance)
+{
+    const struct member *member = instance->member;
+    bool is_node_leaving = member->session->is_closing || member->is_lame_duck ||
+                           member->is_drained || member->is_shutting_down;
+
+    if (!is_node_leaving || !may_move(instance) ||
+        !timers_set(&registry->instances.timers, &instance->timer,
+                    registry->now_ns + INSTANCES_MOVING_NS)) {
+        remove_instance(registry, instance);
+        return;
+    }
+    stop_asking(registry, instance);
+    instance->member = NULL;
+    review_instance(registry, instance);
+}
+
+/* An instance that has reconnected is at two nodes, until the old one notices. <changed> has the latest news. */
+static struct member *choose_member(const struct subject *subject, struct member *changed,
+                                    const struct member *current)
+{
+    struct member *chosen = NULL;
+
+    for (const struct holding *h = subject == NULL ? NULL : subject->holdings; h != NULL;
+         h = h->next) {
+        if (h->member == changed)
+            return changed;
+        if (chosen == NULL || h->member == current)
+            chosen = h->member;
+    }
+    return chosen;
+}
+
+void instances_interest(struct registry *registry, struct member *member,
+                        const struct subject_name *name)
+{
+    struct service_name service = {.account = name->account, .cluster = name->cluster};
+    struct instance *instance;
+    struct bytes id;
+
+    if (!subjects_service(name->pattern, &service.name, &id))
+        return;
+    instance = directory_find(&registry->directory, &service, id);
+    member = choose_member(subjects_find(&registry->subjects, name), member,
+                           instance == NULL ? NULL : instance->member);
+    if (instance == NULL && member != NULL)
+        add_instance(registry, member, &service, id);
+    if (instance == NULL || instance->member == member)
+        return;
+    if (member == NULL)
+        lose_instance(registry, instance);
+    else if (prepare_node(registry, member))
+        place_instance(registry, instance, member);
+    else
+        remove_instance(registry, instance);
 }
 
 const struct instance *instances_find(const struct registry *registry,
                                       const struct subject_name *name)
 {
-    return find_instance(registry, name);
-}
-
-static struct bytes copy_text(char **at, struct bytes text)
-{
-    struct bytes copy = bytes_of(*at, text.len);
-
-    if (text.len > 0)
-        memcpy(*at, text.data, text.len);
-    *at += text.len;
-    return copy;
-}
-
-/* --- accounts --------------------------------------------------------------------------------- */
-
-static bool is_account(const void *item, const void *key)
-{
-    return bytes_equal(((const struct instance_account *)item)->first->name.account,
-                       *(const struct bytes *)key);
-}
-
-/* NULL if it has no instance. */
-static struct instance_account *find_account(const struct instances *instances, struct bytes name)
-{
-    return table_find(&instances->accounts, bytes_hash(name), is_account, &name);
-}
-
-/* Adds the instance to its account, which is created if needed. False if memory runs out. */
-static bool join_account(struct instances *instances, struct instance *instance)
-{
-    struct instance_account *account = find_account(instances, instance->name.account);
-
-    if (account == NULL) {
-        account = calloc(1, sizeof *account);
-        if (account == NULL ||
-            !table_add(&instances->accounts, bytes_hash(instance->name.account), account)) {
-            free(account);
-            return false;
-        }
-    }
-    instance->account = account;
-    LIST_ADD(&account->first, instance);
-    return true;
-}
-
-static void leave_account(struct instances *instances, struct instance *instance)
-{
-    LIST_REMOVE(instance);
-    if (instance->account->first != NULL)
-        return;
-    table_remove(&instances->accounts, bytes_hash(instance->name.account), instance->account);
-    free(instance->account);
-}
-
-static void count_bytes(struct instances *instances, struct instance_account *account, size_t bytes)
-{
-    instances->bytes += bytes;
-    account->bytes += bytes;
-    if (instances->largest != NULL && account->bytes > instances->largest->bytes)
-        instances->largest = account;
-}
-
-static void uncount_bytes(struct instances *instances, struct instance_account *account,
-                          size_t bytes)
-{
-    instances->bytes -= bytes;
-    account->bytes -= bytes;
-    if (account == instances->largest && bytes > 0)
-        instances->largest = NULL;
-}
-
-/* NULL if there is no instance. */
-static struct instance_account *find_largest(struct instances *instances)
-{
-    struct instance_account *account;
-
-    if (instances->largest != NULL)
-        return instances->largest;
-    for (uint32_t at = 0; (account = table_next(&instances->accounts, &at)) != NULL;) {
-        if (instances->largest == NULL || account->bytes > instances->largest->bytes)
-            instances->largest = account;
-    }
-    return instances->largest;
-}
-
-/* --- adding and removing ---------------------------------------------------------------------- */
-
-static size_t bytes_without_details(const struct subject_name *name)
-{
-    return INSTANCE_BYTES + name->account.len + name->pattern.len + name->cluster.len;
-}
-
-static void leave_queue(struct instances *instances, struct instance *instance)
-{
-    struct instance_queue *queue = instance->queue;
-
-    if (queue == NULL)
-        return;
-    QUEUE_REMOVE(queue, instance);
-    instance->queue = NULL;
-    if (queue != &instances->delayed && queue->oldest == NULL)
-        QUEUE_REMOVE(&instances->turns, instance->account);
-}
-
-static void forget_details(struct instances *instances, struct instance *instance)
-{
-    uncount_bytes(instances, instance->account, instance->stats.details.len);
-    free((char *)(uintptr_t)instance->stats.details.data);
-    instance->stats.details = bytes_of(NULL, 0);
-}
-
-static void remove_instance(struct registry *registry, struct instance *instance)
-{
-    struct instances *instances = &registry->instances;
-
-    if (instance->asked > 0)
-        requests_cancel(registry, instance);
-    instances->asked -= instance->asked;
-    leave_queue(instances, instance);
-    forget_details(instances, instance);
-    uncount_bytes(instances, instance->account, bytes_without_details(&instance->name));
-    leave_account(instances, instance);
-    table_remove(&instances->by_name, hash_name(&instance->name), instance);
-    free(instance);
-}
-
-/* Makes room for <bytes> more in an account, at the cost of accounts that have more than it would. False if there are
- * none. <account> is NULL for one without instances. */
-static bool make_room(struct registry *registry, const struct instance_account *account,
-                      size_t bytes)
-{
-    struct instances *instances = &registry->instances;
-    size_t wanted = bytes + (account == NULL ? 0 : account->bytes);
-
-    while (instances->bytes + bytes > INSTANCES_BYTES_MAX) {
-        struct instance_account *largest = find_largest(instances);
-
-        if (largest == NULL || largest->bytes <= wanted)
-            return false;
-        remove_instance(registry, largest->first);
-    }
-    return true;
-}
-
-/* Does nothing if there is no room, or memory runs out. */
-static void add_instance(struct registry *registry, const struct subject_name *name)
-{
-    struct instances *instances = &registry->instances;
-    size_t bytes = bytes_without_details(name);
-    struct instance *instance;
-    char *at;
-
-    if (!make_room(registry, find_account(instances, name->account), bytes))
-        return;
-    instance = calloc(1, sizeof *instance + bytes - INSTANCE_BYTES);
-    if (instance == NULL)
-        return;
-    at = instance->text;
-    instance->name = (struct subject_name){.account = copy_text(&at, name->account),
-                                           .pattern = copy_text(&at, name->pattern),
-                                           .cluster = copy_text(&at, name->cluster)};
-    if (!join_account(instances, instance)) {
-        free(instance);
-        return;
-    }
-    if (!table_add(&instances->by_name, hash_name(name), instance)) {
-        leave_account(instances, instance);
-        free(instance);
-        return;
-    }
-    count_bytes(instances, instance->account, bytes);
-    instance->registry = registry;
-    instance->due_ns = registry->now_ns + INSTANCES_DELAY_NS;
-    if (!registry->options->asks_new_services)
-        return;
-    instance->queue = &instances->delayed;
-    QUEUE_ADD(instance->queue, instance);
-}
-
-void instances_interest(struct registry *registry, const struct subject_name *name,
-                        enum subjects_change change)
-{
-    const struct subject *subject;
-    struct instance *instance;
-    struct bytes service;
+    struct service_name service = {.account = name->account, .cluster = name->cluster};
     struct bytes id;
 
-    if ((change != SUBJECTS_ADDED && change != SUBJECTS_REMOVED) ||
-        !subjects_service(name->pattern, &service, &id))
-        return;
-    instance = find_instance(registry, name);
-    if (change == SUBJECTS_ADDED && instance == NULL) {
-        add_instance(registry, name);
-    } else if (change == SUBJECTS_REMOVED && instance != NULL) {
-        subject = subjects_find(&registry->subjects, name);
-        if (subject == NULL || subject->holdings == NULL)
-            remove_instance(registry, instance);
-    }
+    if (!subjects_service(name->pattern, &service.name, &id))
+        return NULL;
+    return directory_find(&registry->directory, &service, id);
 }
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
-static void take_stats(struct instance *instance, const struct instance_stats *stats)
-{
-    struct instances *instances = &instance->registry->instances;
-    bool has_room;
-
-    forget_details(instances, instance);
-    has_room = make_room(instance->registry, instance->account, stats->details.len);
-    instance->stats = *stats;
-    count_bytes(instances, instance->account, stats->details.len);
-    if (!has_room)
-        forget_details(instances, instance);
-}
-
-static void on_answer(void *arg, uint32_t tag, struct bytes json)
+/* The answer follows, or the request ends at once. */
+static void on_client(void *arg, uint32_t tag, const struct request_client *client)
 {
     struct instance *instance = arg;
+    struct instance_client *own = &instance->client;
+
+    (void)tag;
+    if (instance->may_not_answer && !client->is_denied)
+        instance->health = INSTANCE_OK; /* it stays healthy until this request has ended */
+    instance->may_not_answer = client->is_denied;
+    own->cid = client->cid;
+    snprintf(own->name, sizeof own->name, "%.*s", BYTES_ARG(client->name));
+    snprintf(own->ip, sizeof own->ip, "%.*s", BYTES_ARG(client->ip));
+    review_instance(instance->member->session->registry, instance);
+}
+
+/* <verb> is "STATS" or "INFO". NULL if there are too many requests, or memory runs out. */
+static struct request *send_request(struct registry *registry, struct instance *instance,
+                                    const char *verb, request_answered_fn *answered)
+{
+    char subject[SUBJECTS_WORD_MAX + 16];
+    int len = snprintf(subject, sizeof subject, "$SRV.%s.%.*s.%.*s", verb,
+                       BYTES_ARG(instance->service->name), BYTES_ARG(instance->id));
+    const struct request_text text = {.account = instance->service->account,
+                                      .subject = bytes_of(subject, (size_t)len),
+                                      .payload = "",
+                                      .introduced = strcmp(verb, "STATS") == 0 ? on_client : NULL};
+
+    if (!requests_send(registry, instance->member, &text, answered, instance, 0))
+        return NULL;
+    return registry->requests.newest;
+}
+
+static bool take_profile(struct instance *instance, struct bytes json)
+{
+    struct instance_profile profile;
+
+    if (!instance_profile_read(json, &profile))
+        return false;
+    free(instance->profile.memory);
+    instance->profile = profile;
+    return true;
+}
+
+static void on_info(void *arg, uint32_t tag, struct bytes json)
+{
+    struct instance *instance = arg;
+    struct registry *registry = instance->member->session->registry;
+
+    (void)tag;
+    set_request(&registry->instances, instance, &instance->info_request, NULL);
+    if (!take_profile(instance, json))
+        return;
+    instance->needs_info = false;
+    review_instance(registry, instance);
+    (void)make_room(registry, 0, bytes_of("", 0));
+}
+
+/* Whether most requests since the oldest mark have failed. The first answer is judged by all its requests. */
+static bool fails_requests(const struct registry *registry, struct instance *instance)
+{
+    const struct instance_mark now = {instance->stats.requests, instance->stats.errors};
+    struct instance_mark *marks = instance->marks;
+    const struct instance_mark *last = &marks[INSTANCE_MARKS - 1];
+    bool is_first =
+        instance->marked_ns == 0 || now.requests < last->requests || now.errors < last->errors;
+    uint64_t requests = now.requests - (is_first ? 0 : marks[0].requests);
+    uint64_t errors = now.errors - (is_first ? 0 : marks[0].errors);
+
+    if (is_first || registry->now_ns >= instance->marked_ns + INSTANCES_INTERVAL_NS / 2) {
+        for (size_t i = 0; i < INSTANCE_MARKS; i++)
+            marks[i] = is_first || i + 1 == INSTANCE_MARKS ? now : marks[i + 1];
+        instance->marked_ns = registry->now_ns;
+    }
+    return errors >= INSTANCES_ERRORS_MIN && errors > requests / 2;
+}
+
+static void take_stats(struct registry *registry, struct instance *instance,
+                       const struct instance_stats *stats, struct bytes json)
+{
+    if (stats->profile_digest != instance->stats.profile_digest) {
+        instance->needs_info = true;
+        if (instance->profile.memory == NULL)
+            (void)take_profile(instance, json); /* until $SRV.INFO has answered */
+    }
+    free((char *)(uintptr_t)instance->stats.details.data);
+    instance->stats = *stats;
+    instance->health =
+        fails_requests(registry, instance) || stats->fails_check ? INSTANCE_FAILING : INSTANCE_OK;
+    if (instance->needs_info && instance->info_request == NULL)
+        set_request(&registry->instances, instance, &instance->info_request,
+                    send_request(registry, instance, "INFO", on_info));
+}
+
+static void on_stats(void *arg, uint32_t tag, struct bytes json)
+{
+    struct instance *instance = arg;
+    const struct server_session *session = instance->member->session;
+    struct registry *registry = session->registry;
+    uint64_t due_ns = instance->request->due_ns;
     struct instance_stats stats;
 
     (void)tag;
-    instance->asked--;
-    instance->registry->instances.asked--;
-    if (instance_stats_read(json, &stats)) {
-        take_stats(instance, &stats);
-        instance->status = INSTANCE_OK;
-    } else {
-        instance->status = INSTANCE_SILENT;
-    }
+    set_request(&registry->instances, instance, &instance->request, NULL);
+    if (json.data == NULL && registry->now_ns > due_ns + REQUESTS_WAIT_NS / 2)
+        return; /* the daemon was suspended, and may not have read the answer yet */
+    instance->has_mute_node = may_move(instance) && session->heard_ns + REQUESTS_WAIT_NS < due_ns;
+    if (instance_stats_read(json, &stats))
+        take_stats(registry, instance, &stats, json);
+    else if (!instance->has_mute_node)
+        instance->health = INSTANCE_SILENT;
+    review_instance(registry, instance);
+    (void)make_room(registry, 0, bytes_of("", 0));
 }
 
-static void ask_instance(struct registry *registry, struct instance *instance, uint32_t *waiting)
+/* A PING follows the request: if the node does not answer that either, the silence is not the instance's fault. */
+static void ask_instance(struct registry *registry, struct instance *instance)
 {
-    const struct subject *subject = subjects_find(&registry->subjects, &instance->name);
-    char name[SUBJECTS_WORD_MAX + 16];
-    struct request_text text = {
-        .account = instance->name.account, .payload = "", .waiting = waiting};
-    struct bytes rest = bytes_after(instance->name.pattern, strlen(SUBJECT_PREFIX));
+    struct member *member = instance->member;
 
-    leave_queue(&registry->instances, instance);
-    if (subject == NULL || subject->holdings == NULL)
+    set_due(&registry->instances, instance, false);
+    if (member == NULL || instance->request != NULL)
         return;
-    text.subject =
-        bytes_of(name, (size_t)snprintf(name, sizeof name, "$SRV.STATS.%.*s", BYTES_ARG(rest)));
-    if (!requests_send(registry, subject->holdings->member, &text, on_answer, instance, 0))
+    set_request(&registry->instances, instance, &instance->request,
+                send_request(registry, instance, "STATS", on_stats));
+    if (!may_move(instance) || member->pinged_for_instances_ns == registry->now_ns)
         return;
-    instance->asked++;
-    registry->instances.asked++;
+    member->pinged_for_instances_ns = registry->now_ns;
+    server_session_send(member->session, bytes_of_str("PING\r\n"));
+}
+
+void instances_refresh(struct registry *registry, const struct instance *instance,
+                       uint32_t *waiting)
+{
+    ask_instance(registry, (struct instance *)(uintptr_t)instance);
+    if (waiting == NULL || instance->request == NULL || instance->request->waiting != NULL)
+        return;
+    instance->request->waiting = waiting;
+    ++*waiting;
 }
 
 void instances_ask(struct registry *registry, const struct subject_name *name, uint32_t *waiting)
 {
-    struct instance *instance = find_instance(registry, name);
+    const struct instance *instance = instances_find(registry, name);
 
     if (instance != NULL)
-        ask_instance(registry, instance, waiting);
+        instances_refresh(registry, instance, waiting);
 }
 
-static bool may_ask(const struct registry *registry)
+/* --- time ------------------------------------------------------------------------------------- */
+
+static void on_instance_timer(struct registry *registry, struct instance *instance)
 {
-    return registry->instances.turns.oldest != NULL &&
-           registry->instances.asked < INSTANCES_ASKED_MAX;
+    uint64_t slot = bytes_digest(instance->id, bytes_digest(instance->service->name, 0)) %
+                    (INSTANCES_INTERVAL_NS / SLOT_NS);
+    uint64_t wait_ns =
+        INSTANCES_INTERVAL_NS - (registry->wall_ns + slot * SLOT_NS) % INSTANCES_INTERVAL_NS;
+
+    if (wait_ns < SLOT_NS)
+        wait_ns += INSTANCES_INTERVAL_NS; /* the two clocks differ a little */
+    if (instance->member != NULL &&
+        timers_set(&registry->instances.timers, &instance->timer, registry->now_ns + wait_ns))
+        set_due(&registry->instances, instance, true);
+    else
+        remove_instance(registry, instance);
+}
+
+static bool may_ask(const struct instances *instances)
+{
+    return instances->turns.oldest != NULL && instances->asked < INSTANCES_ASKED_MAX;
 }
 
 void instances_tick(struct registry *registry)
 {
     struct instances *instances = &registry->instances;
-    struct instance *instance;
+    struct timer *timer;
 
-    while ((instance = instances->delayed.oldest) != NULL && instance->due_ns <= registry->now_ns) {
-        leave_queue(instances, instance);
-        instance->queue = &instance->account->due;
-        if (instance->queue->oldest == NULL)
-            QUEUE_ADD(&instances->turns, instance->account);
-        QUEUE_ADD(instance->queue, instance);
-    }
-    while (may_ask(registry)) {
-        struct instance_account *account = instances->turns.oldest;
+    while ((timer = timers_take_due(&instances->timers, registry->now_ns)) != NULL)
+        on_instance_timer(registry, (struct instance *)(void *)((char *)timer -
+                                                                offsetof(struct instance, timer)));
+    while ((timer = timers_take_due(&instances->service_timers, registry->now_ns)) != NULL)
+        on_service_timer(
+            registry, (struct service *)(void *)((char *)timer - offsetof(struct service, timer)));
+    while (may_ask(instances)) {
+        struct directory_account *account = instances->turns.oldest;
 
         QUEUE_REMOVE(&instances->turns, account);
         QUEUE_ADD(&instances->turns, account);
-        ask_instance(registry, account->due.oldest, NULL);
+        ask_instance(registry, account->due.oldest);
     }
+    if (instances->settle_due_ns != 0 && instances->settle_due_ns <= registry->now_ns)
+        settle(registry);
 }
 
 uint64_t instances_next_due(const struct registry *registry)
 {
-    const struct instance *delayed = registry->instances.delayed.oldest;
+    const struct instances *instances = &registry->instances;
+    uint64_t due_ns = timers_next_due(&instances->timers);
 
-    if (may_ask(registry))
-        return registry->instances.turns.oldest->due.oldest->due_ns;
-    return delayed == NULL ? UINT64_MAX : delayed->due_ns;
+    if (may_ask(instances))
+        return registry->now_ns;
+    if (timers_next_due(&instances->service_timers) < due_ns)
+        due_ns = timers_next_due(&instances->service_timers);
+    return instances->settle_due_ns != 0 && instances->settle_due_ns < due_ns
+               ? instances->settle_due_ns
+               : due_ns;
 }
 
 /* --- the end ---------------------------------------------------------------------------------- */
 
 void instances_fini(struct registry *registry)
 {
-    assert(table_count(&registry->instances.by_name) == 0);
-    table_fini(&registry->instances.by_name);
-    table_fini(&registry->instances.accounts);
+    struct directory *directory = &registry->directory;
+
+    timers_fini(&registry->instances.service_timers);
+    while (directory->services.count > 0) {
+        struct service *service = directory->services.items[directory->services.count - 1];
+
+        while (service->instances.count > 0)
+            free_instance(registry, service->instances.items[service->instances.count - 1]);
+        directory_remove_service(directory, service);
+    }
+    timers_fini(&registry->instances.timers);
+    directory_fini(directory);
 }
 
 void instances_check(const struct registry *registry)
 {
-    const struct instances *instances = &registry->instances;
-    const struct instance *instance;
-    const struct instance_account *account;
-    size_t bytes = 0;
+    const struct directory_list *services = &registry->directory.services;
     uint32_t asked = 0;
 
-    table_check(&instances->by_name);
-    for (uint32_t at = 0; (instance = table_next(&instances->by_name, &at)) != NULL;) {
-        const struct subject *subject = subjects_find(&registry->subjects, &instance->name);
+    directory_check(&registry->directory);
+    for (uint32_t at = 0; at < services->count; at++) {
+        const struct service *service = services->items[at];
 
-        assert(subject != NULL && subject->holdings != NULL);
-        assert(instance->queue == NULL || instance->asked == 0);
-        asked += instance->asked;
-    }
-    for (uint32_t at = 0; (account = table_next(&instances->accounts, &at)) != NULL;) {
-        size_t before = bytes;
+        assert(service->instances.count > 0 || timer_is_set(&service->timer));
+        for (uint32_t i = 0; i < service->instances.count; i++) {
+            const struct instance *instance = service->instances.items[i];
 
-        for (instance = account->first; instance != NULL; instance = instance->next)
-            bytes += bytes_without_details(&instance->name) + instance->stats.details.len;
-        assert(account->first != NULL && bytes - before == account->bytes);
-        assert(instances->largest == NULL || instances->largest->bytes >= account->bytes);
+            assert(instance->status == find_status(instance));
+            assert(instance->member != NULL || timer_is_set(&instance->timer));
+            asked += (uint32_t)((instance->request != NULL) + (instance->info_request != NULL));
+        }
     }
-    assert(bytes == instances->bytes && bytes <= INSTANCES_BYTES_MAX && asked == instances->asked);
+    assert(asked == registry->instances.asked);
 }

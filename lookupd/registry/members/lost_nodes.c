@@ -227,7 +227,7 @@ void lost_nodes_restore(struct registry *registry)
     for (size_t i = incidents_find_time(incidents, since_ns); i < incidents->count; i++) {
         const struct incident *incident = incidents->entries[i].incident;
 
-        if (incident->kind != INCIDENT_CUT_OFF && incident->kind != INCIDENT_DRAINED &&
+        if (incident_is_of_node(incident) && incident->kind != INCIDENT_DRAINED &&
             incident->kind != INCIDENT_UNDRAINED)
             replay_incident(registry, incident);
     }

@@ -18,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct instance_node;
 struct registry;
 struct server_session;
 
@@ -54,6 +55,8 @@ struct member {
     uint32_t connecting_clients; /* clients sent earlier that are still connecting */
     struct balance_trial balance;
     struct incident_watch watch;
+    struct instance_node *instance_node; /* NULL until it has an instance of a service */
+    uint64_t pinged_for_instances_ns;
     bool is_lame_duck;               /* reported in its INFO */
     bool is_drained;                 /* set by the operator on this daemon */
     uint64_t tombstoned_until_ns;    /* set by the operator on this daemon; 0: not tombstoned */

@@ -50,8 +50,8 @@ bool registry_init(struct registry *registry, const struct registry_options *opt
 void registry_fini(struct registry *registry)
 {
     assert(registry->sessions == NULL && registry->members == NULL);
-    requests_fini(registry);
     instances_fini(registry);
+    requests_fini(registry);
     table_fini(&registry->by_id);
     subjects_fini(&registry->subjects);
     tombstones_fini(&registry->tombstones);
@@ -65,8 +65,10 @@ void registry_fini(struct registry *registry)
 void registry_set_options(struct registry *registry, const struct registry_options *options)
 {
     apply_options(registry, options);
-    for (struct member *m = registry->members; m != NULL; m = m->next)
+    for (struct member *m = registry->members; m != NULL; m = m->next) {
         member_find_zone(m);
+        instances_member_changed(registry, m);
+    }
 }
 
 /* --- time ------------------------------------------------------------------------------------- */
@@ -249,6 +251,7 @@ bool registry_join(struct registry *registry, struct member *member)
     member->watch.is_draining = member->is_lame_duck;
     lost_nodes_joined(registry, member);
     events_joined(registry, member);
+    instances_member_joined(registry);
     registry_gossip_announce(registry, member);
     return true;
 }
@@ -270,8 +273,8 @@ static void report_lost_interest(void *arg, const struct holding *holding,
 {
     struct subject_name subject = subject_name(holding->subject);
 
-    instances_interest(arg, &subject, change);
-    events_interest(arg, holding->member, &subject, holding_queue(holding), change);
+    instances_interest(arg, holding->member, &subject);
+    events_interest(arg, &subject, holding_queue(holding), change);
 }
 
 static void forget_lost_instance(void *arg, const struct holding *holding,
@@ -279,7 +282,8 @@ static void forget_lost_instance(void *arg, const struct holding *holding,
 {
     struct subject_name subject = subject_name(holding->subject);
 
-    instances_interest(arg, &subject, change);
+    (void)change;
+    instances_interest(arg, holding->member, &subject);
 }
 
 /* Removes up to <max> of its subjects. Returns whether there are no more. */
@@ -311,6 +315,7 @@ void registry_part(struct registry *registry, struct member *member, const char 
     requests_cancel(registry, member);
     requests_member_left(registry, member);
     unlink_member(registry, member);
+    instances_member_left(registry, member);
     member_free(member);
 }
 
@@ -319,6 +324,7 @@ void registry_state_changed(struct registry *registry, struct member *member)
     member->state_since_wall_ns = registry->wall_ns;
     events_changed(registry, member);
     incident_watch_state(member);
+    instances_member_changed(registry, member);
 }
 
 /* --- commands of the operator ----------------------------------------------------------------- */

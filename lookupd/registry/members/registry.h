@@ -120,7 +120,8 @@ struct registry {
     struct daemons daemons;
     bool is_closing; /* set by the runtime: it closes all sessions, and these nodes are not lost */
     struct requests requests;   /* to nodes and micro-services */
-    struct instances instances; /* of micro-services */
+    struct directory directory; /* of services */
+    struct instances instances; /* fills the directory */
     struct timers timers;       /* one for each session, and tombstones_end */
     bool is_gate_hidden;        /* some nodes ignore our gate: see registration_show_gate() */
     struct registry_counts counts;

@@ -221,6 +221,12 @@ void requests_cancel(struct registry *registry, const void *arg)
     }
 }
 
+void requests_drop(struct registry *registry, struct request *request)
+{
+    request->answered = NULL;
+    end_request(registry, request, bytes_of(NULL, 0));
+}
+
 void requests_uncount(struct registry *registry, const uint32_t *waiting)
 {
     for (struct request *r = registry->requests.oldest; r != NULL; r = r->newer) {

@@ -231,6 +231,8 @@ static enum status on_info(struct server_session *session, const struct route_ev
     st = session->member == NULL ? registration_register(session, &info)
                                  : registration_update(session, &info);
     server_info_fini(&info);
+    if (session->member != NULL)
+        instances_member_changed(session->registry, session->member);
     return st;
 }
 
@@ -279,8 +281,8 @@ static enum status update_interest(struct server_session *session, const struct 
     if (change == SUBJECTS_OVER || change == SUBJECTS_FULL)
         ignored_interest_note(session->member, change == SUBJECTS_FULL);
     if (!is_ignored(change))
-        events_interest(registry, session->member, &want.subject, want.queue, change);
-    instances_interest(registry, &want.subject, change);
+        events_interest(registry, &want.subject, want.queue, change);
+    instances_interest(registry, session->member, &want.subject);
     return STATUS_OK;
 }
 

@@ -26,6 +26,7 @@
 #define DIRECTORY_HEALTHY                                                                          \
     (DIRECTORY_STATUS(INSTANCE_OK) | DIRECTORY_STATUS(INSTANCE_MOVING) |                           \
      DIRECTORY_STATUS(INSTANCE_UNKNOWN))
+#define DIRECTORY_BROKEN (DIRECTORY_STATUS(INSTANCE_SILENT) | DIRECTORY_STATUS(INSTANCE_FAILING))
 /* The healthy instances. If none of those that the rest of the query selects is ok, also the failing ones: otherwise
  * bad requests could remove a service. */
 #define DIRECTORY_PASSING (1U << INSTANCE_STATUSES)
@@ -50,6 +51,7 @@ struct service {
     struct directory_account *owner;
     uint64_t digest; /* the sum of those of its instances */
     bool was_healthy;
+    bool has_lasted; /* it has been down for long enough to be an incident */
     bool has_incident;
     struct timer timer; /* while it is down */
     char text[];
@@ -78,6 +80,7 @@ struct directory {
     struct directory_list services; /* by account, name without regard to case, name, and cluster */
     struct table accounts;          /* struct directory_account by name */
     uint32_t instance_count;
+    uint64_t digest;
     size_t bytes;
 };
 
@@ -162,8 +165,8 @@ void directory_remove(struct directory *directory, struct instance *instance);
 void directory_remove_service(struct directory *directory,
                               struct service *service); /* an empty one */
 
-/* NULL within DIRECTORY_BYTES_MAX. Beyond it, the last service of the account that has most. */
-struct service *directory_find_excess(const struct directory *directory);
+/* NULL if there is room for <more_bytes>. Otherwise the last service of the account that has most bytes. */
+struct service *directory_find_excess(const struct directory *directory, size_t more_bytes);
 
 void directory_fini(struct directory *directory); /* every service must have been removed */
 void directory_check(const struct directory *directory);

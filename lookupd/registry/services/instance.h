@@ -28,6 +28,7 @@ struct service;
 #define INSTANCE_VALUE_MAX 1024 /* bytes of a value in the metadata; a longer one is left out */
 #define INSTANCE_METADATA_MAX                                                                      \
     4096 /* bytes of all keys and values; pairs that do not fit are left out */
+#define INSTANCE_METADATA_KEYS_MAX 64
 
 enum instance_status {
     INSTANCE_NEW, /* has not answered yet */
@@ -99,6 +100,13 @@ struct instance_node {
     char zone[65];
 };
 
+/* The counters of an earlier answer. Requests since the oldest mark are recent. */
+#define INSTANCE_MARKS 3
+struct instance_mark {
+    uint64_t requests;
+    uint64_t errors;
+};
+
 struct instance {
     struct service *service; /* has its name, account and cluster */
     struct bytes id;
@@ -113,18 +121,22 @@ struct instance {
 
     /* The rest is for the directory and for members/instances.c. */
     uint64_t digest; /* its part of an index; 0: it is not counted */
+    size_t bytes;
     enum instance_status counted_as;
-    enum instance_status health; /* by its answers alone */
-    double recent_requests;      /* older ones count less */
-    double recent_errors;
-    struct member *member;   /* NULL: nobody subscribes to its subject, and <timer> ends it */
-    struct request *request; /* that waits for its answer, or NULL */
-    struct timer timer;      /* when it is asked next */
-    struct instance *older;  /* among those of its account that are due */
+    enum instance_status health;                /* by its answers alone */
+    struct instance_mark marks[INSTANCE_MARKS]; /* the oldest first */
+    uint64_t marked_ns;
+    uint64_t status_since_wall_ns; /* when it began or ceased to be silent or failing */
+    struct member *member;         /* NULL: nobody subscribes to its subject, and <timer> ends it */
+    struct request *request;       /* for $SRV.STATS, while it waits for the answer */
+    struct request *info_request;  /* the same for $SRV.INFO */
+    struct timer timer;            /* when it is asked next */
+    struct instance *older;        /* among those of its account that are due */
     struct instance *newer;
     bool is_due;
     bool needs_info;
-    bool is_awaited; /* the directory is not known until it has been asked */
+    bool has_mute_node; /* its node has sent nothing since the last request */
+    bool has_incident;
     char text[];
 };
 

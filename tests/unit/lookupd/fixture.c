@@ -293,6 +293,24 @@ void answers_daemon(struct server *server, const char *heard, const char *json)
 
 /* --- time ------------------------------------------------------------------------------------- */
 
+/* Discards the daemon's output, except requests to services. */
+static void forget_ping(struct server *server)
+{
+    struct buffer *out = &server->session->out;
+    char *text = bytes_dup(buffer_bytes(out));
+
+    hears(server);
+    for (const char *at = text; at != NULL && *at != '\0'; at += strcspn(at, "\n") + 1) {
+        struct bytes line = bytes_of(at, strcspn(at, "\n") + 1);
+
+        if (memmem(line.data, line.len, " $SRV.", 6) != NULL) {
+            buffer_put(out, line);
+            buffer_put_str(out, "\r\n");
+        }
+    }
+    free(text);
+}
+
 static void answer_pings(void)
 {
     for (size_t i = 0; i < SERVERS_MAX; i++) {
@@ -303,7 +321,7 @@ static void answer_pings(void)
             continue;
         out = buffer_bytes(&server->session->out);
         if (out.len >= 6 && memmem(out.data, out.len, "PING\r\n", 6) != NULL) {
-            hears(server);
+            forget_ping(server);
             says(server, "PONG\r\n");
         }
     }

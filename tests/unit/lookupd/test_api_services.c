@@ -206,7 +206,7 @@ Test(api_services, instance_that_does_not_answer_is_silent)
     struct server *a = server_registers("a");
 
     runs_service(a, "adder", "1");
-    pass(2.9);
+    pass(2);
     expect_part("/services/adder", "instances.0.status", "\"new\"");
     pass(0.1);
     expect_part("/services/adder", "instances.0.status", "\"silent\"");
@@ -289,20 +289,6 @@ Test(api_services, invalid_statistics_count_as_silence)
     }
 }
 
-Test(api_services, many_new_instances_are_asked_in_portions)
-{
-    struct server *a = server_registers("a");
-
-    for (unsigned i = 0; i < 150; i++)
-        runs_service(a, "adder", text_of("%u", i));
-    pass(1);
-    cr_expect_eq(count_of(hears(a), "RMSG $G $SRV.STATS."), INSTANCES_ASKED_MAX);
-    pass(2);
-    cr_expect_eq(fixture.registry.instances.asked, 150 - INSTANCES_ASKED_MAX);
-    pass(2);
-    cr_expect_eq(fixture.registry.instances.asked, 0);
-}
-
 /* Announces instances with long ids in the account GREEDY. */
 static void runs_greedy_services(struct server *server, unsigned count, int id_len)
 {
@@ -315,6 +301,13 @@ static void runs_greedy_services(struct server *server, unsigned count, int id_l
     }
 }
 
+Test(api_services, many_new_instances_are_asked_in_portions)
+{
+    runs_greedy_services(server_registers("a"), INSTANCES_ASKED_OF_ACCOUNT_MAX + 50, 1);
+    pass(0.1);
+    cr_expect_eq(fixture.registry.instances.asked, INSTANCES_ASKED_OF_ACCOUNT_MAX);
+}
+
 Test(api_services, greedy_account_displaces_only_its_own_instances)
 {
     struct server *a = server_registers("a");
@@ -322,7 +315,7 @@ Test(api_services, greedy_account_displaces_only_its_own_instances)
     runs_service(a, "old", "1");
     runs_greedy_services(a, 9000, 3500);
     runs_service(a, "adder", "1");
-    cr_expect_lt(table_count(&fixture.registry.instances.by_name), 9000);
+    cr_expect_lt(fixture.registry.directory.instance_count, 9000);
     ask("/services/adder?refresh=1");
     answers_request(a, STATS);
     expect_part("/services/adder", "instances.0.endpoints.0.name", "\"sum\"");
@@ -333,9 +326,11 @@ Test(api_services, silent_instances_of_one_account_delay_others_only_until_their
 {
     struct server *a = server_registers("a");
 
-    runs_greedy_services(a, 5 * INSTANCES_ASKED_MAX, 1);
+    runs_greedy_services(a, INSTANCES_ASKED_MAX + 100, 1);
+    pass(0.1);
+    hears(a);
     runs_service(a, "adder", "1");
-    pass(1);
+    pass(0.1);
     answers_request(a, STATS);
     expect_part("/services/adder", "instances.0.status", "\"ok\"");
 }
@@ -355,7 +350,7 @@ static void *counting_malloc(size_t size)
 
 Test(api_services, long_answer_is_read_without_memory_in_proportion)
 {
-    static char json[INSTANCES_ANSWER_MAX + 1];
+    static char json[INSTANCE_ANSWER_MAX + 1];
     char *at = put_part(json, "{\"name\":\"adder\",\"endpoints\":[{\"data\":[");
     struct instance_stats stats;
 
