@@ -170,9 +170,12 @@ void help_print_command(const struct command *command)
     const struct args_operand *operand;
 
     printf("natter %s: %s\n\nUsage: natter %s", command->name, command->summary, command->name);
-    for (operand = command->operands; operand->name != NULL; operand++)
+    for (operand = command->operands; operand->name != NULL && *operand->name != '-'; operand++)
         printf(operand->is_required ? " %s" : " [%s]", operand->name);
-    printf(" [OPTIONS]\n");
+    printf(" [OPTIONS]");
+    if (operand->name != NULL)
+        printf(" [%s]", operand->name);
+    putchar('\n');
     for (operand = command->operands; operand->name != NULL; operand++) {
         if (operand == command->operands)
             putchar('\n');

@@ -98,16 +98,20 @@ static void write_page_name(char out[PAGE_NAME_SIZE], const struct command *comm
 
 static void put_command(FILE *page, const struct command *command)
 {
+    const struct args_operand *row;
     char name[PAGE_NAME_SIZE];
 
     write_page_name(name, command);
     roff_begin(page, name, 1, NATTER_RELEASE, command->summary);
     fprintf(page, ".SH SYNOPSIS\n.B natter %s\n", command->name);
-    for (const struct args_operand *row = command->operands; row->name != NULL; row++)
+    for (row = command->operands; row->name != NULL && *row->name != '-'; row++)
         fprintf(page, row->is_required ? "\\fI%s\\fR\n" : "[\\fI%s\\fR]\n", row->name);
-    fputs("[\\fIOPTIONS\\fR]\n.SH DESCRIPTION\n", page);
+    fputs("[\\fIOPTIONS\\fR]\n", page);
+    if (row->name != NULL)
+        fprintf(page, "[\\fI%s\\fR]\n", row->name);
+    fputs(".SH DESCRIPTION\n", page);
     put_paragraphs(page, command->details);
-    for (const struct args_operand *row = command->operands; row->name != NULL; row++)
+    for (row = command->operands; row->name != NULL; row++)
         put_entry(page, row->name, row->help);
     put_groups(page, command->groups, command->defaults);
     fputs(".SH EXAMPLES\n", page);

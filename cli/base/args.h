@@ -56,7 +56,8 @@ struct args_group {
 #define ARGS_GROUP(title, array) {title, array, sizeof array / sizeof array[0]}
 
 struct args_operand {
-    const char *name; /* NULL ends a table; "SUBJECT..." takes all further arguments */
+    /* NULL ends a table. "SUBJECT..." takes all further arguments. Help shows "-- COMMAND..." after the options. */
+    const char *name;
     bool is_required;
     size_t offset; /* of a const char * field; for "..." of a struct args_list */
     const char *help;

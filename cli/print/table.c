@@ -246,7 +246,7 @@ static const char *choose_colour(enum table_kind kind, const json_t *value)
 
     if (kind == TABLE_ALARM && json_integer_value(value) != 0)
         return "red";
-    if (kind == TABLE_STATE && text != NULL && strcmp(text, "up") != 0)
+    if (kind == TABLE_STATE && text != NULL && strcmp(text, "up") != 0 && strcmp(text, "ok") != 0)
         return "yellow";
     return kind == TABLE_MARK ? "green" : NULL;
 }

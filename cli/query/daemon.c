@@ -2,11 +2,13 @@
 
 #include "cli/base/report.h"
 #include "cli/client/credentials.h"
+#include "lib/base/clock.h"
 #include "lib/base/system_file.h"
 #include "lib/json/read.h"
 #include "lib/nats/version.h"
 
 #include <ctype.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -179,9 +181,10 @@ static bool is_connected(CURL *curl)
 
 void daemon_explain_timeout(CURL *curl, struct daemon_failure *failure)
 {
-    static const struct daemon_failure slow = {"no answer within --timeout", COMMAND_TIMED_OUT};
-    static const struct daemon_failure away = {"cannot connect within --timeout",
-                                               COMMAND_NO_SERVER};
+    static const struct daemon_failure slow = {.text = "no answer within --timeout",
+                                               .status = COMMAND_TIMED_OUT};
+    static const struct daemon_failure away = {.text = "cannot connect within --timeout",
+                                               .status = COMMAND_NO_SERVER};
 
     *failure = is_connected(curl) ? slow : away;
 }
@@ -228,9 +231,9 @@ enum command_status daemon_give_up(const struct daemon *d, const struct daemon_f
     buffer_init(&all, REPORT_LINE_MAX);
     for (size_t i = 0; i < d->urls.count; i++)
         buffer_printf(&all, "%s%s", i > 0 ? ", " : "", d->urls.items[i].shown);
-    report_error("no lookup daemon answers at %.*s: %s; set --lookupd or " DAEMON_URL_VARIABLE
-                 " to its address",
-                 BYTES_ARG(buffer_bytes(&all)), failure->text);
+    report_error(
+        "no lookup daemon answers at %.*s: %s%s", BYTES_ARG(buffer_bytes(&all)), failure->text,
+        failure->is_not_ready ? "" : "; set --lookupd or " DAEMON_URL_VARIABLE " to its address");
     buffer_fini(&all);
     return failure->status;
 }
@@ -253,7 +256,7 @@ static CURLcode send_request(struct daemon *d, const struct daemon_request *q)
     buffer_fini(&d->body);
     if (!daemon_prepare(d, d->curl, q->path))
         return CURLE_OUT_OF_MEMORY;
-    curl_easy_setopt(d->curl, CURLOPT_TIMEOUT_MS, (long)d->timeout_ms);
+    curl_easy_setopt(d->curl, CURLOPT_TIMEOUT_MS, (long)(d->timeout_ms + q->wait_ms));
     curl_easy_setopt(d->curl, CURLOPT_WRITEFUNCTION, append_body);
     curl_easy_setopt(d->curl, CURLOPT_WRITEDATA, d);
     if (q->is_post) {
@@ -335,6 +338,14 @@ static enum command_status report_invalid_answer(const struct daemon *d, const c
     return COMMAND_FAILED;
 }
 
+static void note_index(struct daemon *d, const json_t *document)
+{
+    const char *index = json_read_text_or_null(document, "index");
+
+    snprintf(d->index, sizeof d->index, "%.*s",
+             index != NULL ? (int)strspn(index, "0123456789") : 0, index != NULL ? index : "");
+}
+
 /* Handles a complete answer. */
 static enum command_status read_answer(struct daemon *d, const struct daemon_request *q,
                                        json_t **out)
@@ -345,9 +356,12 @@ static enum command_status read_answer(struct daemon *d, const struct daemon_req
     long http_status = 0;
 
     curl_easy_getinfo(d->curl, CURLINFO_RESPONSE_CODE, &http_status);
-    if (http_status != 200)
-        return daemon_report_http_error(d, q, http_status, body);
     document = json_loadb(body.data, body.len, JSON_ALLOW_NUL, &error);
+    note_index(d, document);
+    if (http_status != 200) {
+        json_decref(document);
+        return daemon_report_http_error(d, q, http_status, body);
+    }
     if (document == NULL)
         return report_invalid_answer(d, error.text);
     if (!json_is_object(document)) {
@@ -359,15 +373,26 @@ static enum command_status read_answer(struct daemon *d, const struct daemon_req
     return COMMAND_DONE;
 }
 
-/* Status 503 means that the daemon has too many connections. */
+/* Status 503 means that the daemon has too many connections, or does not know the services. */
 static bool is_unavailable(const struct daemon *d, struct daemon_failure *failure)
 {
+    static const struct daemon_failure full = {.text = "it has too many connections (503)",
+                                               .status = COMMAND_NO_SERVER};
+    static const struct daemon_failure not_ready = {
+        .text = "it has just started, or has no nodes (503)",
+        .status = COMMAND_NO_SERVER,
+        .is_not_ready = true};
     long http_status = 0;
+    json_t *document;
+    const char *message;
 
     curl_easy_getinfo(d->curl, CURLINFO_RESPONSE_CODE, &http_status);
-    *failure = (struct daemon_failure){.text = "it has too many connections (503)",
-                                       .status = COMMAND_NO_SERVER};
-    return http_status == 503;
+    if (http_status != 503)
+        return false;
+    message = parse_error_message(&document, buffer_bytes(&d->body));
+    *failure = message != NULL && strcmp(message, "NOT_KNOWN_YET") == 0 ? not_ready : full;
+    json_decref(document);
+    return true;
 }
 
 /* Sends the request to the current daemon. *has_answered is false if the next daemon should be
@@ -398,15 +423,29 @@ static enum command_status request_from_current(struct daemon *d, const struct d
 
 enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *q, json_t **out)
 {
-    struct daemon_failure failure;
-    enum command_status status;
-    bool has_answered;
+    uint64_t deadline_ns = clock_now_ns() + (uint64_t)d->timeout_ms * CLOCK_NS_A_MS;
+    bool is_repeating = false; /* each failure has been reported */
+    bool is_one_not_ready = false;
 
-    do {
-        status = request_from_current(d, q, out, &has_answered, &failure);
+    for (;;) {
+        struct daemon_failure failure = {0};
+        bool has_answered;
+        enum command_status status = request_from_current(d, q, out, &has_answered, &failure);
+
         buffer_fini(&d->body);
         if (has_answered)
             return status;
-    } while (daemon_try_next(d, &failure));
-    return daemon_give_up(d, &failure);
+        is_one_not_ready |= failure.is_not_ready;
+        if (is_repeating ? ++d->at < d->urls.count : daemon_try_next(d, &failure))
+            continue;
+        d->at = d->urls.count - 1;
+        if (!d->never_gives_up && (!is_one_not_ready || clock_now_ns() >= deadline_ns))
+            return daemon_give_up(d, &failure);
+        if (!is_repeating && !failure.is_not_ready)
+            report_notice("no answer from %s: %s; trying again", daemon_display_url(d),
+                          failure.text);
+        is_repeating = true;
+        d->at = 0;
+        poll(NULL, 0, DAEMON_RETRY_MS);
+    }
 }

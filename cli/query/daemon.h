@@ -4,6 +4,9 @@
  * one, and never back. A daemon has failed if it does not answer, cuts off its answer, or
  * answers 503. Any other error is final. Redirections are not followed, and no proxy is used.
  *
+ * There are two exceptions, in which the first daemon follows the last: for --timeout, while a daemon has just started
+ * and does not know the answer yet; and without limit after daemon.never_gives_up has been set.
+ *
  * Errors are reported with the daemon's URL, but never with its password.
  *
  * Ownership  Owns libcurl and its handle from daemon_open() to daemon_close().
@@ -20,6 +23,7 @@
 #include <jansson.h>
 
 #define DAEMON_TIMEOUT_MS 5000
+#define DAEMON_RETRY_MS 250                         /* before a request is repeated */
 #define DAEMON_ANSWERS_BYTES_MAX ((size_t)64 << 20) /* all answers for one command */
 
 /* Used if neither an option nor the URL contains credentials. */
@@ -53,6 +57,7 @@ extern const struct args_group daemon_subjects_group; /* the same and --account 
 struct daemon_failure {
     char text[160];
     enum command_status status;
+    bool is_not_ready; /* it works, but does not know the answer yet */
 };
 
 struct daemon {
@@ -62,12 +67,16 @@ struct daemon {
     const struct command_common *common; /* for the credentials and TLS files */
     CURL *curl;
     struct buffer body; /* of the current answer */
+    bool never_gives_up;
+    char
+        index[24]; /* of the last answer, even of a 404, for blocking queries; empty: it had none */
     size_t taken_bytes; /* total size of the previous answers */
 };
 
 struct daemon_request {
     const char *path; /* such as "/nodes?limit=1000", escaped */
     bool is_post;
+    int64_t wait_ms; /* how long the daemon may hold the answer back, in addition to --timeout */
     const char *unknown; /* the error text for status 404, such as "no node n1 is registered" */
     bool ignores_404;    /* the caller reports status 404 itself */
 };

@@ -3,8 +3,12 @@
 #include "cli/base/report.h"
 #include "cli/print/output.h"
 #include "cli/query/context_account.h"
+#include "lib/json/read.h"
 
+#include <poll.h>
 #include <stdio.h>
+
+#define FOLLOW_WAIT_S 10 /* for a change; a daemon that hangs is noticed after this and --timeout */
 
 void listing_write_none(char out[LISTING_NONE_MAX], const char *what,
                         const struct daemon_list_options *options)
@@ -90,6 +94,8 @@ static bool print_document(struct printing *p, json_t *document)
 {
     const struct listing *listing = p->listing;
 
+    if (listing->print_instead != NULL)
+        return listing->print_instead(document);
     if (p->is_json && p->count == 0)
         return output_document(document);
     if (!print_part(p, document))
@@ -161,12 +167,9 @@ static enum command_status fetch_document(struct printing *printing,
     return status;
 }
 
-enum command_status listing_run(struct listing *listing, const struct daemon_list_options *options)
+/* Adds the filters and a NUL. Reports if memory runs out. */
+static bool finish_path(struct listing *listing, const struct daemon_list_options *options)
 {
-    struct printing printing = {.listing = listing, .is_json = options->daemon.common.is_json};
-    enum command_status status = COMMAND_FAILED;
-    json_t *document;
-
     if (listing->is_of_account) {
         daemon_url_put_argument(&listing->path, "account",
                                 context_account(&options->daemon.common, options->account));
@@ -175,7 +178,16 @@ enum command_status listing_run(struct listing *listing, const struct daemon_lis
     buffer_put(&listing->path, bytes_of("", 1));
     if (listing->path.has_failed)
         report_error("out of memory");
-    else
+    return !listing->path.has_failed;
+}
+
+enum command_status listing_run(struct listing *listing, const struct daemon_list_options *options)
+{
+    struct printing printing = {.listing = listing, .is_json = options->daemon.common.is_json};
+    enum command_status status = COMMAND_FAILED;
+    json_t *document;
+
+    if (finish_path(listing, options))
         status = fetch_document(&printing, options, &document);
     buffer_fini(&listing->path);
     if (status != COMMAND_DONE)
@@ -183,5 +195,73 @@ enum command_status listing_run(struct listing *listing, const struct daemon_lis
     if (!print_document(&printing, document) || !check_complete(document))
         status = COMMAND_FAILED;
     json_decref(document);
+    return status;
+}
+
+bool listing_print(const struct listing *listing, const struct daemon_list_options *options,
+                   json_t *document)
+{
+    struct printing printing = {.listing = listing, .is_json = options->daemon.common.is_json};
+
+    return print_document(&printing, document);
+}
+
+/* Returns when the list at <path> has another index than <known>. Without an index, it only pauses. */
+static enum command_status wait_for_change(struct daemon *d, const char *path, const json_t *known)
+{
+    const char *index = json_read_text_or_null(known, "index");
+    struct daemon_request q = {.wait_ms = FOLLOW_WAIT_S * INT64_C(1000), .ignores_404 = true};
+    enum command_status status;
+    char *asked = NULL;
+
+    if (index == NULL || *index == '\0' ||
+        asprintf(&asked, "%slimit=1&index=%s&wait=%ds", path, index, FOLLOW_WAIT_S) < 0) {
+        poll(NULL, 0, DAEMON_RETRY_MS);
+        return COMMAND_DONE;
+    }
+    q.path = asked;
+    do {
+        json_t *answer = NULL;
+
+        d->taken_bytes = 0;
+        status = daemon_fetch(d, &q, &answer);
+        json_decref(answer);
+        if (status == COMMAND_NOT_FOUND)
+            status = COMMAND_DONE;
+    } while (status == COMMAND_DONE && strcmp(d->index, index) == 0);
+    free(asked);
+    return status;
+}
+
+enum command_status listing_follow(struct listing *listing,
+                                   const struct daemon_list_options *options, listing_fn *each,
+                                   void *arg)
+{
+    struct pages_request q = {.list = listing->list, .ignores_404 = true};
+    struct daemon d;
+    enum command_status status =
+        finish_path(listing, options) ? daemon_open(&d, &options->daemon) : COMMAND_FAILED;
+    bool is_open = status == COMMAND_DONE;
+    bool is_wanted = true;
+
+    q.path = buffer_bytes(&listing->path).data;
+    d.never_gives_up = true;
+    while (status == COMMAND_DONE && is_wanted) {
+        json_t *document = NULL;
+
+        d.taken_bytes = 0;
+        status = pages_fetch(&d, &q, options, &document);
+        if (status == COMMAND_NOT_FOUND) {
+            document = json_pack("{s:s, s:[], s:i}", "index", d.index, listing->list, "total", 0);
+            status = COMMAND_DONE;
+        }
+        is_wanted = status == COMMAND_DONE && each(arg, document);
+        if (is_wanted)
+            status = wait_for_change(&d, q.path, document);
+        json_decref(document);
+    }
+    if (is_open)
+        daemon_close(&d);
+    buffer_fini(&listing->path);
     return status;
 }

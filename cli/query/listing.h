@@ -21,6 +21,8 @@ struct listing {
     /* Converts the answer into an array of rows, which the caller frees. NULL: out of memory.
      * Without this function, the list itself contains the rows. */
     json_t *(*make_rows)(const json_t *document);
+    /* Prints the whole answer instead of a table; may be NULL. Not with <may_be_long>. */
+    bool (*print_instead)(const json_t *document);
     /* Prints further parts of the answer; may be NULL. */
     bool (*print_more)(const json_t *document);
 };
@@ -38,5 +40,17 @@ struct buffer listing_path(const char *text);
 /* Sends the request, prints the answer, and returns the exit status. That is COMMAND_FAILED if the daemon says that
  * its answer is incomplete. */
 enum command_status listing_run(struct listing *listing, const struct daemon_list_options *options);
+
+/* Calls <each> with the whole list, and again whenever it may have changed, until that returns false. An unknown name
+ * has an empty list. It uses blocking queries, and keeps trying while no daemon answers. Returns COMMAND_DONE, unless a
+ * daemon has refused the request. */
+typedef bool listing_fn(void *arg, json_t *document);
+enum command_status listing_follow(struct listing *listing,
+                                   const struct daemon_list_options *options, listing_fn *each,
+                                   void *arg);
+
+/* Prints a document as listing_run() does. Returns false after reporting an error. */
+bool listing_print(const struct listing *listing, const struct daemon_list_options *options,
+                   json_t *document);
 
 #endif

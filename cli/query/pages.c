@@ -41,10 +41,11 @@ static enum command_status fetch_page(struct pages *p, json_t **page)
         report_error("out of memory");
         status = COMMAND_FAILED;
     } else {
-        status = daemon_fetch(
-            p->daemon,
-            &(struct daemon_request){.path = buffer_bytes(&path).data, .unknown = q->unknown},
-            page);
+        status = daemon_fetch(p->daemon,
+                              &(struct daemon_request){.path = buffer_bytes(&path).data,
+                                                       .unknown = q->unknown,
+                                                       .ignores_404 = q->ignores_404},
+                              page);
     }
     buffer_fini(&path);
     return status;

@@ -21,7 +21,8 @@ struct pages_request {
     /* Such as "/nodes?" or "/lookup?subject=a&"; parameters will be appended. */
     const char *path;
     const char *list;    /* the member with the list, such as "nodes" */
-    const char *unknown; /* as in struct daemon_request */
+    const char *unknown; /* these two as in struct daemon_request */
+    bool ignores_404;
     /* Takes the items that <document> has so far, which the result then lacks. At least one more item follows. False:
      * it has reported an error. NULL: the result has all items. */
     bool (*take_part)(void *arg, const json_t *document);

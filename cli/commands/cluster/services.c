@@ -1,7 +1,11 @@
-/* natter services: lists the running services, or the instances of one. */
+/* natter services: lists the running services, or the instances of one; once, or whenever they change. */
+#include "cli/base/escape.h"
 #include "cli/base/report.h"
+#include "cli/base/time_limit.h"
 #include "cli/print/output.h"
 #include "cli/query/listing.h"
+#include "lib/base/clock.h"
+#include "lib/json/read.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -9,44 +13,284 @@
 struct services_options {
     struct daemon_list_options list;
     const char *name;
+    const char *tag;
+    const char *zone;
+    bool wants_addresses;
+    bool watches;
+    bool waits;
+    int64_t wait_timeout_ms;
 };
 static_assert(offsetof(struct services_options, list.daemon.common) == 0, "common comes first");
 
+static const struct status {
+    const char *name;
+    bool is_healthy;
+} statuses[] = {{"ok", true},       {"moving", true},  {"unknown", true},
+                {"failing", false}, {"silent", false}, {"new", false}};
+
+#define STATUS_COUNT (sizeof statuses / sizeof statuses[0])
+
+/* --- tables ----------------------------------------------------------------------------------- */
+
 static const struct table_column columns[] = {
-    {"NAME", "name", TABLE_TEXT, 0},
-    {"CLUSTER", "cluster", TABLE_TEXT, 0},
-    {"INSTANCES", "instances", TABLE_NUMBER, 0},
-    {"SILENT", "silent", TABLE_NUMBER, 1},
-    {"NODES", "nodes", TABLE_NUMBER, 0},
-    {"REQUESTS", "requests", TABLE_NUMBER, 0},
-    {"ERRORS", "errors", TABLE_NUMBER, 0},
-    {"TIME", "average_ms", TABLE_MS, 2},
-    {"UP", "since", TABLE_AGE, 0},
+    {"NAME", "name", TABLE_LONG, 0},         {"STATUS", "status", TABLE_STATE, 0},
+    {"INSTANCES", "summary", TABLE_LIST, 0}, {"CLUSTER", "cluster", TABLE_TEXT, 4},
+    {"NODES", "nodes", TABLE_NUMBER, 3},     {"REQUESTS", "requests", TABLE_NUMBER, 0},
+    {"ERRORS", "errors", TABLE_NUMBER, 0},   {"TIME", "average_ms", TABLE_MS, 2},
+    {"UP", "since", TABLE_AGE, 1},
 };
 
 static const struct table_column instance_columns[] = {
-    {"INSTANCE", "id", TABLE_TEXT, 0},         {"VERSION", "version", TABLE_TEXT, 1},
-    {"STATUS", "status", TABLE_TEXT, 0},       {"CLUSTER", "cluster", TABLE_TEXT, 5},
-    {"NODE", "node.name", TABLE_ID, 0},        {"ZONE", "node.zone", TABLE_TEXT, 4},
-    {"REQUESTS", "requests", TABLE_NUMBER, 0}, {"ERRORS", "errors", TABLE_NUMBER, 0},
-    {"TIME", "average_ms", TABLE_MS, 2},       {"UP", "since", TABLE_AGE, 3},
+    {"INSTANCE", "id", TABLE_TEXT, 0},         {"ADDRESS", "host_port", TABLE_TEXT, TABLE_IF_ANY},
+    {"STATUS", "status", TABLE_STATE, 0},      {"TAGS", "tags", TABLE_LIST, 1 | TABLE_IF_ANY},
+    {"VERSION", "version", TABLE_TEXT, 4},     {"CLUSTER", "cluster", TABLE_TEXT, 8},
+    {"NODE", "node.name", TABLE_ID, 2},        {"ZONE", "node.zone", TABLE_TEXT, 7},
+    {"REQUESTS", "requests", TABLE_NUMBER, 3}, {"ERRORS", "errors", TABLE_NUMBER, 3},
+    {"TIME", "average_ms", TABLE_MS, 6},       {"UP", "since", TABLE_AGE, 5},
 };
+
+/* Adds "summary", such as ["2 ok", "1 silent"]. */
+static json_t *make_service_rows(const json_t *document)
+{
+    json_t *rows = json_array();
+    json_t *service;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "services"), i, service)
+    {
+        json_t *row = json_copy(service);
+        json_t *summary = json_array();
+
+        for (size_t s = 0; s < STATUS_COUNT; s++) {
+            long long count = json_read_signed(service, statuses[s].name);
+
+            if (count > 0)
+                json_array_append_new(summary, json_sprintf("%lld %s", count, statuses[s].name));
+        }
+        json_object_set_new(row, "summary", summary);
+        json_array_append_new(rows, row);
+    }
+    return rows;
+}
+
+/* "10.0.0.7:80", "[::1]:80", or only the host if there is no port. NULL if there is no address. */
+static json_t *make_address(const json_t *instance)
+{
+    const char *host = json_read_text_or_null(instance, "address");
+    long long port = json_read_signed(instance, "port");
+
+    if (host == NULL || *host == '\0')
+        return NULL;
+    if (port == 0)
+        return json_string(host);
+    return json_sprintf(strchr(host, ':') != NULL ? "[%s]:%lld" : "%s:%lld", host, port);
+}
+
+static json_t *make_instance_rows(const json_t *document)
+{
+    json_t *rows = json_array();
+    json_t *instance;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "instances"), i, instance)
+    {
+        json_t *row = json_copy(instance);
+
+        json_object_set_new(row, "host_port", make_address(instance));
+        if (json_array_size(json_object_get(row, "tags")) == 0)
+            json_object_del(row, "tags");
+        json_array_append_new(rows, row);
+    }
+    return rows;
+}
+
+/* Reasons are too long for a column. */
+static bool print_reasons(const json_t *document)
+{
+    json_t *instance;
+    bool is_first = true;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "instances"), i, instance)
+    {
+        const char *id = json_read_text_or_null(instance, "id");
+        const char *reason = json_read_text_or_null(instance, "reason");
+
+        if (id == NULL || reason == NULL || *reason == '\0')
+            continue;
+        if (is_first)
+            putchar('\n');
+        is_first = false;
+        output_line(2, "%s: %s", id, reason);
+    }
+    if (output_flush())
+        return true;
+    output_explain_failure();
+    return false;
+}
+
+/* --- addresses -------------------------------------------------------------------------------- */
+
+static void put_addresses(struct buffer *out, const json_t *document, const char *separator)
+{
+    json_t *instance;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "instances"), i, instance)
+    {
+        json_t *address = make_address(instance);
+
+        if (address != NULL) {
+            buffer_put_str(out, out->len > 0 ? separator : "");
+            escape_put(out, bytes_of_str(json_string_value(address)));
+        }
+        json_decref(address);
+    }
+}
+
+static bool print_line(const struct buffer *line)
+{
+    if (line->has_failed) {
+        report_error("out of memory");
+        return false;
+    }
+    printf("%.*s\n", (int)line->len, line->len > 0 ? buffer_bytes(line).data : "");
+    if (output_flush())
+        return true;
+    output_explain_failure();
+    return false;
+}
+
+static bool print_addresses(const json_t *document)
+{
+    struct buffer lines;
+    bool is_printed = false;
+
+    buffer_init(&lines, SIZE_MAX);
+    put_addresses(&lines, document, "\n");
+    if (lines.len > 0)
+        is_printed = print_line(&lines);
+    else
+        report_error("no passing instance has an address");
+    buffer_fini(&lines);
+    return is_printed;
+}
+
+/* --- --wait and --watch ----------------------------------------------------------------------- */
+
+struct follower {
+    const struct services_options *options;
+    const struct listing *listing;
+    bool is_waiting;
+    bool has_failed;
+    json_t *shown; /* what the last output stood for; NULL: there was none */
+};
+
+static bool has_healthy_instance(const json_t *document)
+{
+    json_t *instance;
+    size_t i;
+
+    json_array_foreach(json_object_get(document, "instances"), i, instance)
+    {
+        const char *status = json_read_text_or_null(instance, "status");
+
+        for (size_t s = 0; status != NULL && s < STATUS_COUNT; s++) {
+            if (statuses[s].is_healthy && strcmp(status, statuses[s].name) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Prints a line of addresses, a line of JSON, or a table below the time. */
+static bool print_change(struct follower *f, json_t *document)
+{
+    const struct services_options *o = f->options;
+    const char *index = json_read_text_or_null(document, "index");
+    char now[CLOCK_TEXT_SIZE];
+    struct buffer line;
+    json_t *state;
+    bool is_printed = true;
+
+    buffer_init(&line, SIZE_MAX);
+    if (o->wants_addresses)
+        put_addresses(&line, document, " ");
+    else
+        buffer_put_str(&line, index != NULL ? index : "");
+    state = json_stringn(line.len > 0 ? buffer_bytes(&line).data : "", line.len);
+    if (!json_equal(state, f->shown)) {
+        clock_write(clock_wall_ns(), now);
+        if (!o->wants_addresses && !o->list.daemon.common.is_json)
+            printf("%s%.10s %.8sZ\n", f->shown != NULL ? "\n" : "", now, now + 11);
+        output_flush();
+        is_printed =
+            o->wants_addresses ? print_line(&line) : listing_print(f->listing, &o->list, document);
+    }
+    json_decref(f->shown);
+    f->shown = state;
+    buffer_fini(&line);
+    return is_printed;
+}
+
+static bool take_list(void *arg, json_t *document)
+{
+    struct follower *f = arg;
+    const struct services_options *o = f->options;
+
+    if (f->is_waiting) {
+        if (!has_healthy_instance(document))
+            return true;
+        time_limit_clear();
+        f->is_waiting = false;
+    }
+    f->has_failed =
+        o->watches ? !print_change(f, document) : !listing_print(f->listing, &o->list, document);
+    return o->watches && !f->has_failed;
+}
+
+static void report_timeout(void *arg)
+{
+    const struct follower *f = arg;
+
+    report_error("'%.120s' has no healthy instance after --wait-timeout", f->options->name);
+}
+
+static enum command_status follow(struct listing *listing, const struct services_options *o)
+{
+    struct follower f = {.options = o, .listing = listing, .is_waiting = o->waits};
+    enum command_status status;
+
+    if (o->waits && !time_limit_set(o->wait_timeout_ms, COMMAND_TIMED_OUT, report_timeout, &f)) {
+        report_error("out of memory");
+        buffer_fini(&listing->path);
+        return COMMAND_FAILED;
+    }
+    status = listing_follow(listing, &o->list, take_list, &f);
+    if (f.is_waiting)
+        time_limit_clear();
+    json_decref(f.shown);
+    return f.has_failed ? COMMAND_FAILED : status;
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
 
 static enum command_status list_services(const struct services_options *o)
 {
     char none[LISTING_NONE_MAX];
     struct listing listing = {
-        .path = listing_path("/services?refresh=1&"),
+        .path = listing_path("/services?"),
         .list = "services",
         .none = none,
         .is_of_account = true,
         .may_be_long = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
+        .make_rows = make_service_rows,
     };
 
     listing_write_none(none, "no services are running", &o->list);
-    return listing_run(&listing, &o->list);
+    return o->watches ? follow(&listing, o) : listing_run(&listing, &o->list);
 }
 
 static enum command_status list_instances(const struct services_options *o)
@@ -57,18 +301,24 @@ static enum command_status list_instances(const struct services_options *o)
         .path = listing_path("/services/"),
         .list = "instances",
         .unknown = unknown,
-        .none = unknown,
+        .none =
+            o->tag != NULL || o->zone != NULL ? "no instance matches --tag and --zone" : unknown,
         .is_of_account = true,
-        .may_be_long = true,
         .columns = instance_columns,
         .column_count = sizeof instance_columns / sizeof instance_columns[0],
+        .make_rows = make_instance_rows,
+        .print_instead = o->wants_addresses ? print_addresses : NULL,
+        .print_more = print_reasons,
     };
 
     snprintf(what, sizeof what, "no service '%.120s' is running", o->name);
     listing_write_none(unknown, what, &o->list);
     daemon_url_put_escaped(&listing.path, bytes_of_str(o->name));
-    buffer_put_str(&listing.path, "?refresh=1&");
-    return listing_run(&listing, &o->list);
+    buffer_put_str(&listing.path, "?");
+    daemon_url_put_argument(&listing.path, "status", o->wants_addresses ? "passing" : NULL);
+    daemon_url_put_argument(&listing.path, "tag", o->tag);
+    daemon_url_put_argument(&listing.path, "zone", o->zone);
+    return o->watches || o->waits ? follow(&listing, o) : listing_run(&listing, &o->list);
 }
 
 static enum command_status run_services(const void *options)
@@ -77,32 +327,63 @@ static enum command_status run_services(const void *options)
 
     if (!output_open(&o->list.daemon.common))
         return COMMAND_USAGE;
-    if (o->name == NULL)
-        return list_services(o);
-    if (*o->name != '\0')
-        return list_instances(o);
-    report_error("NAME is empty; 'natter services' shows all");
+    if (o->name == NULL && (o->wants_addresses || o->waits || o->tag != NULL || o->zone != NULL))
+        report_error("--addresses, --tag, --zone and --wait need the NAME of a service");
+    else if (o->name != NULL && *o->name == '\0')
+        report_error("NAME is empty; 'natter services' shows all");
+    else if (o->wants_addresses && o->list.daemon.common.is_json)
+        report_error("use either --addresses or --json, not both");
+    else
+        return o->name == NULL ? list_services(o) : list_instances(o);
     return COMMAND_USAGE;
 }
 
 #define FIELD(name) offsetof(struct services_options, name)
 
+static const struct args_option own_options[] = {
+    {0, "addresses", NULL, ARGS_FLAG, 0, FIELD(wants_addresses),
+     "print only HOST:PORT of the passing instances, one\non each line"},
+    {0, "tag", "TAG", ARGS_TEXT, 0, FIELD(tag), "only instances with this tag"},
+    {0, "zone", "ZONE", ARGS_TEXT, 0, FIELD(zone), "only instances in this zone"},
+    {0, "watch", NULL, ARGS_FLAG, 0, FIELD(watches),
+     "print again after each change, until Ctrl-C; with\n--addresses, one line with all of them"},
+    {0, "wait", NULL, ARGS_FLAG, 0, FIELD(waits), "first wait until an instance is healthy"},
+    {0, "wait-timeout", "DURATION", ARGS_DURATION, 0, FIELD(wait_timeout_ms),
+     "give up --wait after this time"},
+};
+
+static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+
 const struct command command_services = {
     .name = "services",
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "list the services, or the instances of one",
-    .details = "Finds NATS services, and asks each instance for its statistics. TIME is the\n"
-               "average for one request. SILENT instances did not answer within two seconds.\n"
-               "`natter reply` is a service only with --command or --service.\n"
-               "Exits with status 6 if NAME has no instances.\n",
+    .details = "Shows NATS micro-services, and programs of 'natter register'. An instance is:\n"
+               "\n"
+               "  ok        it answers, and works\n"
+               "  moving    its node is gone or draining; it may come back elsewhere\n"
+               "  unknown   permissions keep it from answering\n"
+               "  failing   its check fails, or most of its recent requests do\n"
+               "  silent    it does not answer\n"
+               "  new       it has not answered yet\n"
+               "\n"
+               "The first three are healthy, and passing. If no instance is ok, failing ones\n"
+               "are passing, too. TIME is the average for one request.\n"
+               "\n"
+               "--watch and --wait keep trying while no lookup daemon answers. The exit status\n"
+               "is 6 if NAME has no instances, 1 if --addresses finds no passing one, and 5\n"
+               "after --wait-timeout.\n",
     .examples = "  natter services\n"
                 "  natter services billing --account SHOP\n"
-                "  natter services billing --json | jq '.instances | length'\n",
-    .groups = (const struct args_group *const[]){&daemon_subjects_group, &daemon_group, NULL},
+                "  natter services postgres --tag primary --addresses --wait\n"
+                "  natter services web --addresses --watch | while read -r all; do ...; done\n",
+    .groups =
+        (const struct args_group *const[]){&own_group, &daemon_subjects_group, &daemon_group, NULL},
     .operands =
         (const struct args_operand[]){
             {"NAME", false, FIELD(name), "a service; without it, all are listed"}, {.name = NULL}},
-    .defaults = &(const struct services_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
+    .defaults = &(const struct services_options){.list = DAEMON_LIST_OPTIONS_DEFAULT,
+                                                 .wait_timeout_ms = 60000},
     .options_bytes = sizeof(struct services_options),
     .run = run_services,
 };

@@ -358,7 +358,7 @@ const struct command command_register = {
     .operands =
         (const struct args_operand[]){
             {"NAME", true, FIELD(name), "the service: letters, digits, '-' and '_'"},
-            {"COMMAND...", false, FIELD(program), "a program and its arguments, after --"},
+            {"-- COMMAND...", false, FIELD(program), "a program and its arguments"},
             {.name = NULL}},
     .defaults = &(const struct register_options){.version = "0.0.0",
                                                  .description = "",

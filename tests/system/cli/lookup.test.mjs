@@ -103,7 +103,7 @@ test('subjects shows queue groups and their members', async () => {
 })
 
 test('services lists services, and the instances of one', async () => {
-    const services = [{ name: 'billing', cluster: 'shop', instances: 2, silent: 1, nodes: 1, requests: 70, errors: 3,
+    const services = [{ name: 'billing', cluster: 'shop', status: 'degraded', instances: 2, ok: 1, silent: 1, nodes: 1, requests: 70, errors: 3,
         average_ms: 1.5, since: ago(7205) }]
     const instances = [
         { id: 'I1', cluster: 'shop', node: { id: 'X', name: 'n1', zone: 'eu' }, since: ago(3 * 86400 + 60),
@@ -118,14 +118,14 @@ test('services lists services, and the instances of one', async () => {
     const one = await run(['services', 'bill/ing?', '-l', d.url, '--cluster', 'shop'])
     d.close()
     assert.deepEqual(cells(all.stdout), [
-        ['NAME', 'CLUSTER', 'INSTANCES', 'SILENT', 'NODES', 'REQUESTS', 'ERRORS', 'TIME', 'UP'],
-        ['billing', 'shop', '2', '1', '1', '70', '3', '1.5 ms', '2h'],
+        ['NAME', 'STATUS', 'INSTANCES', 'CLUSTER', 'NODES', 'REQUESTS', 'ERRORS', 'TIME', 'UP'],
+        ['billing', 'degraded', '1 ok, 1 silent', 'shop', '1', '70', '3', '1.5 ms', '2h'],
     ])
     assert.deepEqual(cells(one.stdout), [
-        ['INSTANCE', 'VERSION', 'STATUS', 'CLUSTER', 'NODE', 'ZONE', 'REQUESTS', 'ERRORS', 'TIME', 'UP'],
-        ['I1', '1.0.0', 'ok', 'shop', 'n1', 'eu', '35', '0', '0.25 ms', '3d'],
+        ['INSTANCE', 'STATUS', 'VERSION', 'CLUSTER', 'NODE', 'ZONE', 'REQUESTS', 'ERRORS', 'TIME', 'UP'],
+        ['I1', 'ok', '1.0.0', 'shop', 'n1', 'eu', '35', '0', '0.25 ms', '3d'],
     ])
-    assert.match(d.requests[1].target, /^\/services\/bill%2Fing%3F\?refresh=1&cluster=shop&/)
+    assert.match(d.requests[1].target, /^\/services\/bill%2Fing%3F\?cluster=shop&/)
 })
 
 test('long names fit a terminal of 80 columns, and --wide shows them whole', async () => {

@@ -192,6 +192,8 @@ const errors = [
     [['nodes', 'a', 'b'], /unexpected argument 'b'; see 'natter nodes --help'/],
     [['nodes', ''], /NODE is empty/],
     [['services', ''], /NAME is empty/],
+    [['services', '--wait'], /need the NAME of a service/],
+    [['services', 'a', '--addresses', '--json'], /either --addresses or --json/],
     [['lookup'], /SUBJECT is missing; see 'natter lookup --help'/],
     [['lookup', 'a..b'], /subject 'a\.\.b' contains an empty token/],
     [['drain'], /NODE is missing/],
