@@ -195,7 +195,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
     it('NatterMessagesLost: another node is stopped', async () => {
         const subscriber = await client(nodes.stopped.port, 'SUB news 1\r\n');
         const publisher = await client(nodes.sender.port, '');
-        await until(async () => (await daemon.nodes('?subject=news')).length > 0 && await metric('sender', 'routes') === 1, 'there is a route');
+        await until(async () => (await daemon.nodes()).length > 0 && await metric('sender', 'routes') === 1, 'there is a route');
         nodes.stopped.signal('SIGSTOP');
         await until(async () => {
             publisher.write(message('news', 500_000));
