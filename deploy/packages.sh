@@ -26,6 +26,7 @@ packages_test=(
     nats-server
     nodejs npm ca-certificates # the official JavaScript clients
     gnutls-bin                 # another implementation of TLS
+    bind9-dnsutils             # dig
     valgrind                   # instruction counts for the benchmarks
     iproute2 nftables          # test networks that lose packets and split
 )
@@ -45,6 +46,7 @@ packages_full=(
     chromium fonts-inter pngquant # the web page in a real browser, and its pictures
     tmux                  # recordings of the command line for the documentation
     prometheus            # promtool, and a real Prometheus
+    haproxy nginx         # load balancers that find services
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
     qemu-user-static      # programs for arm64

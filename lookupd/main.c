@@ -40,7 +40,8 @@ static bool write_files(const struct server *server)
         {"websocket", has_tls && !options->websocket_no_tls ? "wss" : "ws", options->websocket_host,
          gates_port(&server->gates, GATES_WEBSOCKET)},
         {"monitoring", has_tls && !options->http_no_tls ? "https" : "http", options->http_host,
-         web_port(&server->web)}};
+         web_port(&server->web)},
+        {"dns", "dns", options->dns_host, dns_port_number(server->dns)}};
 
     return process_files_write(&options->process.files, ports, sizeof ports / sizeof ports[0]);
 }

@@ -30,6 +30,16 @@ static const struct metric counters[] = {
     COUNTER("gate_empty_total", gate_empty, "Clients rejected because no node was available."),
     COUNTER("gate_refused_total", gate_refused,
             "Connections to the gate rejected for a protocol error or timeout."),
+    COUNTER("dns_answers_total", dns_answers, "DNS queries answered, also with an error."),
+    COUNTER("dns_not_found_total", dns_not_found, "DNS queries for names that do not exist."),
+    COUNTER("dns_failed_total", dns_failed,
+            "DNS queries that got SERVFAIL because the daemon did not know the answer."),
+    COUNTER("dns_refused_total", dns_refused,
+            "DNS queries refused: invalid, unsupported, or for another domain."),
+    COUNTER("dns_truncated_total", dns_truncated, "DNS answers that were truncated."),
+    COUNTER("dns_limited_total", dns_limited,
+            "DNS answers truncated because their source got too many large ones."),
+    COUNTER("dns_ignored_total", dns_ignored, "Messages to the DNS port that were no queries."),
 #undef COUNTER
 };
 

@@ -68,6 +68,13 @@ struct options {
     struct users *users;                 /* built from it */
     bool http_public_reads;
     char *http_allowed_hosts; /* see lib/net/http/origin.h */
+
+    /* DNS */
+    char *dns_host;
+    int64_t dns_port; /* 0: closed; -1: any free port */
+    char *dns_domain;
+    char *dns_accounts; /* separated by spaces */
+    int64_t dns_ttl_ns;
 };
 
 #endif

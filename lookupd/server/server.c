@@ -93,6 +93,14 @@ static void apply_origins(struct server *server)
     };
 }
 
+static struct dns_options dns_options_of(const struct options *options)
+{
+    return (struct dns_options){.domain = options->dns_domain,
+                                .accounts = options->dns_accounts,
+                                .ttl_s =
+                                    (uint32_t)((uint64_t)options->dns_ttl_ns / CLOCK_NS_A_SECOND)};
+}
+
 /* Whether the configuration says that nodes have TLS for clients. Clients of an encrypted gate need that. Without
  * verify, ca_file has no other use than to check nodes. */
 static bool nodes_use_tls(const struct options *options)
@@ -160,6 +168,7 @@ bool server_set_options(struct server *server, const struct options *options)
 {
     struct registry_options *before = &server->chosen[server->chosen_now];
     struct registry_options *now = &server->chosen[1 - server->chosen_now];
+    const struct dns_options dns = dns_options_of(options);
 
     if (!set_registry_options(now, options)) {
         zones_fini(&now->zones);
@@ -169,6 +178,7 @@ bool server_set_options(struct server *server, const struct options *options)
     apply_origins(server);
     web_set_users(&server->web, options->users, options->http_public_reads,
                   options->http_allowed_hosts);
+    dns_port_set_options(server->dns, &dns);
     registry_set_options(&server->registry, now);
     server->chosen_now = 1 - server->chosen_now;
     zones_fini(&before->zones);
@@ -285,6 +295,18 @@ static bool open_web(struct server *server)
     return setup.port == 0 || web_open(&server->web, &setup);
 }
 
+static bool open_dns(struct server *server)
+{
+    const struct options *options = server->options;
+    const struct dns_options dns = dns_options_of(options);
+
+    if (options->dns_port == 0)
+        return true;
+    server->dns = dns_port_open(server->loop, &server->registry, &dns, options->dns_host,
+                                (int)options->dns_port);
+    return server->dns != NULL;
+}
+
 bool server_open(struct server *server, struct ev_loop *loop, const struct options *options)
 {
     *server = (struct server){.loop = loop, .options = options};
@@ -292,7 +314,7 @@ bool server_open(struct server *server, struct ev_loop *loop, const struct optio
         return false;
     start_clock(server);
     if (!routes_open(&server->routes, loop, &server->registry, options->host, (int)options->port) ||
-        !open_gates(server) || !open_web(server))
+        !open_gates(server) || !open_web(server) || !open_dns(server))
         return false;
     file_watch_begin(&server->tls_watch, loop, FILE_WATCH_SECONDS, on_certificates_changed, server);
     if (!load_tls(server))
@@ -317,6 +339,7 @@ void server_close(struct server *server)
     server->registry.is_closing = true;
     incident_file_close(&server->incident_file);
     file_watch_end(&server->tls_watch);
+    dns_port_close(server->dns);
     web_close(&server->web);
     gates_close(&server->gates);
     routes_close(&server->routes);

@@ -6,6 +6,7 @@
  *     routes --> sessions --\
  *     gates  --> gates -------> registry --> event log --> readers of /events
  *     web    --> api -------/
+ *     dns_port --> dns ----/
  *
  * Ownership  Owns everything except its options and the loop.
  * Threads    One: the loop's. */
@@ -15,6 +16,7 @@
 #include "lib/net/tls/report.h"
 #include "lib/process/file_watch.h"
 #include "lookupd/registry/members/registry.h"
+#include "lookupd/server/dns_port.h"
 #include "lookupd/server/gates.h"
 #include "lookupd/server/incident_file.h"
 #include "lookupd/server/options.h"
@@ -33,6 +35,7 @@ struct server {
     struct routes routes;
     struct gates gates;
     struct web web;
+    struct dns_port *dns;            /* NULL: closed */
     struct tls_context *cluster_tls; /* for servers; NULL: no encryption */
     struct tls_context *tls;         /* for clients and HTTP */
     struct file_watch tls_watch;

@@ -5,6 +5,7 @@
 #include "lib/process/health_check.h"
 #include "lib/settings/checks.h"
 #include "lib/settings/shared_options.h"
+#include "lookupd/dns/dns.h"
 #include "lookupd/registry/catalog/zones.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/registry.h"
@@ -17,6 +18,7 @@ enum section {
     SECTION_NODES,
     SECTION_GATE,
     SECTION_HTTP,
+    SECTION_DNS,
     SECTION_TLS,
     SECTION_LOG,
     SECTION_COUNT
@@ -27,6 +29,7 @@ static const char *const sections[SECTION_COUNT] = {
     [SECTION_NODES] = "Nodes",
     [SECTION_GATE] = "Gate for clients",
     [SECTION_HTTP] = "HTTP API",
+    [SECTION_DNS] = "DNS",
     [SECTION_TLS] = "Encryption of the gate and the HTTP API",
     [SECTION_LOG] = "Logging",
 };
@@ -202,6 +205,28 @@ static const struct option options_table[] = {
              "or \"*.example.com\". \"*\" allows all. See [the "
              "guide](../guides/lookup-daemons.md#host-names)"},
 
+    /* DNS */
+    {"dns.listen", NULL, NULL, NULL, SECTION_DNS, OPTION_LISTEN, 0, .default_label = "disabled",
+     .help = "Answer DNS queries here. Sets dns.host and dns.port"},
+    {"dns.host", "net", NULL, NULL, SECTION_DNS, OPTION_TEXT, FIELD(dns_host),
+     .default_text = "0.0.0.0", .help = "Answer DNS queries on this address or host name"},
+    {"dns.port", NULL, NULL, NULL, SECTION_DNS, OPTION_INTEGER, FIELD(dns_port), .min = -1,
+     .max = 65535, .default_label = "disabled",
+     .help = "Answer [DNS queries](../guides/service-discovery.md#dns) for services and nodes on "
+             "this port, over UDP and TCP. -1 picks a free port, 0 disables it"},
+    {"dns.accounts", NULL, NULL, NULL, SECTION_DNS, OPTION_WORDS, FIELD(dns_accounts),
+     .default_label = "none", .is_reloadable = true,
+     .help = "The accounts whose services everybody may look up: DNS has no login. Required with "
+             "dns.port. Without accounts of your own, write \"$G\" in quotes"},
+    {"dns.domain", NULL, NULL, NULL, SECTION_DNS, OPTION_TEXT, FIELD(dns_domain),
+     .default_text = "natter", .is_reloadable = true,
+     .help = "The end of all names. Queries for other domains are refused"},
+    {"dns.ttl", NULL, NULL, NULL, SECTION_DNS, OPTION_DURATION, FIELD(dns_ttl_ns),
+     .default_number = SECONDS, .min = 0, .max = DAYS, .seconds = SECONDS_ACCEPTED,
+     .is_reloadable = true,
+     .help = "How long resolvers may keep an answer, rounded down to seconds. They keep answers "
+             "without records for at most 5 seconds. A number means seconds"},
+
     /* encryption */
     TLS_OPTIONS("tls.", SECTION_TLS, tls, TLS_FLAG),
 
@@ -235,6 +260,21 @@ static void check_zones(struct reading *reading, const struct text_map *map)
     zones_fini(&zones);
 }
 
+static void check_dns(struct reading *reading, const struct options *options)
+{
+    if (!dns_domain_is_valid(options->dns_domain)) {
+        reading_report(
+            reading, true, reading_place(reading, "dns.domain", NULL),
+            "dns.domain: expected a name such as \"natter.internal\", of at most %d bytes",
+            DNS_DOMAIN_MAX);
+    }
+    if (options->dns_port != 0 && options->dns_accounts[0] == '\0') {
+        reading_report(reading, true, reading_place(reading, "dns.accounts", "dns.port"),
+                       "dns: name the accounts whose services everybody may look up, such as "
+                       "accounts: [\"$G\"]");
+    }
+}
+
 /* Nodes always have a certificate, since they also accept connections. So we can require it. */
 static void imply(struct options *options)
 {
@@ -255,6 +295,7 @@ static void check(struct reading *reading, const struct options *options)
     check_name(reading, "system_account", options->system_account, SUBJECTS_ACCOUNT_MAX);
     check_authorization(reading, "cluster", options->cluster_user, options->cluster_password);
     check_zones(reading, &options->zones);
+    check_dns(reading, options);
     check_tls(reading, options, "tls", &options->tls, false);
     check_tls(reading, options, "cluster.tls", &options->cluster_tls, false);
     check_non_tls(reading, non_tls_options_of(options),

@@ -31,6 +31,7 @@ natter_fuzz(leaf_session natter_broker)
 natter_fuzz(gate natter_registry natter::jansson)
 natter_fuzz(api natter_lookupd_api natter::jansson)
 natter_fuzz(answers natter_lookupd_api natter::jansson)
+natter_fuzz(dns natter_lookupd_dns)
 natter_fuzz(visit natter_lookupd_visit natter::jansson)
 set(fixture ${CMAKE_SOURCE_DIR}/tests/unit/broker) # a node without sockets
 target_sources(fuzz_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
@@ -44,5 +45,6 @@ target_sources(fuzz_leaf_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c
 natter_fuzz(registry natter_registry)
 set(registry ${CMAKE_SOURCE_DIR}/tests/unit/lookupd) # a lookup daemon without sockets
 target_sources(fuzz_registry PRIVATE ${registry}/fixture.c)
+target_sources(fuzz_dns PRIVATE ${registry}/fixture.c ${registry}_dns/services.c)
 target_sources(fuzz_gate PRIVATE ${registry}/fixture.c)
 target_sources(fuzz_api PRIVATE ${registry}/fixture.c)

@@ -232,6 +232,8 @@ set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natte
 foreach(name membership readiness gate websocket api access tls tls_trust non_tls operate visit incidents)
     natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
 endforeach()
+natter_add_test(system/lookupd/dns LABELS system clients lookupd COMMAND ${lookupd_test} dns.test.js)
+natter_add_test(system/lookupd/dns_peers LABELS system clients lookupd slow COMMAND ${lookupd_test} dns_peers.test.js)
 natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-pattern=within|are gone" membership.test.js)
 natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within api.test.js)
 

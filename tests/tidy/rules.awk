@@ -131,8 +131,9 @@ BEGIN {
     api = layer("lookupd/api", registry " " net) # lib/net: HTTP requests as plain data
     access = layer("lookupd/access", api " lib/login")
     visit = layer("lookupd/visit", api)
+    dns = layer("lookupd/dns", registry " " net) # lib/net: addresses as text
     page = layer("lookupd/page", net)
-    server = layer("lookupd/server", access " " visit " " page " " settings " lib/websocket")
+    server = layer("lookupd/server", access " " visit " " dns " " page " " settings " lib/websocket")
     layer("lookupd", server)
 
     layer("deploy/bundle", base)

@@ -99,6 +99,8 @@ natter_unit_tests(lookupd natter_lookupd_fixture natter_out_of_memory natter_loo
 natter_unit_tests(lookupd_access natter_lookupd_access natter::sodium)
 target_link_options(test_access PRIVATE LINKER:--wrap=password_fits_hash)
 natter_unit_tests(lookupd_visit natter_lookupd_visit)
+natter_unit_tests(lookupd_dns natter_lookupd_fixture natter_lookupd_dns natter_lookupd_api natter::jansson)
+target_sources(test_dns PRIVATE lookupd_dns/services.c)
 natter_unit_tests(lookupd_page natter_lookupd_page)
 natter_unit_tests(lookupd_server natter_lookupd_fixture natter_out_of_memory natter_lookupd_server natter::jansson)
 # These check pages generated from the tables of options.

@@ -51,6 +51,18 @@ size_t client_url_gather(const struct server_urls *urls, const char **out, size_
     return count;
 }
 
+struct bytes client_url_split(const char *url, uint16_t *port)
+{
+    const char *colon = strrchr(url, ':');
+    size_t brackets = url[0] == '[' ? 1 : 0;
+    uint64_t number = 0;
+
+    assert(colon != NULL);
+    (void)bytes_to_u64(bytes_of_str(colon + 1), PORT_MAX, &number);
+    *port = (uint16_t)number;
+    return bytes_of(url + brackets, (size_t)(colon - url) - 2 * brackets);
+}
+
 void client_url_respell(const char *url, char out[CLIENT_URL_MAX + 2])
 {
     const char *colon = strrchr(url, ':');

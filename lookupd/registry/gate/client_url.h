@@ -28,6 +28,9 @@ bool client_url_is_usable(const char *url);
 size_t client_url_gather(const struct server_urls *urls, const char **out, size_t count,
                          size_t max);
 
+/* Returns the host of a usable URL, without brackets, and sets *port. The result points into <url>. */
+struct bytes client_url_split(const char *url, uint16_t *port);
+
 /* Writes a usable URL with a zero before its port. It leads to the same node, but clients that compare texts take it
  * for another server. */
 void client_url_respell(const char *url, char out[CLIENT_URL_MAX + 2]);

@@ -78,6 +78,9 @@ struct registry_counts {
     uint64_t gate_sent_on; /* clients that were sent to a node */
     uint64_t gate_empty;   /* clients that could not be sent on, because there was no node */
     uint64_t gate_refused; /* connections to the gate that were rejected */
+    /* DNS; the table in lookupd/api/api_metrics.c explains them */
+    uint64_t dns_answers, dns_not_found, dns_failed, dns_refused;
+    uint64_t dns_truncated, dns_limited, dns_ignored;
 };
 
 /* Servers whose login was refused. Anybody who reaches the port can cause this, so only the number and the last one are

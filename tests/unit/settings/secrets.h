@@ -172,6 +172,8 @@ static inline void expect_secrets_marked(void)
         const char *dot = strrchr(option->name, '.');
         const char *leaf = dot == NULL ? option->name : dot + 1;
 
+        if (strcmp(option->name, "dns.accounts") == 0)
+            continue; /* only the names of accounts, without their users */
         for (size_t w = 0; w < sizeof words / sizeof words[0]; w++)
             cr_expect(strcmp(leaf, words[w]) != 0 || option->is_secret, "%s", option->name);
     }

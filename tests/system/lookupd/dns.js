@@ -1,0 +1,29 @@
+'use strict';
+// dns: a daemon that answers DNS queries, and instances for it to find.
+
+const { connect } = require('nats');
+const { run, until } = require('./cluster.js');
+
+// Starts a daemon with these options of its block `dns`, and sets its dnsPort.
+async function dnsDaemon(cluster, options = 'host: 127.0.0.1, accounts: ["$G"]') {
+    const daemon = await cluster.daemon({ lines: `dns { port: -1, ${options} }` });
+    daemon.dnsPort = Number((await until(() => daemon.log.match(/dns\.open.* port=(\d+)/)))[1]);
+    return daemon;
+}
+
+// Runs an instance of <name> for each set of metadata, until the test ends or the returned connection is closed.
+async function register(t, node, name, ...instances) {
+    const nc = await connect({ servers: node.url, reconnect: false });
+    t.after(() => nc.close());
+    for (const metadata of instances) await nc.services.add({ name, version: '1.0.0', metadata });
+    return nc;
+}
+
+const digAt = async (host, port, ...args) =>
+    (await run('dig', ['-r', `@${host}`, '-p', String(port), '+timeout=10', ...args])).stdout;
+const dig = (port, ...args) => digAt('127.0.0.1', port, ...args);
+
+// The data of the records, sorted.
+const records = async (port, ...args) => (await dig(port, '+short', ...args)).split('\n').filter(Boolean).sort();
+
+module.exports = { dig, digAt, dnsDaemon, records, register };
