@@ -267,6 +267,17 @@ static void check_token(struct access *access, const char *token,
         admit(access, caller_of(user), request, exchange);
 }
 
+/* Consul's clients send their token in a header of their own. */
+static void read_credentials(const struct http_request *request, struct http_credentials *out)
+{
+    struct bytes token;
+
+    http_authorization_read(request, out);
+    if (out->kind == HTTP_CREDENTIALS_NONE &&
+        http_request_header(request, "X-Consul-Token", &token) && token.len > 0)
+        out->kind = http_authorization_read_token(token, out);
+}
+
 void access_serve(void *arg, const struct http_request *request, struct http_exchange *exchange)
 {
     struct access *access = arg;
@@ -274,7 +285,7 @@ void access_serve(void *arg, const struct http_request *request, struct http_exc
 
     if (access->users->count > 0 && api_needed_role(request) > ROLE_NONE &&
         !api_is_logged_out(request))
-        http_authorization_read(request, &credentials);
+        read_credentials(request, &credentials);
     switch (credentials.kind) {
     case HTTP_CREDENTIALS_NONE:
         admit(access, anonymous_caller(access), request, exchange);

@@ -17,6 +17,13 @@ enum reach {
 /* Probes of other programs may add parameters, and must not fail for that. */
 #define ANY_PARAMETERS NULL
 #define PAGED " limit offset"
+#define INSTANCES "account cluster status tag zone"
+/* "refresh" has no effect. Older versions of natter send it. */
+#define SERVICES INSTANCES " index wait refresh" PAGED
+/* The second line has no effect. Consul's clients send these to choose a server, or the order. */
+#define CONSUL                                                                                     \
+    "account cluster zone tag passing index wait "                                                 \
+    "dc stale consistent cached near pretty"
 
 struct route {
     enum http_method method; /* HTTP_GET includes HEAD */
@@ -49,10 +56,18 @@ static const struct route routes[] = {
     {HTTP_GET, ROLE_VIEWER, "/lookup", api_lookup, ONE_ACCOUNT, "subject account cluster" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/subjects", api_subjects, ONE_ACCOUNT, "prefix account cluster" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/accounts", api_accounts, OWN_ACCOUNTS, "cluster subject" PAGED},
-    {HTTP_GET, ROLE_VIEWER, "/services", api_services_list, ONE_ACCOUNT,
-     "account cluster refresh" PAGED},
-    {HTTP_GET, ROLE_VIEWER, "/services/*", api_services_one, ONE_ACCOUNT,
-     "account cluster refresh" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/services", api_services_list, ONE_ACCOUNT, SERVICES},
+    {HTTP_GET, ROLE_VIEWER, "/services/*", api_services_one, ONE_ACCOUNT, SERVICES},
+    {HTTP_GET, ROLE_VIEWER, "/prometheus/services", api_prometheus_services, ONE_ACCOUNT,
+     INSTANCES},
+    {HTTP_GET, ROLE_VIEWER, "/prometheus/services/*", api_prometheus_services, ONE_ACCOUNT,
+     INSTANCES},
+    {HTTP_GET, ROLE_VIEWER, "/prometheus/nodes", api_prometheus_nodes, WHOLE_CLUSTER,
+     "cluster zone port"},
+    {HTTP_GET, ROLE_VIEWER, "/v1/catalog/services", api_consul_services, ONE_ACCOUNT, CONSUL},
+    {HTTP_GET, ROLE_VIEWER, "/v1/catalog/service/*", api_consul_catalog, ONE_ACCOUNT, CONSUL},
+    {HTTP_GET, ROLE_VIEWER, "/v1/health/service/*", api_consul_health, ONE_ACCOUNT, CONSUL},
+    {HTTP_GET, ROLE_VIEWER, "/v1/health/state/any", api_consul_checks, ONE_ACCOUNT, CONSUL},
     {HTTP_GET, ROLE_VIEWER, "/connect", api_connect, NO_ACCOUNT, "zone cluster n"},
     {HTTP_GET, ROLE_VIEWER, "/events", api_events, ONE_ACCOUNT, "account cluster since"},
     {HTTP_POST, ROLE_OPERATOR, "/publish", api_publish, WHOLE_CLUSTER, ""},
@@ -248,6 +263,9 @@ void api_answer(struct registry *registry, const struct api_facts *facts,
     reply->is_action = needed == ROLE_OPERATOR;
     if (!check_caller(&call, caller, needed) || !check_host(&call, needed)) {
         /* answered */
+    } else if (bytes_start_with(request->path, bytes_of_str("/v1/")) &&
+               (route == NULL || !allows_method(route, request->method))) {
+        api_consul_other(&call);
     } else if (route == NULL) {
         call_refuse(&call, 404, "NOT_FOUND");
     } else if (!allows_method(route, request->method)) {

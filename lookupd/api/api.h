@@ -24,6 +24,8 @@
 #define API_SETTLING_NS (UINT64_C(2) * 1000 * 1000 * 1000)
 #define API_SETTLING_ALONE_NS (UINT64_C(12) * 1000 * 1000 * 1000) /* while there is no node */
 
+#define API_RETRY_AFTER "Retry-After: 1\r\n" /* for a 503 that is over soon */
+
 /* The state of the process, for /readyz and /metrics. */
 struct api_process {
     bool is_stopping;
@@ -38,11 +40,14 @@ struct api_facts {
     uint64_t http_answers[6];                                  /* by status / 100 */
     uint32_t http_connections;
     uint32_t http_streams;
+    uint32_t http_blocked;
     uint32_t gate_connections;
     uint32_t later_count; /* requests that wait for api_later_is_ready() */
     uint64_t resident_bytes;
     struct tls_report certificates;
     struct api_process process;
+    const char *caller_zone;   /* by its address and the option "zones"; NULL: none */
+    bool has_blocked;          /* The request has waited for a change, and must be answered now. */
     const char *allowed_hosts; /* see origin_host_is_known() */
 };
 
@@ -58,6 +63,9 @@ enum api_visit { API_NO_VISIT, API_PUBLISH, API_LISTEN, API_REQUEST };
 /* An answer that has to wait for nodes or micro-services. Belongs to the runtime until api_later_free(). */
 struct api_later;
 
+/* The answer that a blocking request knows. Belongs to the runtime, which calls free() on it. */
+struct api_watch;
+
 struct api_reply {
     int status;
     const char *content_type;
@@ -72,6 +80,10 @@ struct api_reply {
     enum api_visit visit; /* If set, there is no answer yet. <status> is only for the log. */
     /* If set, there is no answer yet: wait for api_later_is_ready(). */
     struct api_later *later;
+    /* If set, there is no answer yet. Ask again with <has_blocked> after api_watch_has_changed(), or <wait_seconds>. */
+    struct api_watch *watch;
+    double wait_seconds;
+    char fields[128]; /* more header lines, each with CR LF */
 };
 
 /* Lists the routes: returns the path of number <index>, in which '*' stands for a name. NULL after the last. */
@@ -98,6 +110,10 @@ void api_answer_later(struct registry *registry, const struct api_facts *facts,
                       struct api_reply *reply);
 
 void api_later_free(struct api_later *later);
+
+/* Whether the answer now differs from the one that the request knows. Call it when the <changes> of the registry's
+ * directory have grown. It looks at instances only if the watched services have changed. */
+bool api_watch_has_changed(struct api_watch *watch, const struct registry *registry);
 
 bool api_wants_event(const struct event_filter *wish, const struct event_record *record);
 

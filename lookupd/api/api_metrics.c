@@ -125,6 +125,8 @@ static void put_daemon_metrics(struct buffer *out, struct registry *registry,
                        facts->http_connections);
     metrics_put_single(out, DAEMON "event_streams", "gauge", "Clients that read /events.",
                        facts->http_streams);
+    metrics_put_single(out, DAEMON "http_blocked_requests", "gauge",
+                       "Requests that wait until a service changes.", facts->http_blocked);
     metrics_put_single(out, DAEMON "gate_connections", "gauge", "Open connections to the gate.",
                        facts->gate_connections);
     metrics_put_single(out, DAEMON "resident_memory_bytes", "gauge", "Memory of the process.",

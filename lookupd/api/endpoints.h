@@ -21,7 +21,10 @@ api_function api_whoami, api_logout;
 api_function api_lookup;
 api_function api_subjects;
 api_function api_accounts;
-api_function api_services_list, api_services_one;
+api_function api_services_list, api_services_one; /* this and the next two lines: in discovery/ */
+api_function api_prometheus_services, api_prometheus_nodes;
+api_function api_consul_services, api_consul_catalog, api_consul_health, api_consul_checks,
+    api_consul_other;
 api_function api_connect;
 api_function api_events;
 api_function api_publish, api_listen, api_request;

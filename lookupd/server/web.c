@@ -135,7 +135,8 @@ static void on_event(void *arg, const struct event_record *record)
         else
             set_next_event(r, record->number);
     }
-    if (web->readers != NULL && !ev_is_active(&web->nudge))
+    /* A node can leave at the very end of a turn, after answer_ready(). */
+    if ((web->readers != NULL || web->blocked.count > 0) && !ev_is_active(&web->nudge))
         ev_timer_start(web->loop, &web->nudge);
 }
 
@@ -185,7 +186,8 @@ static void reject_request(struct http_exchange *exchange, const char *word)
 
     http_exchange_answer(exchange, &(struct http_answer){.status = 503,
                                                          .content_type = "application/json",
-                                                         .body = bytes_of(body, len)});
+                                                         .body = bytes_of(body, len),
+                                                         .fields = API_RETRY_AFTER});
 }
 
 static void start_event_stream(struct web *web, const struct api_reply *reply,
@@ -226,7 +228,8 @@ static uint64_t resident_bytes(void)
     return pages * (uint64_t)page_bytes;
 }
 
-static void collect_facts(const struct web *web, struct api_facts *facts)
+static void collect_facts(const struct web *web, const struct http_exchange *exchange,
+                          struct api_facts *facts)
 {
     struct http_counts counts = http_server_counts(web->http);
 
@@ -236,12 +239,14 @@ static void collect_facts(const struct web *web, struct api_facts *facts)
                                 .http_port = web_port(web),
                                 .http_connections = counts.connections,
                                 .http_streams = counts.streams,
+                                .http_blocked = web->blocked.count,
                                 .gate_connections = web->gates->count,
                                 .later_count = web->waiting_count,
                                 .resident_bytes = resident_bytes(),
                                 .certificates = *web->certificates,
                                 .process = *web->process,
                                 .allowed_hosts = web->allowed_hosts};
+    facts->caller_zone = zones_find(&web->registry->options->zones, http_exchange_ip(exchange));
     memcpy(facts->http_answers, counts.answers, sizeof facts->http_answers);
 }
 
@@ -267,7 +272,21 @@ static void send_reply(const struct api_reply *reply, struct http_exchange *exch
                                                          .content_type = reply->content_type,
                                                          .body = buffer_bytes(&reply->body),
                                                          .allow = reply->allow,
-                                                         .authenticate = reply->authenticate});
+                                                         .authenticate = reply->authenticate,
+                                                         .fields = reply->fields});
+}
+
+/* Called by lookupd/server/blocked. */
+static void answer_blocked(void *arg, const struct api_caller *caller,
+                           const struct http_request *request, const struct http_exchange *exchange,
+                           struct api_reply *reply)
+{
+    struct web *web = arg;
+    struct api_facts facts;
+
+    collect_facts(web, exchange, &facts);
+    facts.has_blocked = true;
+    api_answer(web->registry, &facts, caller, request, reply);
 }
 
 /* --- answers that need those of nodes --------------------------------------------------------- */
@@ -290,7 +309,7 @@ static void answer_waiting(void *arg, const struct http_request *request,
     struct api_facts facts;
     struct api_reply reply = {0};
 
-    collect_facts(waiting->web, &facts);
+    collect_facts(waiting->web, exchange, &facts);
     buffer_init(&reply.body, API_ANSWER_MAX);
     api_answer_later(waiting->web->registry, &facts, request, waiting->later, &reply);
     send_reply(&reply, exchange);
@@ -303,8 +322,9 @@ static void answer_ready(struct ev_loop *loop, ev_prepare *watcher, int events)
     struct web *web = watcher->data;
     struct waiting *next;
 
-    (void)loop;
     (void)events;
+    if (blocked_turn(&web->blocked) && !ev_is_active(&web->nudge))
+        ev_timer_start(loop, &web->nudge);
     for (struct waiting *w = web->waiting; w != NULL; w = next) {
         next = w->next;
         if (api_later_is_ready(w->later))
@@ -340,7 +360,7 @@ static void answer_request(void *arg, const struct api_caller *caller,
     struct api_facts facts;
     struct api_reply reply = {0};
 
-    collect_facts(web, &facts);
+    collect_facts(web, exchange, &facts);
     buffer_init(&reply.body, API_ANSWER_MAX);
     api_answer(web->registry, &facts, caller, request, &reply);
     if (reply.is_action)
@@ -351,8 +371,10 @@ static void answer_request(void *arg, const struct api_caller *caller,
         visits_serve(&web->visits, reply.visit, request, exchange);
     else if (reply.later != NULL)
         wait_for_nodes(web, reply.later, exchange);
-    else
+    else if (reply.watch == NULL)
         send_reply(&reply, exchange);
+    else if (!blocked_add(&web->blocked, caller, facts.caller_zone, request, &reply, exchange))
+        reject_request(exchange, "TOO_MANY_READERS");
     buffer_fini(&reply.body);
 }
 
@@ -411,6 +433,8 @@ bool web_open(struct web *web, const struct web_setup *setup)
     const struct http_server_callbacks callbacks = {
         .serve = serve_request, .refuse = write_http_error, .arg = web};
     const struct access_callbacks access_callbacks = {.serve = answer_request, .arg = web};
+    const struct blocked_callbacks blocked_callbacks = {
+        .answer = answer_blocked, .send = send_reply, .arg = web};
     struct net_error error;
 
     *web = (struct web){.loop = setup->loop,
@@ -418,6 +442,7 @@ bool web_open(struct web *web, const struct web_setup *setup)
                         .gates = setup->gates,
                         .certificates = setup->certificates,
                         .process = setup->process};
+    blocked_init(&web->blocked, setup->loop, setup->registry, &blocked_callbacks);
     access_open(&web->access, setup->loop, &access_callbacks);
     web_set_users(web, setup->users, setup->allows_public_reads, setup->allowed_hosts);
     if (!visits_open(&web->visits, setup->loop, setup->registry)) {
@@ -443,6 +468,7 @@ bool web_open(struct web *web, const struct web_setup *setup)
 void web_set_users(struct web *web, const struct users *users, bool allows_public_reads,
                    const char *allowed_hosts)
 {
+    blocked_answer_all(&web->blocked);
     web->allowed_hosts = allowed_hosts;
     access_set_users(&web->access, users, allows_public_reads);
 }
@@ -468,6 +494,7 @@ void web_close(struct web *web)
 {
     if (web->registry == NULL)
         return;
+    blocked_answer_all(&web->blocked);
     web->registry->events.listener = NULL;
     ev_prepare_stop(web->loop, &web->turn_end);
     ev_timer_stop(web->loop, &web->alive);

@@ -16,6 +16,7 @@
 #include "lib/net/http/server.h"
 #include "lookupd/access/access.h"
 #include "lookupd/api/api.h"
+#include "lookupd/server/blocked.h"
 #include "lookupd/visit/visits.h"
 
 #include <stdbool.h>
@@ -38,7 +39,8 @@ struct web {
     struct ev_loop *loop;
     struct access access;
     struct http_server *http;
-    struct visits visits; /* for /publish and /listen */
+    struct visits visits;   /* for /publish and /listen */
+    struct blocked blocked; /* requests that wait until a service changes */
     struct reader *readers;
     struct waiting *waiting; /* requests whose answers need those of nodes */
     uint32_t waiting_count;
@@ -67,7 +69,7 @@ struct web_setup {
 bool web_open(struct web *web, const struct web_setup *setup);
 
 /* Sets the users for new requests, and the host names for those without a login (see origin_host_is_known()). Both
- * must live until the next call, or web_close(). */
+ * must live until the next call, or web_close(). Blocked requests are answered first. */
 void web_set_users(struct web *web, const struct users *users, bool allows_public_reads,
                    const char *allowed_hosts);
 

@@ -59,11 +59,12 @@ static void check_answer(const struct api_reply *reply)
 
     assert(!reply->body.has_failed);
     assert(reply->status == 200 || reply->status == 400 || reply->status == 404 ||
-           reply->status == 405 || reply->status == 503 || reply->status == 504);
+           reply->status == 405 || reply->status == 501 || reply->status == 503 ||
+           reply->status == 504);
     assert((reply->allow != NULL) == (reply->status == 405));
     if (strcmp(type, "application/json") == 0) {
         value = json_loadb(body.data, body.len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
-        assert(json_is_object(value));
+        assert(json_is_object(value) || json_is_array(value));
         json_decref(value);
     } else if (strncmp(type, "text/plain; version", 19) == 0) {
         check_metrics(body);
@@ -126,7 +127,7 @@ static void answer_later(const struct api_facts *facts, const struct http_reques
 
 static void send_request(struct bytes question, struct bytes heard)
 {
-    struct api_facts facts = {.http_port = 1};
+    struct api_facts facts = {.http_port = 1, .has_blocked = true};
     const struct api_caller caller = {.login = LOGIN_RIGHT, .role = ROLE_OPERATOR, .name = "a"};
     struct http_request request = {.method = take_method(&question)};
     struct api_reply reply = {.status = 0};
@@ -159,6 +160,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     log_open(&(struct log_options){.level = LOG_ERROR});
     fixture_open();
     register_servers(rest);
+    fixture.registry.directory.is_known = true; /* otherwise all answers about services are 503 */
     send_request(question, heard);
     check_events();
     fixture_check();

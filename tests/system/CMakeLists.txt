@@ -229,11 +229,14 @@ endforeach()
 set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
     NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
     ${CMAKE_CURRENT_SOURCE_DIR}/lookupd/run)
-foreach(name membership readiness gate websocket api access tls tls_trust non_tls operate visit incidents)
+foreach(name membership readiness gate websocket api access tls tls_trust non_tls operate visit incidents discovery)
     natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
 endforeach()
 natter_add_test(system/lookupd/dns LABELS system clients lookupd COMMAND ${lookupd_test} dns.test.js)
 natter_add_test(system/lookupd/dns_peers LABELS system clients lookupd slow COMMAND ${lookupd_test} dns_peers.test.js)
+natter_add_test(system/lookupd/discovery_tools LABELS system clients lookupd slow
+    COMMAND ${lookupd_test}_with_tools discovery_tools.test.js)
+natter_timed_test(lookupd/discovery COMMAND ${lookupd_test} "--test-name-pattern=blocking|within" discovery.test.js)
 natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-pattern=within|are gone" membership.test.js)
 natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within api.test.js)
 

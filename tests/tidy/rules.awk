@@ -129,6 +129,7 @@ BEGIN {
     registry = layer("lookupd/registry/members", registry)
     registry = layer("lookupd/registry/gate", registry)
     api = layer("lookupd/api", registry " " net) # lib/net: HTTP requests as plain data
+    layer("lookupd/api/discovery", api)
     access = layer("lookupd/access", api " lib/login")
     visit = layer("lookupd/visit", api)
     dns = layer("lookupd/dns", registry " " net) # lib/net: addresses as text

@@ -16,7 +16,8 @@ static bool copy_text(struct bytes text, char out[HTTP_CREDENTIAL_MAX + 1])
     return true;
 }
 
-static enum http_credentials_kind read_token(struct bytes token, struct http_credentials *out)
+enum http_credentials_kind http_authorization_read_token(struct bytes token,
+                                                         struct http_credentials *out)
 {
     return token.len > 0 && copy_text(token, out->secret) ? HTTP_CREDENTIALS_TOKEN
                                                           : HTTP_CREDENTIALS_BAD;
@@ -32,7 +33,7 @@ static enum http_credentials_kind read_pair(struct bytes pair, struct http_crede
     user = bytes_of(pair.data, (size_t)(colon - pair.data));
     pair = bytes_after(pair, user.len + 1);
     if (pair.len == 0)
-        return read_token(user, out);
+        return http_authorization_read_token(user, out);
     return copy_text(user, out->user) && copy_text(pair, out->secret) ? HTTP_CREDENTIALS_PASSWORD
                                                                       : HTTP_CREDENTIALS_BAD;
 }
@@ -67,7 +68,8 @@ static enum http_credentials_kind read_header(struct bytes text, struct http_cre
 {
     if (take_scheme(&text, "Basic"))
         return read_basic(text, out);
-    return take_scheme(&text, "Bearer") ? read_token(text, out) : HTTP_CREDENTIALS_BAD;
+    return take_scheme(&text, "Bearer") ? http_authorization_read_token(text, out)
+                                        : HTTP_CREDENTIALS_BAD;
 }
 
 void http_authorization_read(const struct http_request *request, struct http_credentials *out)

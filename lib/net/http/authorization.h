@@ -28,4 +28,8 @@ struct http_credentials {
 
 void http_authorization_read(const struct http_request *request, struct http_credentials *out);
 
+/* For a token from another header: sets out->secret. Returns HTTP_CREDENTIALS_TOKEN or HTTP_CREDENTIALS_BAD. */
+enum http_credentials_kind http_authorization_read_token(struct bytes token,
+                                                         struct http_credentials *out);
+
 #endif

@@ -369,17 +369,6 @@ void instances_interest(struct registry *registry, struct member *member,
         remove_instance(registry, instance);
 }
 
-const struct instance *instances_find(const struct registry *registry,
-                                      const struct subject_name *name)
-{
-    struct service_name service = {.account = name->account, .cluster = name->cluster};
-    struct bytes id;
-
-    if (!subjects_service(name->pattern, &service.name, &id))
-        return NULL;
-    return directory_find(&registry->directory, &service, id);
-}
-
 /* --- asking ----------------------------------------------------------------------------------- */
 
 /* The answer follows, or the request ends at once. */
@@ -511,24 +500,6 @@ static void ask_instance(struct registry *registry, struct instance *instance)
         return;
     member->pinged_for_instances_ns = registry->now_ns;
     server_session_send(member->session, bytes_of_str("PING\r\n"));
-}
-
-void instances_refresh(struct registry *registry, const struct instance *instance,
-                       uint32_t *waiting)
-{
-    ask_instance(registry, (struct instance *)(uintptr_t)instance);
-    if (waiting == NULL || instance->request == NULL || instance->request->waiting != NULL)
-        return;
-    instance->request->waiting = waiting;
-    ++*waiting;
-}
-
-void instances_ask(struct registry *registry, const struct subject_name *name, uint32_t *waiting)
-{
-    const struct instance *instance = instances_find(registry, name);
-
-    if (instance != NULL)
-        instances_refresh(registry, instance, waiting);
 }
 
 /* --- time ------------------------------------------------------------------------------------- */

@@ -45,16 +45,6 @@ struct instances {
         settle_due_ns; /* when to see whether the directory is known; 0: it is, or there is no node */
 };
 
-/* The subject is "$SRV.PING.<name>.<id>". NULL if there is no such instance. */
-const struct instance *instances_find(const struct registry *registry,
-                                      const struct subject_name *name);
-
-/* Asks one instance for its statistics now. <waiting> is that of struct request_text. Changes no answer of the
- * directory, so it may be called during a query. */
-void instances_refresh(struct registry *registry, const struct instance *instance,
-                       uint32_t *waiting);
-void instances_ask(struct registry *registry, const struct subject_name *name, uint32_t *waiting);
-
 /* --- for the registry's other modules --------------------------------------------------------- */
 
 /* Call this after each change of the interest of <member>. Subjects that belong to no service are ignored. */

@@ -109,7 +109,7 @@ describe('the HTTP API', () => {
         await isRefused('/nodes?limit=1001', 400, 'INVALID_ARG_LIMIT');
         await isRefused('/nodes/nobody', 404, 'NODE_NOT_FOUND');
         await isRefused('/nodes/nobody/drain', 404, 'NODE_NOT_FOUND', ...POST);
-        await isRefused('/services/nobody', 404, 'SERVICE_NOT_FOUND');
+        await isRefused('/services/nobody', 503, 'NOT_KNOWN_YET');
         await isRefused('/connect', 503, 'NO_NODES');
         await isRefused('/nodes', 405, 'METHOD_NOT_ALLOWED', '-X', 'DELETE');
         await isRefused('/nodes/x/drain', 405, 'METHOD_NOT_ALLOWED');

@@ -24,19 +24,19 @@ async function sendRequests(connection) {
     for (const payload of ['1', '2', 'bad']) await connection.request('sum', payload, { timeout: TIMEOUT_MS });
 }
 
-describe('statistics of micro-services', () => {
+describe('statistics of micro-services', { concurrency: true }, () => {
     const checkStatistics = async (daemon, server) => {
         const connection = await startAdder(server.url);
-        const instances = async (query = '') => (await daemon.json(`/services/adder${query}`)).instances;
+        const instances = async () => (await daemon.json('/services/adder')).instances;
         await until(async () => (await instances())[0].status === 'ok');
         await sendRequests(connection);
-        const [instance] = await instances('?refresh=1');
+        const instance = await until(async () => (await instances()).find(({ requests }) => requests === 3));
         assert.deepEqual([instance.status, instance.version, instance.requests, instance.errors], ['ok', '1.2.0', 3, 1]);
         assert.match(instance.last_error, /no number/);
         assert.ok(instance.average_ms > 0);
         const [{ name, subject, requests }] = instance.endpoints;
         assert.deepEqual([name, subject, requests], ['sum', 'sum', 3]);
-        const [service] = (await daemon.json('/services?refresh=1')).services;
+        const [service] = (await daemon.json('/services')).services;
         assert.deepEqual([service.instances, service.silent, service.requests, service.errors], [1, 0, 3, 1]);
         await connection.close();
     };
@@ -67,9 +67,7 @@ describe('statistics of micro-services', () => {
         const connection = await nats.connect({ servers: node.url });
         connection.subscribe('$SRV.PING.sleeper.1');
         connection.subscribe('$SRV.STATS.sleeper.1');
-        await until(async () => (await daemon.get('/services/sleeper')).status === 200);
-        const [instance] = (await daemon.json('/services/sleeper?refresh=1')).instances;
-        assert.equal(instance.status, 'silent');
+        await until(async () => (await daemon.json('/services/sleeper')).instances[0].status === 'silent');
         await connection.close();
     }));
 });

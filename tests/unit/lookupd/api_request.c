@@ -50,6 +50,8 @@ static void drop_answer(void)
     if (reply.later != NULL)
         api_later_free(reply.later);
     reply.later = NULL;
+    free(reply.watch);
+    reply.watch = NULL;
 }
 
 struct api_reply *ask(const char *question)

@@ -19,6 +19,7 @@ static void begin(void)
     pass(12);
     a = server_registers_with("a", "shop", ",\"version\":\"" NATTER_VERSION "\"");
     says(a, "RS+ SHOP orders\r\nRS+ SHOP $SRV.PING.billing.one\r\n");
+    fixture.registry.directory.is_known = true;
     /* The configuration allows only viewers to have accounts, but the routes do not rely on that. */
     ask_caller.accounts = own;
     ask_caller.account_count = 1;

@@ -119,9 +119,10 @@ Test(api_nodes, drain_and_undrain_change_the_state)
 Test(api_nodes, tombstoned_node_is_hidden_for_a_minute)
 {
     says(server_registers("a"), "RS+ $G foo\r\nRS+ $G $SRV.PING.adder.1\r\n");
+    pass(5); /* until the daemon knows its services */
     expect_part("POST /nodes/a/tombstone", "state", "\"tombstoned\"");
     expect_answer("/lookup?subject=foo", 404, "{\"message\":\"SUBJECT_NOT_FOUND\"}");
-    expect_answer("/services/adder", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
+    expect_part("/services/adder", "message", "\"SERVICE_NOT_FOUND\"");
     expect_part("/services", "total", "0");
     expect_answer("/connect", 503, "{\"message\":\"NO_NODES\"}");
     expect_part("/nodes", "nodes.0.state", "\"tombstoned\"");

@@ -13,7 +13,20 @@ static void close_fixture(void)
     fixture_close();
 }
 
-TestSuite(api_services, .init = fixture_open, .fini = close_fixture);
+/* These tests do not wait until the daemon is sure that it knows all services. */
+static void open_fixture(void)
+{
+    fixture_open();
+    fixture.registry.directory.is_known = true;
+}
+
+TestSuite(api_services, .init = open_fixture, .fini = close_fixture);
+
+static void expect_no_service(const char *question)
+{
+    cr_expect_eq(ask(question)->status, 404, "%s", question);
+    expect_part(question, "message", "\"SERVICE_NOT_FOUND\"");
+}
 
 /* Subscribes to the subjects by which a service is discovered. */
 static void runs_service(struct server *server, const char *name, const char *id)
@@ -21,6 +34,12 @@ static void runs_service(struct server *server, const char *name, const char *id
     says(server, "RS+ $G $SRV.PING\r\nRS+ $G $SRV.PING.%s\r\nRS+ $G $SRV.PING.%s.%s\r\n", name,
          name, id);
 }
+
+#define NONE_HAS_ANSWERED                                                                          \
+    "\"status\":\"new\",\"healthy\":0,\"ok\":0,\"silent\":0,\"failing\":0,\"moving\":0,"           \
+    "\"unknown\":0,"
+#define NO_PROFILE "\"tags\":[],\"metadata\":{},"
+#define IS_NEW "\"reason\":\"it has not answered yet\"," NO_PROFILE
 
 Test(api_services, listed_with_numbers_of_instances_and_nodes)
 {
@@ -32,15 +51,15 @@ Test(api_services, listed_with_numbers_of_instances_and_nodes)
     pass(1);
     runs_service(b, "adder", "3");
     runs_service(b, "a-clock", "9");
-    expect_answer(
-        "/services", 200,
-        "{\"services\":[{\"name\":\"a-clock\",\"cluster\":\"shop\",\"instances\":1,\"silent\":0,"
+    expect_part(
+        "/services", "services",
+        "[{\"name\":\"a-clock\",\"cluster\":\"shop\",\"instances\":1,\"new\":1," NONE_HAS_ANSWERED
         "\"requests\":0,\"errors\":0,\"average_ms\":0.0,\"nodes\":1,\"since\":\"2026-11-30T22:55:"
         "27.000Z\"},"
-        "{\"name\":\"adder\",\"cluster\":\"shop\",\"instances\":3,\"silent\":0,"
+        "{\"name\":\"adder\",\"cluster\":\"shop\",\"instances\":3,\"new\":3," NONE_HAS_ANSWERED
         "\"requests\":0,\"errors\":0,\"average_ms\":0.0,\"nodes\":2,"
-        "\"since\":\"2026-11-30T22:55:26.000Z\"}],"
-        "\"total\":2,\"offset\":0,\"limit\":100}");
+        "\"since\":\"2026-11-30T22:55:26.000Z\"}]");
+    expect_part("/services", "total", "2");
     expect_part("/services?limit=1&offset=1", "services.0.name", "\"adder\"");
 }
 
@@ -53,15 +72,16 @@ Test(api_services, lists_the_instances_of_one_service)
     pass(1);
     runs_service(b, "adder", "2");
     runs_service(b, "adder2", "3");
-    expect_answer("/services/adder", 200,
-                  "{\"name\":\"adder\",\"instances\":["
-                  "{\"id\":\"1\",\"cluster\":\"shop\",\"node\":{\"id\":\"a\",\"name\":\"name-a\","
-                  "\"zone\":\"east\"},\"since\":\"2026-11-30T22:55:26.000Z\",\"status\":\"new\","
-                  "\"requests\":0,\"errors\":0,\"average_ms\":0.0},"
-                  "{\"id\":\"2\",\"cluster\":\"shop\",\"node\":{\"id\":\"b\",\"name\":\"name-b\","
-                  "\"zone\":\"\"},\"since\":\"2026-11-30T22:55:27.000Z\",\"status\":\"new\","
-                  "\"requests\":0,\"errors\":0,\"average_ms\":0.0}],"
-                  "\"total\":2,\"offset\":0,\"limit\":100}");
+    expect_part("/services/adder", "name", "\"adder\"");
+    expect_part(
+        "/services/adder", "instances",
+        "["
+        "{\"id\":\"1\",\"cluster\":\"shop\",\"node\":{\"id\":\"a\",\"name\":\"name-a\","
+        "\"zone\":\"east\"},\"since\":\"2026-11-30T22:55:26.000Z\",\"status\":\"new\"," IS_NEW
+        "\"requests\":0,\"errors\":0,\"average_ms\":0.0},"
+        "{\"id\":\"2\",\"cluster\":\"shop\",\"node\":{\"id\":\"b\",\"name\":\"name-b\","
+        "\"zone\":\"\"},\"since\":\"2026-11-30T22:55:27.000Z\",\"status\":\"new\"," IS_NEW
+        "\"requests\":0,\"errors\":0,\"average_ms\":0.0}]");
     expect_part("/services/adder?limit=1&offset=1", "instances.0.id", "\"2\"");
     expect_part("/services/adder?limit=1&offset=1", "total", "2");
 }
@@ -77,14 +97,14 @@ Test(api_services, listed_separately_for_each_cluster)
     runs_service(b, "adder", "3");
     runs_service(a, "zero", "1");
     expect_part("/services", "total", "3");
-    expect_part("/services", "services.0.cluster", "\"shop\"");
+    expect_part("/services", "services.0.cluster", "\"farm\"");
     expect_part("/services", "services.0.instances", "2");
-    expect_part("/services", "services.1.cluster", "\"farm\"");
+    expect_part("/services", "services.1.cluster", "\"shop\"");
     expect_part("/services", "services.1.instances", "2");
     expect_part("/services?cluster=farm", "total", "1");
     expect_part("/services/adder", "total", "4");
     expect_part("/services/adder?cluster=farm", "total", "2");
-    expect_answer("/services/zero?cluster=farm", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
+    expect_no_service("/services/zero?cluster=farm");
 }
 
 Test(api_services, searches_the_requested_account)
@@ -97,7 +117,7 @@ Test(api_services, searches_the_requested_account)
     expect_part("/services/adder?account=two", "total", "2");
     expect_part("/services?account=two", "services.0.instances", "2");
     expect_part("/services?account=three", "services", "[]");
-    expect_answer("/services/adder?account=three", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
+    expect_no_service("/services/adder?account=three");
 }
 
 Test(api_services, needs_a_name_and_an_id)
@@ -105,15 +125,15 @@ Test(api_services, needs_a_name_and_an_id)
     says(server_registers("a"), "RS+ $G $SRV.PING\r\nRS+ $G $SRV.PING.x\r\nRS+ $G $SRV.PING.x.*\r\n"
                                 "RS+ $G $SRV.PING.x.1.2\r\nRS+ $G $SRV.INFO.x.1\r\n");
     expect_part("/services", "services", "[]");
-    expect_answer("/services/x", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
+    expect_no_service("/services/x");
 }
 
 Test(api_services, names_are_single_tokens)
 {
     runs_service(server_registers("a"), "adder", "1");
-    expect_answer("/services/adder.1", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
-    expect_answer("/services/adde", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
-    expect_answer("/services/%2E", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
+    expect_no_service("/services/adder.1");
+    expect_no_service("/services/adde");
+    expect_no_service("/services/%2E");
 }
 
 Test(api_services, names_are_escaped)
@@ -127,10 +147,11 @@ Test(api_services, instances_end_with_their_node)
 {
     struct server *a = server_registers("a");
 
+    server_registers("b");
     runs_service(a, "adder", "1");
     expect_part("/services/adder", "total", "1");
     server_leaves(a);
-    expect_answer("/services/adder", 404, "{\"message\":\"SERVICE_NOT_FOUND\"}");
+    expect_no_service("/services/adder");
 }
 
 /* --- statistics ------------------------------------------------------------------------------- */
@@ -160,6 +181,20 @@ static void answers_request(struct server *server, const char *json)
     says(server, "RMSG $G _INBOX.%s.%s %zu\r\n%s\r\n", own, inbox + 11, strlen(json), json);
 }
 
+static void answers_next_request(struct server *server, const char *json)
+{
+    hears(server);
+    for (int i = 0; i < 100; i++) {
+        struct bytes out;
+
+        pass(0.1);
+        out = buffer_bytes(&server->session->out);
+        if (memmem(out.data, out.len, "$SRV.STATS.", 11) != NULL)
+            break;
+    }
+    answers_request(server, json);
+}
+
 Test(api_services, new_instance_is_asked_for_its_statistics)
 {
     struct server *a = server_registers("a");
@@ -169,14 +204,15 @@ Test(api_services, new_instance_is_asked_for_its_statistics)
     cr_expect_str_eq(hears(a), "");
     pass(1);
     answers_request(a, STATS);
-    expect_part("/services/adder", "instances.0",
-                "{\"id\":\"1\",\"cluster\":\"shop\",\"node\":{\"id\":\"a\",\"name\":\"name-a\","
-                "\"zone\":\"\"},\"since\":\"2026-11-30T22:55:26.000Z\",\"status\":\"ok\","
-                "\"requests\":4,\"errors\":1,\"average_ms\":1.5,\"version\":\"1.2.0\","
-                "\"last_error\":\"400:no number\",\"endpoints\":["
-                "{\"name\":\"sum\",\"subject\":\"sum\",\"requests\":4,\"errors\":1,"
-                "\"average_ms\":1.5},{\"name\":\"avg\",\"subject\":\"avg.*\",\"requests\":0,"
-                "\"errors\":0,\"average_ms\":0.0}]}");
+    expect_part(
+        "/services/adder", "instances.0",
+        "{\"id\":\"1\",\"cluster\":\"shop\",\"node\":{\"id\":\"a\",\"name\":\"name-a\","
+        "\"zone\":\"\"},\"since\":\"2026-11-30T22:55:26.000Z\",\"status\":\"ok\"," NO_PROFILE
+        "\"requests\":4,\"errors\":1,\"average_ms\":1.5,\"version\":\"1.2.0\","
+        "\"last_error\":\"400:no number\",\"endpoints\":["
+        "{\"name\":\"sum\",\"subject\":\"sum\",\"requests\":4,\"errors\":1,"
+        "\"average_ms\":1.5},{\"name\":\"avg\",\"subject\":\"avg.*\",\"requests\":0,"
+        "\"errors\":0,\"average_ms\":0.0}]}");
     expect_part("/services", "services.0.requests", "4");
     expect_part("/services", "services.0.silent", "0");
 }
@@ -213,42 +249,16 @@ Test(api_services, instance_that_does_not_answer_is_silent)
     expect_part("/services", "services.0.silent", "1");
 }
 
-Test(api_services, refresh_waits_for_new_statistics)
+Test(api_services, statistics_are_fresh_without_being_asked_for)
 {
     struct server *a = server_registers("a");
-    struct api_reply *reply;
 
     runs_service(a, "adder", "1");
-    pass(1);
+    pass(0.1);
     answers_request(a, STATS);
-    reply = ask("/services/adder?refresh=1");
-    cr_assert_not_null(reply->later);
-    cr_expect_not(api_later_is_ready(reply->later));
-    answers_request(a, "{\"name\":\"adder\",\"endpoints\":[{\"num_requests\":9}]}");
-    cr_expect(api_later_is_ready(reply->later));
-    cr_expect_str_eq(later_part("/services/adder?refresh=1", "instances.0.requests"), "9");
-}
-
-Test(api_services, refresh_ends_after_two_seconds_of_silence)
-{
-    struct server *a = server_registers("a");
-
-    runs_service(a, "adder", "1");
-    ask("/services?refresh=1");
-    pass(2);
-    cr_expect_str_eq(later_part("/services?refresh=1", "services.0.silent"), "1");
-    expect_answer("/services?refresh=2", 400, "{\"message\":\"INVALID_ARG_REFRESH\"}");
-}
-
-Test(api_services, caller_can_leave_while_instances_are_asked)
-{
-    struct server *a = server_registers("a");
-
-    runs_service(a, "adder", "1");
-    ask("/services?refresh=1");
-    ask_fini();
-    answers_request(a, STATS);
-    expect_part("/services", "services.0.requests", "4");
+    answers_next_request(a, "{\"name\":\"adder\",\"endpoints\":[{\"num_requests\":9}]}");
+    expect_part("/services/adder", "instances.0.requests", "9");
+    expect_part("/services/adder?refresh=1", "instances.0.requests", "9");
 }
 
 Test(api_services, instance_can_stop_while_it_is_asked)
@@ -256,10 +266,10 @@ Test(api_services, instance_can_stop_while_it_is_asked)
     struct server *a = server_registers("a");
 
     runs_service(a, "adder", "1");
-    ask("/services?refresh=1");
+    pass(0.1);
     says(a, "RS- $G $SRV.PING.adder.1\r\n");
     answers_request(a, STATS);
-    cr_expect_str_eq(later_part("/services?refresh=1", "services"), "[]");
+    expect_part("/services", "services", "[]");
 }
 
 Test(api_services, only_the_node_that_was_asked_can_answer)
@@ -283,9 +293,10 @@ Test(api_services, invalid_statistics_count_as_silence)
 
     runs_service(a, "adder", "1");
     for (size_t i = 0; i < sizeof answers / sizeof answers[0]; i++) {
-        ask("/services?refresh=1");
-        answers_request(a, answers[i]);
-        cr_expect_str_eq(later_part("/services?refresh=1", "services.0.silent"), "1");
+        answers_next_request(a, STATS);
+        expect_part("/services", "services.0.silent", "0");
+        answers_next_request(a, answers[i]);
+        expect_part("/services", "services.0.silent", "1");
     }
 }
 
@@ -316,7 +327,7 @@ Test(api_services, greedy_account_displaces_only_its_own_instances)
     runs_greedy_services(a, 9000, 3500);
     runs_service(a, "adder", "1");
     cr_expect_lt(fixture.registry.directory.instance_count, 9000);
-    ask("/services/adder?refresh=1");
+    pass(0.1);
     answers_request(a, STATS);
     expect_part("/services/adder", "instances.0.endpoints.0.name", "\"sum\"");
     expect_part("/services/old", "instances.0.requests", "0");
@@ -364,10 +375,4 @@ Test(api_services, long_answer_is_read_without_memory_in_proportion)
     free((char *)(uintptr_t)stats.details.data);
     memset(at, ' ', (size_t)(json + sizeof json - at));
     cr_expect_not(instance_stats_read(bytes_of(json, sizeof json), &stats));
-}
-
-Test(api_services, too_many_waiting_requests_are_refused)
-{
-    facts.later_count = API_LATER_MAX;
-    expect_answer("/services?refresh=1", 503, "{\"message\":\"TOO_MANY_REQUESTS\"}");
 }

@@ -71,6 +71,7 @@ static void expect_service_beside_greedy_account(void)
     announce(a, "RS+", 1000, 2000);
     says(a, "RS+ other sum\r\n");
     cr_expect_eq(member_subject_count(member_of(a)), count + 2);
+    fixture.registry.directory.is_known = true;
     expect_part("/services?account=other", "total", "1");
     cr_expect_not(is_asked_within(a, 30), "the reserve is no room for the greedy account");
 }
@@ -122,6 +123,7 @@ Test(ignored_interest, nodes_still_register_and_answers_are_marked_as_incomplete
     expect_part("/nodes", "total", "2");
     expect_part("/subjects?limit=1", "incomplete_nodes", "[\"name-a\"]");
     expect_part("/accounts", "incomplete_nodes", "[\"name-a\"]");
+    fixture.registry.directory.is_known = true;
     expect_part("/services", "incomplete_nodes", "[\"name-a\"]");
     expect_answer("/lookup?subject=orders.999", 200,
                   "{\"subject\":\"orders.999\",\"nodes\":[],\"total\":0,\"offset\":0,\"limit\":100,"

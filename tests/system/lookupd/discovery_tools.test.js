@@ -1,0 +1,139 @@
+'use strict';
+// Real programs that find services through the lookup daemon: Prometheus and Traefik. Consul shows what answers look like.
+
+const { describe, it } = require('node:test');
+const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const http = require('node:http');
+const path = require('node:path');
+const nats = require('nats');
+const { freePort } = require('../support.js');
+const { Process, TIMEOUT_MS, until, withCluster } = require('./cluster.js');
+
+// Starts a web server that answers with <text>, and registers it.
+async function startWeb(t, node, text, metadata = {}) {
+    const server = http.createServer((request, response) => response.end(text));
+    await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const connection = await nats.connect({ servers: node.url, reconnect: false });
+    await connection.services.add({ name: 'web', version: '1.0.0', metadata: { port: String(server.address().port), ...metadata } });
+    t.after(() => { server.closeAllConnections(); server.close(); return connection.close(); });
+    return connection;
+}
+
+// Runs a program until the test ends. <makeArgs> gets a folder for its files.
+async function startTool(t, program, port, makeArgs) {
+    const tool = new Process(null, program, [port]);
+    t.after(async () => {
+        await tool.kill();
+        fs.rmSync(tool.folder, { recursive: true });
+    });
+    await tool.start(makeArgs(tool.folder));
+    return tool.isUp();
+}
+
+function get(port, target, headers = {}) {
+    return new Promise((resolve, reject) => {
+        http.get({ host: '127.0.0.1', port, path: target, headers, agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
+            let body = '';
+            response.on('data', (data) => { body += data; });
+            response.once('end', () => resolve({ status: response.statusCode, headers: response.headers, body }));
+        }).once('error', reject);
+    });
+}
+
+async function checkTraefik(cluster, t, option) {
+    const token = 'sesame-sesame-sesame';
+    const daemon = await cluster.daemon({ http: `users: [ { user: proxy, token: ${token}, role: viewer } ]` });
+    const node = await cluster.node();
+    const port = await freePort();
+    const tags = 'traefik.enable=true,traefik.http.routers.web.rule=Path(`/shop`)';
+    await startWeb(t, node, 'first', { tags });
+    await startWeb(t, node, 'hidden');
+    const index = () => until(async () => Number((await get(daemon.httpPort, '/v1/health/state/any', { 'X-Consul-Token': token })).headers['x-consul-index']));
+    await index(); // after an error, Traefik waits for seconds
+    await startTool(t, 'traefik', port, () => ['--global.checknewversion=false', `--entrypoints.web.address=127.0.0.1:${port}`,
+        '--providers.providersthrottleduration=10ms', `--providers.consulcatalog.endpoint.address=127.0.0.1:${daemon.httpPort}`,
+        `--providers.consulcatalog.endpoint.token=${token}`, '--providers.consulcatalog.endpoint.datacenter=dc1',
+        '--providers.consulcatalog.exposedbydefault=false', '--providers.consulcatalog.stale=true', ...option]);
+    const reaches = (...expected) => until(async () => {
+        const texts = new Set();
+        for (let i = 0; i < 6; i++) texts.add((await get(port, '/shop')).body);
+        return [...texts].sort().join() === expected.join();
+    }, `Traefik reaches ${expected}`);
+
+    // The index returns to its first value, so one of the two changes makes it fall.
+    await reaches('first');
+    const second = await startWeb(t, node, 'second', { tags });
+    await reaches('first', 'second');
+    await second.close(); // its web server still runs
+    await reaches('first');
+}
+
+// The names and types of all members. Consul has more in the objects that are named here.
+function shape(value) {
+    const open = /TaggedAddresses$|^NodeMeta$|Proxy$/;
+    if (Array.isArray(value)) return value.slice(-1).map(shape);
+    if (typeof value !== 'object') return typeof value;
+    return Object.fromEntries(Object.entries(value).map(([name, member]) =>
+        [name, open.test(name) || (name === 'Meta' && 'Datacenter' in value) ? typeof member : shape(member)]));
+}
+
+describe('other programs', { concurrency: true }, () => {
+    it('Prometheus scrapes instances and nodes', withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon();
+        const [port, monitoring] = [await freePort(), await freePort()];
+        const node = await cluster.node({ name: 'a', args: ['-m', String(monitoring)] });
+        await startWeb(t, node, 'orders_total 7\n', { tags: 'metrics', 'the "team"': 'a "b"' });
+        await until(async () => (await daemon.json('/prometheus/services?tag=metrics')).length === 1);
+        await startTool(t, 'prometheus', port, (folder) => {
+            const job = (name, target, source, label) => ({
+                job_name: name,
+                http_sd_configs: [{ url: daemon.url + target, refresh_interval: '1s' }],
+                relabel_configs: [{ source_labels: [source], target_label: label }],
+            });
+            fs.writeFileSync(path.join(folder, 'config.yml'), JSON.stringify({
+                global: { scrape_interval: '1s' },
+                scrape_configs: [job('services', '/prometheus/services?tag=metrics', '__meta_natter_metadata_the__team_', 'team'),
+                    job('nodes', `/prometheus/nodes?port=${monitoring}`, '__meta_natter_node', 'node')],
+            }));
+            return [`--config.file=${folder}/config.yml`, `--storage.tsdb.path=${folder}/data`, `--web.listen-address=127.0.0.1:${port}`];
+        });
+        const sample = (query) => until(async () =>
+            JSON.parse((await get(port, `/api/v1/query?query=${encodeURIComponent(query)}`)).body).data.result[0], query);
+        const orders = await sample('orders_total');
+        assert.deepEqual([orders.value[1], orders.metric.team], ['7', 'a "b"']);
+        assert.equal((await sample('up{job="nodes"} == 1')).metric.node, 'a');
+    }));
+
+    it('Traefik follows the instances by asking again and again', withCluster((cluster, t) =>
+        checkTraefik(cluster, t, ['--providers.consulcatalog.refreshinterval=200ms'])));
+
+    it('Traefik follows the instances with blocking requests', withCluster((cluster, t) =>
+        checkTraefik(cluster, t, ['--providers.consulcatalog.watch=true', '--providers.consulcatalog.refreshinterval=1h'])));
+
+    it('Consul answers in the same shape', withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon();
+        await startWeb(t, await cluster.node(), '', { tags: 'a' });
+        const [port, serf, server] = [await freePort(), await freePort(), await freePort()];
+        await startTool(t, 'consul', port, () => ['agent', '-dev', '-bind', '127.0.0.1', '-hcl', 'disable_update_check=true',
+            '-hcl', `ports { http=${port} serf_lan=${serf} server=${server} dns=-1 grpc=-1 serf_wan=-1 }`]);
+        const body = JSON.stringify({ Name: 'web', Address: '127.0.0.1', Port: 80, Tags: ['a'], Meta: { port: '80', tags: 'a' },
+            Check: { TTL: '1h', Status: 'passing' } });
+        await until(async () => (await fetch(`http://127.0.0.1:${port}/v1/agent/service/register`, { method: 'PUT', body })).ok);
+        const passing = '/v1/health/service/web?passing';
+        await until(async () => JSON.parse((await get(port, passing)).body)[0].Checks.length === 2);
+        await until(async () => (await daemon.json(passing)).length === 1);
+
+        for (const target of ['/v1/catalog/services', '/v1/catalog/service/web', '/v1/catalog/service/web?tag=b', passing,
+            '/v1/health/service/none', '/v1/health/state/any']) {
+            const [ours, theirs] = [await get(daemon.httpPort, target), await get(port, target)];
+            const expected = JSON.parse(theirs.body);
+            delete expected.consul;
+            assert.equal(ours.status, theirs.status, target);
+            assert.deepEqual(shape(JSON.parse(ours.body)), shape(expected), target);
+            for (const name of ['content-type', 'x-consul-knownleader', 'x-consul-lastcontact'])
+                assert.equal(ours.headers[name], theirs.headers[name], name);
+            assert.match(ours.headers['x-consul-index'], /^[1-9]\d*$/);
+        }
+    }));
+});
