@@ -122,10 +122,11 @@ static json_t *make_stats(void)
     return stats;
 }
 
+/* $SRV.PING.NAME.ID registers the instance, so it is the last subscription. */
 static const struct verb {
     const char *name;
     json_t *(*make)(void);
-} verbs[] = {{"PING", make_ping}, {"INFO", make_info}, {"STATS", make_stats}};
+} verbs[] = {{"INFO", make_info}, {"STATS", make_stats}, {"PING", make_ping}};
 
 /* <arg> is the verb. Runs on a thread of libnats. */
 static void answer(natsConnection *nats, natsSubscription *sub, natsMsg *msg, void *arg)

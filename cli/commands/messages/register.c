@@ -83,7 +83,11 @@ static void check_network(const struct register_options *o, char failure[OUTPUT_
     code = curl_easy_perform(curl);
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &http_status);
     curl_easy_cleanup(curl);
-    if (code != CURLE_OK)
+    if (code == CURLE_COULDNT_CONNECT)
+        snprintf(failure, OUTPUT_SIZE, "cannot connect");
+    else if (code == CURLE_OPERATION_TIMEDOUT)
+        snprintf(failure, OUTPUT_SIZE, "no answer in time");
+    else if (code != CURLE_OK)
         snprintf(failure, OUTPUT_SIZE, "%s", curl_easy_strerror(code));
     else if (!o->checks_tcp && http_status / 100 != 2)
         snprintf(failure, OUTPUT_SIZE, "HTTP status %ld", http_status);
@@ -137,8 +141,8 @@ static void check(struct registration *r, uint64_t patience_ms)
 
 /* --- staying registered ----------------------------------------------------------------------- */
 
-/* Reports and returns true if the server has refused the subjects of this instance. Other refusals are reported once:
- * a user may be denied $SRV.PING, or the answers, and is still registered. */
+/* Reports and returns true if the server has refused $SRV.PING.NAME.ID. Other refusals are reported once:
+ * a user may be denied other subjects, or the answers, and is still registered. */
 static bool is_refused(const struct registration *r, struct connection *c, bool *has_warned)
 {
     const char *name = r->options->name;
@@ -146,7 +150,7 @@ static bool is_refused(const struct registration *r, struct connection *c, bool 
 
     if (connection_is_lost() || natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
         return false;
-    if (strstr(text, micro_service_id()) != NULL) {
+    if (strstr(text, "\"$SRV.PING.") != NULL && strstr(text, micro_service_id()) != NULL) {
         report_error(
             "this user may not register %s: it needs permission to subscribe to $SRV.*.%s.*", name,
             name);

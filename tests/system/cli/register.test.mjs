@@ -143,7 +143,7 @@ test('it waits for a server, says so once, and comes back with the same id', asy
 
 test('a user without permission is told so, and its program keeps running', async () => {
     const file = path.join(folder, 'node.conf')
-    fs.writeFileSync(file, 'authorization { users: [{ user: web, password: p, permissions: { subscribe: ["$SRV.*.web.*"] } }] }')
+    fs.writeFileSync(file, 'authorization { users: [{ user: web, password: p, permissions: { subscribe: ["$SRV.PING.web.*"] } }] }')
     const strict = await Broker.start(undefined, ['-c', file], path.join(bin, 'natter-node'))
     const login = ['--user', 'web', '--password', 'p']
     const alone = await strict.run(['register', 'db', ...login])
@@ -157,6 +157,24 @@ test('a user without permission is told so, and its program keeps running', asyn
     await own.says('stderr', /will get no answer: Permissions Violation.*\n.*registered web/)
     await own.signalled('SIGTERM')
     await strict.stop()
+})
+
+test('it logs in again after libnats has given up', async () => {
+    const file = path.join(folder, 'password.conf')
+    fs.writeFileSync(file, 'authorization { user: web, password: right }')
+    const node = await Broker.start(undefined, ['-c', file])
+    const setPassword = (password) => {
+        fs.writeFileSync(file, `authorization { user: web, password: ${password} }`)
+        node.program.child.kill('SIGHUP')
+    }
+    const program = node.start(['register', 'web', '--user', 'web', '--password', 'right'])
+    await program.says('stderr', /registered/)
+    setPassword('other')
+    await program.says('stderr', /wrong user or password/)
+    setPassword('right')
+    await program.says('stderr', /registered web as instance (\w+)\n[^]*registered web as instance \1\n/)
+    await program.signalled('SIGTERM')
+    await node.stop()
 })
 
 test('wrong arguments are refused before the program starts', async () => {
