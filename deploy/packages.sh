@@ -46,6 +46,7 @@ packages_full=(
     chromium fonts-inter pngquant # the web page in a real browser, and its pictures
     tmux                  # recordings of the command line for the documentation
     prometheus            # promtool, and a real Prometheus
+    python3               # the web servers of deploy/discovery
     haproxy nginx         # load balancers that find services
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
