@@ -1,5 +1,5 @@
 'use strict';
-// Real programs that find services through the lookup daemon: Prometheus and Traefik. Consul shows what answers look like.
+// Prometheus and Traefik find services through the lookup daemon. Consul shows what its answers should look like.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
