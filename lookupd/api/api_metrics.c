@@ -6,6 +6,7 @@
 #include "lookupd/registry/members/member.h"
 
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define DAEMON "natter_lookupd_"
@@ -54,29 +55,6 @@ static void put_http_answers(struct buffer *out, const struct api_facts *facts)
     }
 }
 
-static bool count_service(void *arg, struct subject *subject)
-{
-    uint64_t *count = arg;
-    struct bytes name;
-    struct bytes id;
-
-    *count += subjects_service(subject_pattern(subject), &name, &id);
-    return true;
-}
-
-static uint64_t count_services(struct subjects *subjects)
-{
-    const struct subjects_account *account;
-    uint64_t count = 0;
-
-    for (uint32_t at = 0; (account = table_next(&subjects->accounts, &at)) != NULL;) {
-        const struct subjects_scope scope = {.account = subjects_account_name(account)};
-
-        subjects_with_prefix(subjects, &scope, bytes_of_str("$SRV.PING."), count_service, &count);
-    }
-    return count;
-}
-
 static uint32_t count_incomplete_nodes(const struct registry *registry)
 {
     uint32_t count = 0;
@@ -111,7 +89,7 @@ static void put_daemon_metrics(struct buffer *out, struct registry *registry,
                        "Nodes with subjects that were ignored for a limit.",
                        count_incomplete_nodes(registry));
     metrics_put_single(out, DAEMON "service_instances", "gauge", "Running service instances.",
-                       count_services(&registry->subjects));
+                       registry->directory.instance_count);
     metrics_put_single(out, DAEMON "tombstones", "gauge", "Nodes that left recently.",
                        registry->tombstones.count);
     metrics_put_single(out, DAEMON "events_total", "counter", "Changes in the event log.",
@@ -292,6 +270,79 @@ static void put_subjects_metric(struct buffer *out, const struct registry *regis
     }
 }
 
+/* --- each service ----------------------------------------------------------------------------- */
+
+#define SERVICES_MAX 2000 /* beyond this number, each account gets an equal share of the series */
+#define SERVICE_NAME_MAX 128 /* bytes */
+
+struct service_series {
+    struct buffer *out;
+    const char *lead; /* the name of the metric, and of the first label */
+    unsigned statuses;
+    bool wants_down;
+    uint32_t left; /* for this account */
+};
+
+/* Leaves out names that ADR-32 does not allow. Two of them could become the same label. */
+static bool put_service_sample(void *arg, const struct service *service)
+{
+    struct service_series *series = arg;
+    char text[SUBJECTS_ACCOUNT_MAX + MEMBER_CLUSTER_MAX + 1];
+
+    snprintf(text, sizeof text, "%.*s", BYTES_ARG(service->name));
+    if ((service->down_since_wall_ns != 0) != series->wants_down ||
+        service->name.len > SERVICE_NAME_MAX ||
+        strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") !=
+            service->name.len)
+        return true;
+    if (series->left == 0)
+        return false;
+    series->left--;
+    metrics_put_label(series->out, series->lead, text);
+    snprintf(text, sizeof text, "%.*s", BYTES_ARG(service->account));
+    metrics_put_label(series->out, ",account=", text);
+    snprintf(text, sizeof text, "%.*s", BYTES_ARG(service->cluster));
+    metrics_put_label(series->out, ",cluster=", text);
+    buffer_printf(series->out, "} %u\n", service_count(service, series->statuses));
+    return true;
+}
+
+/* The services that are down come first in each account. A daemon that does not know the services writes none. */
+static void put_service_samples(const struct directory *directory, struct service_series series)
+{
+    const struct directory_account *account;
+
+    if (!directory_is_known(directory))
+        return;
+    for (uint32_t at = 0; (account = table_next(&directory->accounts, &at)) != NULL;) {
+        const struct directory_query query = {.account = account->name, .wants_empty = true};
+
+        series.left = directory->services.count <= SERVICES_MAX
+                          ? SERVICES_MAX
+                          : (SERVICES_MAX - 1) / table_count(&directory->accounts) + 1;
+        series.wants_down = true;
+        directory_services(directory, &query, put_service_sample, &series);
+        series.wants_down = false;
+        directory_services(directory, &query, put_service_sample, &series);
+    }
+}
+
+static void put_service_metrics(struct buffer *out, const struct directory *directory)
+{
+    metrics_put_head(out, DAEMON "service_healthy_instances", "gauge",
+                     "Instances of a service that are ok, moving or unknown.");
+    put_service_samples(directory,
+                        (struct service_series){.out = out,
+                                                .lead = DAEMON "service_healthy_instances{service=",
+                                                .statuses = DIRECTORY_HEALTHY});
+    metrics_put_head(out, DAEMON "service_broken_instances", "gauge",
+                     "Instances of a service that are silent or failing.");
+    put_service_samples(directory,
+                        (struct service_series){.out = out,
+                                                .lead = DAEMON "service_broken_instances{service=",
+                                                .statuses = DIRECTORY_BROKEN});
+}
+
 /* --- GET /metrics ----------------------------------------------------------------------------- */
 
 void api_metrics(struct api_call *call)
@@ -306,4 +357,5 @@ void api_metrics(struct api_call *call)
         put_node_metric(out, call->registry, &node_metrics[i]);
     put_cpu_metric(out, call->registry);
     put_subjects_metric(out, call->registry);
+    put_service_metrics(out, &call->registry->directory);
 }

@@ -14,6 +14,7 @@
 #define PART_NODES_MAX 5             /* named for each part of a split cluster */
 #define SLOW_NS (600 * NS_A_SECOND)  /* slow consumers are a problem for this long */
 #define SLOW_NAMED_MAX 3
+#define SERVICES_OF_ACCOUNT_MAX 20                    /* so that one tenant cannot fill the list */
 #define CERTIFICATE_SECONDS (UINT64_C(7) * 24 * 3600) /* before it expires */
 
 enum severity { CRITICAL, WARNING, SEVERITIES };
@@ -22,6 +23,8 @@ struct problems {
     const struct registry *registry;
     struct buffer texts[SEVERITIES]; /* JSON objects */
     uint32_t count;
+    const struct directory_account *account; /* of the last service that is down */
+    uint32_t count_of_account;
 };
 
 struct problem {
@@ -31,6 +34,7 @@ struct problem {
     const char *node_id;
     uint64_t since_wall_ns;
     const struct incident *clients[SLOW_NAMED_MAX]; /* the latest first; then NULL */
+    const struct service *service;
 };
 
 static void put_clients(struct buffer *out, const struct problem *problem)
@@ -62,6 +66,11 @@ static void add_problem(struct problems *problems, const struct problem *problem
     json_put_time(out, "since", problem->since_wall_ns);
     if (problem->clients[0] != NULL)
         put_clients(out, problem);
+    if (problem->service != NULL) {
+        json_put_text(out, "service", problem->service->name);
+        json_put_text(out, "account", problem->service->account);
+        json_put_text(out, "cluster", problem->service->cluster);
+    }
     json_put_close(out, '}');
 }
 
@@ -376,6 +385,43 @@ static void check_splits(struct problems *problems, struct registry *registry)
     }
 }
 
+/* --- services --------------------------------------------------------------------------------- */
+
+static bool check_service(void *arg, const struct service *service)
+{
+    struct problems *problems = arg;
+    uint32_t broken = service_count(service, DIRECTORY_BROKEN);
+    const struct problem problem = {.severity = broken > 0 ? CRITICAL : WARNING,
+                                    .kind = "service_down",
+                                    .since_wall_ns = service->down_since_wall_ns,
+                                    .service = service};
+    bool is_global = bytes_equal_str(service->account, REGISTRY_GLOBAL_ACCOUNT);
+    char text[SUBJECTS_ACCOUNT_MAX + 256];
+
+    if (service->down_since_wall_ns == 0)
+        return true;
+    problems->count_of_account =
+        problems->account == service->owner ? problems->count_of_account + 1 : 1;
+    problems->account = service->owner;
+    if (problems->count_of_account > SERVICES_OF_ACCOUNT_MAX)
+        return true;
+    snprintf(text, sizeof text, "The service %.*s%s%.*s has no %s.",
+             (int)(service->name.len < 128 ? service->name.len : 128), service->name.data,
+             is_global ? "" : " of account ", is_global ? 0 : (int)service->account.len,
+             service->account.data, broken > 0 ? "healthy instance" : "instance left");
+    add_problem(problems, &problem, text);
+    return true;
+}
+
+static void check_services(struct problems *problems)
+{
+    const struct directory *directory = &problems->registry->directory;
+    const struct directory_query all = {.wants_empty = true};
+
+    if (directory_is_known(directory))
+        directory_services(directory, &all, check_service, problems);
+}
+
 /* --- this daemon ------------------------------------------------------------------------------ */
 
 static void check_logins(struct problems *problems, struct problem problem)
@@ -455,6 +501,7 @@ void api_problems(struct api_call *call)
         check_hubs(&problems, m);
         check_memory(&problems, m);
     }
+    check_services(&problems);
     json_put_open(out, NULL, '{');
     json_put_open(out, "problems", '[');
     for (unsigned i = 0; i < SEVERITIES; i++) {

@@ -232,6 +232,7 @@ set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natte
 foreach(name membership readiness gate websocket api access tls tls_trust non_tls operate visit incidents discovery)
     natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
 endforeach()
+natter_add_test(system/lookupd/health LABELS system clients lookupd slow COMMAND ${lookupd_test} health.test.js)
 natter_add_test(system/lookupd/dns LABELS system clients lookupd COMMAND ${lookupd_test} dns.test.js)
 natter_add_test(system/lookupd/dns_peers LABELS system clients lookupd slow COMMAND ${lookupd_test} dns_peers.test.js)
 natter_add_test(system/lookupd/discovery_tools LABELS system clients lookupd slow

@@ -16,14 +16,15 @@ const LATEST = 8;
 const LATEST_CLIENTS = 4; // of these, if nodes have events too
 
 const KINDS = [['', 'Everything'], ['lost,returned,replaced,dismissed', 'Lost nodes'], ['drained,undrained', 'Drains'],
-    ['client', 'Clients cut off'], ['joined,left', 'Nodes that joined or left']];
+    ['client', 'Clients cut off'], ['joined,left', 'Nodes that joined or left'], ['service', 'Services']];
 const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['15m', 'Last 15 minutes']];
 
 // --- one event
 
 const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
 
-function sentence({ node, client, what }) {
+function sentence({ node, client, service, what }) {
+    if (service !== undefined) return h('span', { class: 'what' }, 'Service ', h('strong', {}, h('bdi', {}, service)), ` ${what}`);
     const nodeLink = linkToNode(node.id, fullName(node));
     return h('span', { class: 'what' }, client === null ? [h('strong', {}, nodeLink), ` ${what}`]
         : [h('strong', {}, linkToClient(node.id, client.cid, client.name)), ' on ', nodeLink, ` ${what}`]);

@@ -1,7 +1,7 @@
 // incidents: reads /incidents, as events for the views and the charts.
 //
-// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client }. <text> is a whole sentence,
-// and <what> its part after the name. <client> is null or { cid, name, user, account, ip }.
+// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client, service }. <text> is a whole
+// sentence, and <what> its part after the name. <client> is null or { cid, name, user, account, ip }.
 
 import { get } from './api.js';
 
@@ -9,12 +9,13 @@ const NODE_EVENTS = 100;
 const CLIENT_EVENTS = 30;
 
 const SEVERITIES = { 'node.lost': 'critical', 'client.cut_off': 'warning', 'node.drained': 'draining',
-    'node.joined': 'ok', 'node.returned': 'ok', 'node.replaced': 'ok', 'node.undrained': 'ok' };
+    'node.joined': 'ok', 'node.returned': 'ok', 'node.replaced': 'ok', 'node.undrained': 'ok',
+    'service.down': 'critical', 'service.broken': 'warning', 'service.up': 'ok', 'service.recovered': 'ok' };
 
-function eventOf({ at, kind, text: what, node: name = '', node_id: id, cluster = '', cid, client: clientName, user, account, ip }) {
+function eventOf({ at, kind, text: what, node: name = '', node_id: id, cluster = '', cid, client: clientName, user, account, ip, service, instance }) {
     const client = kind.startsWith('client.') ? { cid, name: clientName ?? `client ${cid}`, user, account, ip } : null;
-    return { key: `${kind} ${id} ${cid} ${at}`, at, kind, severity: SEVERITIES[kind] ?? 'info', what, node: { id, name, cluster }, client,
-        text: client === null ? `${name} ${what}` : `${client.name} on ${name} ${what}` };
+    return { key: `${kind} ${id} ${cid} ${account} ${service} ${instance} ${at}`, at, kind, severity: SEVERITIES[kind] ?? 'info', what, node: { id, name, cluster }, client, service,
+        text: client === null ? `${service ?? name} ${what}` : `${client.name} on ${name} ${what}` };
 }
 
 // <query> has the parameters of /incidents.

@@ -452,8 +452,11 @@ static void take_stats(struct registry *registry, struct instance *instance,
                        const struct instance_stats *stats, struct bytes json)
 {
     if (stats->profile_digest != instance->stats.profile_digest) {
-        instance->needs_info = true;
-        if (instance->profile.memory == NULL)
+        /* Older natter nodes drop $SRV.INFO. */
+        instance->needs_info =
+            instance->member->info.service_checks || !member_is_natter(instance->member);
+        if (instance->profile.description.len == 0 &&
+            (stats->has_metadata || instance->profile.memory == NULL))
             (void)take_profile(instance, json); /* until $SRV.INFO has answered */
     }
     free((char *)(uintptr_t)instance->stats.details.data);

@@ -362,6 +362,7 @@ bool instance_stats_read(struct bytes json, struct instance_stats *out)
     if (!scan_answer(json, members))
         return false;
     out->profile_digest = bytes_digest(members[METADATA], bytes_digest(members[VERSION], 0));
+    out->has_metadata = members[METADATA].len > 0;
     read_endpoints(members[ENDPOINTS], out);
     return true;
 }

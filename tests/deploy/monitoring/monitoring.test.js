@@ -159,6 +159,13 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await prometheus.fires('NatterNodeLost killed');
     });
 
+    it('NatterServiceDown: the only instance does not answer', async () => {
+        const instance = await client(nodes.a.port, 'SUB $SRV.*.billing.1 2\r\nSUB $SRV.PING.billing.1 1\r\n');
+        await until(async () => (await prometheus.query('ALERTS{alertname="NatterServiceDown",alertstate="firing",service="billing"}')).length > 0,
+            'NatterServiceDown fires');
+        instance.destroy();
+    });
+
     it('NatterNodeNotReady: a node drains', async () => {
         const remaining = await client(nodes.b.port, ''); // the node waits for it
         nodes.b.signal('SIGUSR2');

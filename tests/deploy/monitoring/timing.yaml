@@ -92,6 +92,36 @@ tests:
       - alertname: NatterNodeLost
         eval_time: 22m
 
+  # --- services ---
+  - name: a service that is stopped, one that restarts, and one that only one daemon misses
+    interval: 15s
+    input_series:
+      - series: natter_lookupd_service_healthy_instances{instance="l1:4161", cluster="shop", account="SHOP", service="a"}
+        values: 2x3 0x39 stale
+      - series: natter_lookupd_service_healthy_instances{instance="l1:4161", cluster="shop", account="SHOP", service="b"}
+        values: 1x3 0x2 1x50
+      - series: natter_lookupd_service_healthy_instances{instance="l1:4161", cluster="shop", account="SHOP", service="c"}
+        values: 0x60
+      - series: natter_lookupd_service_healthy_instances{instance="l2:4161", cluster="shop", account="SHOP", service="c"}
+        values: 1x60
+    alert_rule_test:
+      - alertname: NatterServiceDown
+        eval_time: 1m45s
+      - alertname: NatterServiceDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              cluster: shop
+              account: SHOP
+              service: a
+            exp_annotations:
+              summary: Service a has no healthy instance
+              description: The instances of a in account SHOP have ended, do not answer, or fail.
+              runbook: docs/guides/alerts.md#natterservicedown
+      - alertname: NatterServiceDown
+        eval_time: 12m
+
   # --- nodes that take no clients ---
   - name: a node that drains for 25 seconds, and one that stays unready
     interval: 15s

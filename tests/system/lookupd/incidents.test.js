@@ -34,7 +34,7 @@ test('incidents survive a restart, and a daemon that was down learns them from a
         assert.deepEqual((await daemon.tombstones()).map(({ name, missing }) => [name, missing]), [['b', true]]);
     }
 
-    assert.match((await natter(second, 'incidents', '--since', '1h', '--kind', 'client')).stdout, /^TIME .*\n.* a +mailer +\d+ +\$G +was cut off: Slow Consumer .*\n$/);
+    assert.match((await natter(second, 'incidents', '--since', '1h', '--kind', 'client')).stdout, /^TIME .*\n.* a +mailer +\d+ +\$G +- +was cut off: Slow Consumer .*\n$/);
     assert.equal((await natter(second, 'dismiss', 'b')).status, 0);
     assert.deepEqual(await second.tombstones(), []);
     assert.match((await natter(second, 'dismiss', 'b')).stderr, /no former node/);

@@ -35,6 +35,17 @@ groups:
           description: The lookup daemons of cluster {{ $labels.cluster }} lost node {{ $labels.node }} at {{ $value | toTime }}. It has crashed, was killed, or its network has failed.
           runbook: docs/guides/alerts.md#natternodelost
 
+      - alert: NatterServiceDown
+        # A service works if any daemon says so. Daemons forget a service ten minutes after its last instance has ended.
+        expr: max by (namespace, cluster, account, service) (natter_lookupd_service_healthy_instances) == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Service {{ $labels.service }} has no healthy instance
+          description: The instances of {{ $labels.service }} in account {{ $labels.account }} have ended, do not answer, or fail.
+          runbook: docs/guides/alerts.md#natterservicedown
+
       - alert: NatterLookupdDown
         expr: up == 0 and on (job, instance) last_over_time(natter_lookupd_build_info[1d])
         for: 2m
