@@ -268,6 +268,8 @@ static natsStatus make_options(natsOptions **out, const struct server_list *serv
                                const struct command_common *common,
                                const struct connection_purpose *purpose)
 {
+    bool reconnects =
+        purpose->use == CONNECTION_TO_LISTEN || purpose->use == CONNECTION_TO_REGISTER;
     natsOptions *options = NULL;
     natsStatus s = natsOptions_Create(&options);
 
@@ -293,9 +295,8 @@ static natsStatus make_options(natsOptions **out, const struct server_list *serv
     if (s == NATS_OK)
         s = natsOptions_SetSendAsap(options, purpose->use != CONNECTION_TO_PUBLISH);
     if (s == NATS_OK)
-        s = purpose->use == CONNECTION_TO_LISTEN || purpose->use == CONNECTION_TO_REGISTER
-                ? set_reconnect(options, purpose->use)
-                : natsOptions_SetAllowReconnect(options, false);
+        s = reconnects ? set_reconnect(options, purpose->use)
+                       : natsOptions_SetAllowReconnect(options, false);
     if (s != NATS_OK) {
         natsOptions_Destroy(options);
         return s;

@@ -301,8 +301,7 @@ static enum command_status list_instances(const struct services_options *o)
         .path = listing_path("/services/"),
         .list = "instances",
         .unknown = unknown,
-        .none =
-            o->tag != NULL || o->zone != NULL ? "no instance matches --tag and --zone" : unknown,
+        .none = o->tag != NULL || o->zone != NULL ? "no instance matches the filters" : unknown,
         .is_of_account = true,
         .columns = instance_columns,
         .column_count = sizeof instance_columns / sizeof instance_columns[0],
