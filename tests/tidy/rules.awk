@@ -126,6 +126,7 @@ BEGIN {
     layer("node", node)
 
     registry = layer("lookupd/registry/catalog", nats)
+    registry = layer("lookupd/registry/services", registry)
     registry = layer("lookupd/registry/members", registry)
     registry = layer("lookupd/registry/gate", registry)
     api = layer("lookupd/api", registry " " net) # lib/net: HTTP requests as plain data
@@ -174,7 +175,7 @@ function check_system_include(line,    target)
     target = line
     sub(/^[^<]*</, "", target)
     sub(/>.*/, "", target)
-    if (is_pure && !(folder == "lookupd/registry/catalog" && target == "arpa/inet.h") && # addresses as text
+    if (is_pure && !(folder ~ /^lookupd\/registry\/(catalog|services)$/ && target == "arpa/inet.h") && # addresses as text
         target ~ /^(sys\/(socket|epoll|select|eventfd|time|timerfd)\.h|netdb\.h|netinet\/.*|arpa\/.*|poll\.h|pthread\.h|threads\.h|ev\.h|unistd\.h|signal\.h|fcntl\.h)$/)
         error(FNR, "pure-core", "<" target ">: " folder " does no I/O; this belongs in a runtime or server folder")
 }

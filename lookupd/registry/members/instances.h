@@ -3,8 +3,8 @@
  *     RS+ $G $SRV.PING.adder.42  -->  new  --$SRV.STATS.adder.42, every 4 s-->  ok, failing or silent
  *     RS- $G $SRV.PING.adder.42  -->  removed; or moving for a while, if its node is gone or draining
  *
- * The results are in registry->directory (directory.h). The wall clock and the instance's ID decide when it is asked. So
- * the requests are spread evenly, and all daemons see the same counters at the same time.
+ * The results are in registry->directory (directory.h). The wall clock and the instance's ID decide when it is asked.
+ * So the requests are spread evenly, and all daemons see the same counters at the same time.
  *
  * Threads    The registry's thread.
  * Limits     At DIRECTORY_BYTES_MAX, the account that has most gets no new instances, and loses some to make room for

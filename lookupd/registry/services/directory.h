@@ -123,8 +123,8 @@ void directory_services(const struct directory *directory, const struct director
 /* Whether directory_services() would find any. */
 bool directory_has_service(const struct directory *directory, const struct directory_query *query);
 
-/* A hash of the selected instances, without counters, times, reasons and order. It is equal at two daemons that know the
- * same, never 0, and below 2^53. Looks at each instance if the query has a tag, zone or statuses. */
+/* A hash of the selected instances, without counters, times, reasons and order. It is equal at two daemons that know
+ * the same, never 0, and below 2^53. Looks at each instance if the query has a tag, zone or statuses. */
 uint64_t directory_index(const struct directory *directory, const struct directory_query *query);
 
 /* Changes whenever the index of <query> or directory_is_known() may have, and looks at no instance. A blocked reader

@@ -152,9 +152,9 @@ bool instance_has_tag(const struct instance *instance, struct bytes tag, bool ig
 /* Sets the kind to INSTANCE_ADDRESS_NONE if <text> is no IP address or host name. The result points into <text>. */
 struct instance_address instance_address_read(struct bytes text);
 
-/* Both read an answer, and return false if it is none. They take a few passes over the text, and no memory in proportion
- * to it. The caller frees out->memory, or out->details. A profile can be read from both kinds of answer, but only
- * $SRV.INFO has the description. */
+/* Both read an answer, and return false if it is none. They take a few passes over the text, and no memory in
+ * proportion to it. The caller frees out->memory, or out->details. A profile can be read from both kinds of answer,
+ * but only $SRV.INFO has the description. */
 bool instance_profile_read(struct bytes json, struct instance_profile *out);
 bool instance_stats_read(struct bytes json, struct instance_stats *out);
 
