@@ -14,23 +14,6 @@
 
 #define INPUT_MAX 65536
 
-static void check_profile(struct bytes answer)
-{
-    struct instance_profile profile;
-    struct buffer object;
-
-    if (!instance_profile_read(answer, &profile))
-        return;
-    buffer_init(&object, profile.metadata.len + 2);
-    buffer_put_str(&object, "{");
-    buffer_put(&object, profile.metadata);
-    buffer_put_str(&object, "}");
-    check_json(buffer_bytes(&object));
-    buffer_fini(&object);
-    assert(instance_address_read(profile.address).text.len <= profile.address.len);
-    free(profile.memory);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void check_json(struct bytes text)
@@ -85,6 +68,23 @@ static void check_traffic(struct bytes text)
     json_decref(result);
     traffic_sum_fini(&sum);
     json_decref(answer);
+}
+
+static void check_profile(struct bytes answer)
+{
+    struct instance_profile profile;
+    struct buffer object;
+
+    if (!instance_profile_read(answer, &profile))
+        return;
+    buffer_init(&object, profile.metadata.len + 2);
+    buffer_put_str(&object, "{");
+    buffer_put(&object, profile.metadata);
+    buffer_put_str(&object, "}");
+    check_json(buffer_bytes(&object));
+    buffer_fini(&object);
+    assert(instance_address_read(profile.address).text.len <= profile.address.len);
+    free(profile.memory);
 }
 
 static void check_statistics(struct bytes answer)

@@ -175,7 +175,8 @@ function check_system_include(line,    target)
     target = line
     sub(/^[^<]*</, "", target)
     sub(/>.*/, "", target)
-    if (is_pure && !(folder ~ /^lookupd\/registry\/(catalog|services)$/ && target == "arpa/inet.h") && # addresses as text
+    # Two folders read addresses as text.
+    if (is_pure && !(folder ~ /^lookupd\/registry\/(catalog|services)$/ && target == "arpa/inet.h") &&
         target ~ /^(sys\/(socket|epoll|select|eventfd|time|timerfd)\.h|netdb\.h|netinet\/.*|arpa\/.*|poll\.h|pthread\.h|threads\.h|ev\.h|unistd\.h|signal\.h|fcntl\.h)$/)
         error(FNR, "pure-core", "<" target ">: " folder " does no I/O; this belongs in a runtime or server folder")
 }
