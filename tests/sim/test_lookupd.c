@@ -183,7 +183,7 @@ Test(lookupd, lookupd_follows_subscribe_and_unsubscribe)
     sim_free(sim);
 }
 
-static unsigned service_count(struct sim *sim, const char *service);
+static unsigned count_instances(struct sim *sim, const char *service);
 
 Test(lookupd, service_is_listed_while_its_client_is_connected)
 {
@@ -192,13 +192,13 @@ Test(lookupd, service_is_listed_while_its_client_is_connected)
     sim_subscribe(sim, NODE_A, "$SRV.PING.orders.1");
     sim_subscribe(sim, NODE_B, "$SRV.PING.orders.2");
     expect_known_within(sim, 0.1);
-    cr_expect_eq(service_count(sim, "orders"), 2);
+    cr_expect_eq(count_instances(sim, "orders"), 2);
     sim_client_leave(sim_client_of(sim, NODE_B));
     expect_known_within(sim, 0.1);
-    cr_expect_eq(service_count(sim, "orders"), 1);
+    cr_expect_eq(count_instances(sim, "orders"), 1);
     sim_node_crash(sim_node_of(sim, NODE_A));
     sim_run_seconds(sim, 10);
-    cr_expect_eq(service_count(sim, "orders"), 0, "a crashed node times out");
+    cr_expect_eq(count_instances(sim, "orders"), 0, "a crashed node times out");
     sim_free(sim);
 }
 
@@ -218,7 +218,7 @@ static bool count_service(void *arg, struct subject *subject)
     return true;
 }
 
-static unsigned service_count(struct sim *sim, const char *service)
+static unsigned count_instances(struct sim *sim, const char *service)
 {
     const struct subjects_scope scope = {.account = bytes_of_str("$G")};
     struct service_tally tally = {.name = service};

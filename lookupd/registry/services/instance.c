@@ -172,13 +172,14 @@ static void add_pair(struct metadata *metadata, struct bytes json_key, struct by
 {
     char key[INSTANCE_TEXT_MAX + 1];
     char text[INSTANCE_VALUE_MAX + 8];
-    struct bytes name = json_scan_text(json_key, key, INSTANCE_TEXT_MAX);
+    struct bytes name = json_scan_text(json_key, key, sizeof key);
     struct bytes value =
         json_value.data[0] == '"' ? json_scan_text(json_value, text, sizeof text) : json_value;
     uint64_t digest = bytes_digest(name, 0);
 
-    if (name.len == 0 || json_value.data[0] == '{' || json_value.data[0] == '[' ||
-        value.len > INSTANCE_VALUE_MAX || metadata->key_count == INSTANCE_METADATA_KEYS_MAX ||
+    if (name.len == 0 || name.len > INSTANCE_TEXT_MAX || json_value.data[0] == '{' ||
+        json_value.data[0] == '[' || value.len > INSTANCE_VALUE_MAX ||
+        metadata->key_count == INSTANCE_METADATA_KEYS_MAX ||
         metadata->bytes + name.len + value.len > INSTANCE_METADATA_MAX)
         return;
     for (size_t i = 0; i < metadata->key_count; i++) {

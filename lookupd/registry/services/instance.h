@@ -24,7 +24,7 @@ struct service;
 #define INSTANCE_ANSWER_MAX ((size_t)1 << 20) /* bytes; a longer answer counts as none */
 #define INSTANCE_ENDPOINTS_MAX 64
 #define INSTANCE_TEXT_MAX                                                                          \
-    256 /* bytes of a version, description, error, key or address; longer ones are cut */
+    256 /* bytes of a version, description, error or key; longer keys are left out, the others cut */
 #define INSTANCE_VALUE_MAX 1024 /* bytes of a value in the metadata; a longer one is left out */
 #define INSTANCE_METADATA_MAX                                                                      \
     4096 /* bytes of all keys and values; pairs that do not fit are left out */
