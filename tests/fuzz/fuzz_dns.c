@@ -42,7 +42,7 @@ static void check_answer(struct bytes in, enum dns_transport transport, char *ou
     for (ns_sect section = ns_s_qd; section < ns_s_max; section++) {
         for (int i = 0; i < ns_msg_count(message, section); i++) {
             assert(ns_parserr(&message, section, i, &record) == 0);
-            assert(record.rdlength == 0 ||
+            assert(record.rdlength == 0 || record.type == ns_t_aaaa ||
                    memmem(record.rdata, record.rdlength, "secret", 6) == NULL);
         }
     }

@@ -5,6 +5,7 @@ const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
+const net = require('node:net');
 const path = require('node:path');
 const { test } = require('node:test');
 const { freePort } = require('../support.js');
@@ -46,6 +47,7 @@ function reaches(port, hosts) {
 
 test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died', withCluster(async (cluster, t) => {
     const daemons = [await dnsDaemon(cluster), await dnsDaemon(cluster)];
+    const idle = net.connect(daemons[1].dnsPort, '127.0.0.1').on('error', () => {}).resume();
     const node = await cluster.node();
     const webPort = await freePort();
     const addInstance = async (address) => {
@@ -80,4 +82,5 @@ test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died'
     await first.close();
     await addInstance('127.0.0.4');
     await allFind('127.0.0.3', '127.0.0.4');
+    await until(() => idle.destroyed, 'the daemon closes an idle connection');
 }));
