@@ -106,6 +106,16 @@ websocket:
   # Secret with the certificate of the Ingress. Without it, the Ingress does not use TLS.
   tlsSecret: ""
 
+## Service discovery
+
+dns:
+  # The lookup daemons answer DNS queries for services and nodes, at port 53 of another Service.
+  enabled: false
+  # Accounts whose services DNS shows, such as `["$G", SHOP]`. DNS has no login.
+  accounts: []
+  # Fixed address of that Service, because CoreDNS forwards only to addresses. Empty: Kubernetes chooses one.
+  clusterIP: ""
+
 ## Leaf nodes
 
 leafnodes:
@@ -169,6 +179,8 @@ networkPolicy:
   monitoring: []
   # The same for other nodes, such as nats-servers. Nodes may connect to their port 6222, too.
   cluster: []
+  # The same for DNS queries: the namespace of CoreDNS, and those of load balancers. That of natter is always allowed.
+  dns: [kube-system]
   # More allowed destinations of nodes: rules of `egress`.
   egress: []
 

@@ -250,6 +250,7 @@ describe("the table of the guide", () => {
     external: { type: "LoadBalancer", host: "nats.example.org", publish: ["nats", "leafnodes"] },
     websocket: { enabled: true, host: "ws.example.org" },
     leafnodes: { port: 7422, authorization: { user: "site", password: "<< $PASSWORD >>" } },
+    dns: { enabled: true, accounts: ["$G"] },
     networkPolicy: { monitoring: ["prometheus"] },
   };
   /** New values, where `another` cannot guess one. A function returns more changes, of the release before and after. */
@@ -271,6 +272,8 @@ describe("the table of the guide", () => {
     "websocket.enabled": () => [{ websocket: { host: "" } }, { websocket: { enabled: false } }],
     "websocket.host": "",
     "websocket.hosts": ["ws.example.com"],
+    "dns.accounts": ["SHOP"],
+    "dns.clusterIP": "10.96.0.53",
     "leafnodes.port": () => [{ external: { publish: ["nats"] }, tls: { leafnodes: { enabled: false } } }, { leafnodes: { port: 0 } }],
     "leafnodes.remotes": [{ url: "nats-leaf://hub" }],
     "leafnodes.authorization": { user: "other" },

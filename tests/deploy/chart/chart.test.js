@@ -267,6 +267,17 @@ describe("manifests", () => {
       assert.deepEqual(sources(port, "--set", "networkPolicy.monitoring={prometheus}"), [namespace("prometheus")]);
   });
 
+  it("open DNS only on request, for the named accounts, to CoreDNS", () => {
+    assert.ok(!rendered.default.some(({ metadata }) => metadata.name === "shop-natter-dns"));
+    assert.match(refusal("--set", "dns.enabled=true"), /dns\.accounts: name the accounts/);
+    const objects = rendered.dns;
+    const { spec } = find(objects, "Service", "shop-natter-dns");
+    assert.deepEqual([spec.clusterIP, ...spec.ports.map(({ port, protocol }) => `${port}/${protocol}`)], ["10.96.0.53", "53/UDP", "53/TCP"]);
+    assert.match(objects.map(({ data }) => data?.["lookupd.conf"]).join(), /dns: \{\s+accounts: \["\$G", "SHOP"\]\s+port: 4163/);
+    const { from } = find(objects, "NetworkPolicy", "shop-natter-lookupd").spec.ingress.find(({ ports }) => ports[0].port === 4163);
+    assert.deepEqual(from, [{ podSelector: {} }, { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "kube-system" } } }]);
+  });
+
   it("have policies that connect nodes with nats-servers, in both directions", () => {
     const streams = { podSelector: { matchLabels: { app: "streams" } } };
     const objects = render("default", ...withValues(stringify({ networkPolicy: { cluster: [streams] } })));

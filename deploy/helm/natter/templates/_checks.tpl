@@ -51,6 +51,9 @@ zone: use zone in the values
 
 {{- define "natter.reservedLookupdOptions" -}}
 {{ include "natter.reservedOptions" . }}
+dns.accounts: use dns.accounts in the values
+dns.listen: use dns.enabled in the values
+dns.port: use dns.enabled in the values
 drain_timeout: it is 5 s
 gate.listen: other ports are not supported, but Services can have any port
 gate.port: other ports are not supported, but Services can have any port
@@ -84,6 +87,9 @@ name: it is the name of the pod
 {{- end -}}
 {{- if and .Values.websocket.host (not .Values.websocket.enabled) -}}
 {{- fail "websocket.host: set websocket.enabled, too" -}}
+{{- end -}}
+{{- if and .Values.dns.enabled (not .Values.dns.accounts) -}}
+{{- fail "dns.accounts: name the accounts whose services everybody may look up. Without accounts of your own, that is $G" -}}
 {{- end -}}
 {{- include "natter.checkPorts" . -}}
 {{- $isMonitored := or .Values.monitoring.podMonitor.enabled .Values.monitoring.annotations -}}

@@ -160,6 +160,11 @@ http:
   public_reads: true
   allowed_hosts:
     - {{ include "natter.name" . }}-lookupd.{{ include "natter.namespace" . }}
+{{- if .Values.dns.enabled }}
+dns:
+  port: 4163
+  accounts: {{ toJson .Values.dns.accounts }}
+{{- end }}
 # It survives a restart of the container. A new pod learns the incidents from the other daemons.
 incidents_file: /var/lib/natter-lookupd/incidents.jsonl
 drain_timeout: 5s

@@ -32,6 +32,10 @@ spec:
             - {name: {{ .gate.name }}, containerPort: {{ .gate.port }}, protocol: {{ .protocol }}}
             {{- end }}
             {{- end }}
+            {{- if .Values.dns.enabled }}
+            - {name: dns, containerPort: 4163, protocol: UDP}
+            - {name: dns-tcp, containerPort: 4163, protocol: TCP}
+            {{- end }}
           livenessProbe:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5

@@ -91,6 +91,17 @@ spec:
         {{- with .cluster }}
         {{- include "natter.sources" . | nindent 8 }}
         {{- end }}
+    {{- if $.Values.dns.enabled }}
+    # DNS queries for services.
+    - ports:
+        - {port: 4163, protocol: UDP}
+        - {port: 4163, protocol: TCP}
+      from:
+        - podSelector: {} # this namespace
+        {{- with .dns }}
+        {{- include "natter.sources" . | nindent 8 }}
+        {{- end }}
+    {{- end }}
     {{- with include "natter.monitors" $ }}
     # The HTTP API.
     - ports:

@@ -66,6 +66,25 @@ spec:
     {{- include "natter.selector" $node | nindent 4 }}
   ports:
     - {name: cluster, port: 6222, targetPort: cluster}
+{{- if .Values.dns.enabled }}
+---
+# For resolvers and load balancers: the DNS port of the lookup daemons.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-dns
+  labels:
+    {{- include "natter.labels" $lookupd | nindent 4 }}
+spec:
+  {{- with .Values.dns.clusterIP }}
+  clusterIP: {{ quote . }}
+  {{- end }}
+  selector:
+    {{- include "natter.selector" $lookupd | nindent 4 }}
+  ports:
+    - {name: dns, port: 53, targetPort: dns, protocol: UDP}
+    - {name: dns-tcp, port: 53, targetPort: dns-tcp, protocol: TCP}
+{{- end }}
 {{- with .Values.external }}
 {{- if .type }}
 ---
