@@ -75,7 +75,7 @@ test('--check-tcp and --check-http follow the program', async () => {
 })
 
 test('the first answer has the first line of a failed command', async () => {
-    const program = await register('disk', '--check', 'printf "it is full\\377\\nmore" >&2; false')
+    const program = await register('disk', '--check', 'printf "it is full\\377\\nmore" >&2; false', '--check-timeout', '45s')
     assert.deepEqual(await checkOf('disk'), { check: 'failing', output: 'it is full' })
     await program.signalled('SIGTERM')
 })
