@@ -61,7 +61,8 @@ static uint64_t rank_of(const struct client_rows *rows, const json_t *connection
     case CLIENTS_BY_PENDING:
         break;
     }
-    return UINT64_MAX - json_read_number(connection, "pending_bytes");
+    return UINT64_MAX - json_read_number(connection, "pending_bytes") -
+           json_read_number(connection, "waiting_bytes");
 }
 
 /* --- writing a row ---------------------------------------------------------------------------- */

@@ -41,7 +41,7 @@ static uint64_t by_subscriptions(const struct client_facts *facts)
 
 static uint64_t by_pending(const struct client_facts *facts)
 {
-    return facts->pending;
+    return facts->pending + facts->waiting;
 }
 
 static uint64_t by_out_msgs(const struct client_facts *facts)

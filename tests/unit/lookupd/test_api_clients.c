@@ -63,6 +63,19 @@ Test(api_clients, lists_those_of_all_nodes_slow_ones_first)
     cr_expect_eq(count_of(text, "\"node\":\"name-b\""), 1);
 }
 
+Test(api_clients, data_that_waits_at_subscriptions_counts_for_the_order)
+{
+    struct server *a = natter_registers("a");
+
+    ask("/clients");
+    answers_daemon(
+        a, hears(a),
+        answer_with(
+            2,
+            "{\"cid\":1,\"pending_bytes\":9},{\"cid\":2,\"pending_bytes\":5,\"waiting_bytes\":5}"));
+    cr_expect_str_eq(later_part("/clients", "clients.0.cid"), "2");
+}
+
 Test(api_clients, order_of_equal_clients_does_not_depend_on_which_node_answers_first)
 {
     struct server *nodes[] = {server_registers("a"), server_registers("b")};

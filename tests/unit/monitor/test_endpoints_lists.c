@@ -1,4 +1,5 @@
 /* The monitoring pages that list clients, subscriptions and accounts. */
+#include "node/broker/client/waiting.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/monitor/get_page.h"
 
@@ -118,6 +119,18 @@ Test(lists, messages_and_changes_of_subscriptions_are_activity)
     expect_names("/connz?sort=last", "ab");
     say(b, "PUB y 0\r\n\r\n");
     expect_names("/connz?sort=last", "ba");
+}
+
+Test(lists, connz_sorts_by_all_data_that_waits)
+{
+    struct waiting waiting = {.bytes = 1000};
+    struct client *b;
+
+    join_named(0, "a");
+    b = join_named(1, "b");
+    b->waiting = &waiting;
+    expect_names("/connz?sort=pending", "ba");
+    b->waiting = NULL;
 }
 
 Test(lists, connz_sorts_clients_of_all_shards)
