@@ -4,6 +4,7 @@
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/membership.h"
+#include "node/broker/system_account/client_moves.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 
@@ -317,7 +318,7 @@ static void close_oldest_clients(struct worker *worker, struct command *command)
             move->here[client->account->index]-- > move->left[client->account->index])
             continue;
         move->left[client->account->index]--;
-        peer_close_in_order(p, STATUS_KICKED);
+        client_moves_close(client_of(p));
     }
 }
 

@@ -26,6 +26,7 @@
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/client_events.h"
+#include "node/broker/system_account/client_moves.h"
 
 #define SYSTEM_QUEUE "_sys_" /* reserved for servers */
 
@@ -654,10 +655,13 @@ struct client *client_session_begin(const struct peer_setup *setup)
         client_free(&c->peer);
         return NULL;
     }
-    client_send_info(c);
+    if (client_moves_is_returning(c))
+        st = STATUS_KICKED;
+    else
+        client_send_info(c);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);
-    if (!login_enter_node(&c->peer))
+    if (st != STATUS_KICKED && !login_enter_node(&c->peer))
         st = STATUS_TOO_MANY_CONNECTIONS;
     if (st != STATUS_OK)
         peer_close(&c->peer, st);

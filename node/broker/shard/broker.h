@@ -50,6 +50,7 @@ struct client_urls {
 };
 
 #define BROKER_MOVE_ALL 1000
+#define BROKER_MOVED_SLOTS 256
 
 struct broker {
     char server_id[NKEY_TEXT_LEN + 1];
@@ -94,6 +95,7 @@ struct broker {
     /* In lame duck mode: how many of each BROKER_MOVE_ALL clients are asked to use another node. */
     _Atomic uint32_t move_share;
     _Atomic bool is_drained; /* clients are asked to use other nodes, until this is reset */
+    _Atomic uint64_t moved_clients[BROKER_MOVED_SLOTS]; /* see system_account/client_moves.h */
 };
 
 /* Returns false if there is no memory or no random numbers. broker_fini() is then not needed, but

@@ -1,12 +1,18 @@
 #include "node/broker/system_account/client_moves.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/system_account.h"
 
 #include <stdlib.h>
+
+/* A slot has the second in which it expires, and in these low bits a number of clients. */
+#define COUNT_BITS 16
+#define COUNT_MAX ((UINT64_C(1) << COUNT_BITS) - 1)
 
 /* Whether clients can choose between this node and the other one. */
 static bool shares_clients(const struct shard *home, const struct route *route)
@@ -108,4 +114,49 @@ void client_moves_request(struct system_account *system, uint64_t keep)
     log_event(LOG_INFO, "node.clients_moved", "count=%llu of=%llu", (unsigned long long)step,
               (unsigned long long)count);
     move_clients(system, step, keep == 0);
+}
+
+/* --- clients that come back ------------------------------------------------------------------- */
+
+static _Atomic uint64_t *slot_of(const struct client *c)
+{
+    return &c->peer.shard->broker
+                ->moved_clients[bytes_hash(bytes_of_str(c->peer.ip)) % BROKER_MOVED_SLOTS];
+}
+
+static uint64_t count_in(uint64_t slot, const struct client *c)
+{
+    return slot >> COUNT_BITS > c->peer.shard->now_ns / CLOCK_NS_A_SECOND ? slot & COUNT_MAX : 0;
+}
+
+void client_moves_close(struct client *client)
+{
+    const char *lang = client->connect.lang; /* "nats.js", "nats.ws" or "nats.deno" */
+    uint64_t end_s = client->peer.shard->now_ns / CLOCK_NS_A_SECOND + CLIENT_MOVES_RETURN_SECONDS;
+    _Atomic uint64_t *slot = slot_of(client);
+    uint64_t value = atomic_load(slot);
+
+    if (client->has_urls && lang != NULL &&
+        bytes_start_with(bytes_of_str(lang), bytes_of_str("nats."))) {
+        while (!atomic_compare_exchange_weak(
+            slot, &value, end_s << COUNT_BITS | ((count_in(value, client) + 1) & COUNT_MAX)))
+            continue;
+    }
+    peer_close_in_order(&client->peer, STATUS_KICKED);
+}
+
+bool client_moves_is_returning(const struct client *client)
+{
+    _Atomic uint64_t *slot;
+    uint64_t value;
+
+    if (!atomic_load(&client->peer.shard->broker->is_drained))
+        return false;
+    slot = slot_of(client);
+    value = atomic_load(slot);
+    while (count_in(value, client) > 0) {
+        if (atomic_compare_exchange_weak(slot, &value, value - 1))
+            return true;
+    }
+    return false;
 }

@@ -14,12 +14,19 @@
  *
  * The node learns the numbers of other nodes from account_connections.h, which it asks for at the first request.
  *
- * Threads   the home shard's. */
+ * After its first disconnect, a JavaScript client tries the same address again, whatever INFO has said. It would log
+ * in, subscribe, and be closed a second time. So a drained node refuses this one attempt, and the client tries the
+ * next address. That must happen before INFO: later, the client reports a disconnect and waits for its timeout. So the
+ * node recognizes the client only by a hash of its IP address.
+ *
+ * Threads   the home shard's; for the functions with a client, that client's. */
 #ifndef NATTER_NODE_BROKER_SYSTEM_ACCOUNT_CLIENT_MOVES_H
 #define NATTER_NODE_BROKER_SYSTEM_ACCOUNT_CLIENT_MOVES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
+struct client;
 struct system_account;
 
 /* At most this part of the clients, and one more, is closed in this time. */
@@ -28,5 +35,14 @@ struct system_account;
 
 /* Closes some clients if there are more than <keep>. Several daemons may ask at the same time. */
 void client_moves_request(struct system_account *system, uint64_t keep);
+
+#define CLIENT_MOVES_RETURN_SECONDS 5
+
+/* Closes a client to move it. */
+void client_moves_close(struct client *client);
+
+/* Call it for a new connection. On a drained node, true once for each JavaScript client from the same address that
+ * was closed in the last CLIENT_MOVES_RETURN_SECONDS. */
+bool client_moves_is_returning(const struct client *client);
 
 #endif

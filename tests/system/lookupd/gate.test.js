@@ -118,14 +118,26 @@ describe('the gate', () => {
         }
     }));
 
-    it('moves the clients of a drained node', withCluster(async (cluster) => {
+    it('moves the clients of a drained node, with one disconnect each', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const [a, b] = [await cluster.node(), await cluster.node()];
         await cluster.isMeshed();
         const clients = await Promise.all(Array.from({ length: 3 }, () => nats.connect({ servers: a.url, reconnectTimeWait: 10 })));
+        const arrivals = [];
+        let disconnects = 0;
+        for (const client of clients)
+            (async () => {
+                for await (const { type, data } of client.status()) {
+                    disconnects += type === 'disconnect';
+                    if (type === 'reconnect') arrivals.push(data);
+                }
+            })();
         await daemon.post(`/nodes/${a.name}/drain`);
-        await until(() => clients.every((client) => client.getServer() === `127.0.0.1:${b.port}`), 'all clients are at the other node');
+        await until(() => arrivals.length >= 3, 'three clients have reconnected');
+        const seen = disconnects;
         await Promise.all(clients.map((client) => client.close()));
+        assert.equal(seen, 3);
+        assert.deepEqual(arrivals, clients.map(() => `127.0.0.1:${b.port}`));
     }));
 
     it('spreads a thousand clients evenly, within ten percent', withCluster(async (cluster) => {
