@@ -99,10 +99,10 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
         [INCIDENT_LEFT] = "left",
         [INCIDENT_LOST] = "was lost",
         [INCIDENT_RETURNED] = "is back",
-        [INCIDENT_REPLACED] = "was replaced: the cluster has as many nodes as before",
+        [INCIDENT_REPLACED] = "was replaced: the cluster is complete again",
         [INCIDENT_DISMISSED] = "was dismissed",
         [INCIDENT_DRAINED] = "began to drain",
-        [INCIDENT_UNDRAINED] = "was undrained",
+        [INCIDENT_UNDRAINED] = "was put back into service",
         [INCIDENT_CUT_OFF] = "was cut off",
         [INCIDENT_SERVICE_DOWN] = "lost its last healthy instance",
         [INCIDENT_SERVICE_UP] = "has a healthy instance again",
@@ -115,7 +115,9 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
     if (incident->kind == INCIDENT_LOST)
         reason = strcmp(reason, "silent") == 0 ? "it stopped answering"
                                                : "it disconnected without notice";
-    if (incident->kind == INCIDENT_DRAINED) /* also by a signal, when it stops */
+    if (incident->kind == INCIDENT_LOST && incident_is_of_leaf(incident))
+        snprintf(out, WORDS_SIZE, "was lost as a leaf node: %s", reason);
+    else if (incident->kind == INCIDENT_DRAINED) /* also by a signal, when it stops */
         snprintf(out, WORDS_SIZE, "%s%s%s", words[incident->kind], by[0] ? ", asked by " : "", by);
     else if (by[0] != '\0')
         snprintf(out, WORDS_SIZE, "%s by %s", words[incident->kind], by);

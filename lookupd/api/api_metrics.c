@@ -181,7 +181,7 @@ static void put_lost_nodes(struct buffer *out, const struct registry *registry)
     metrics_put_head(out, DAEMON "lost_node_time_seconds", "gauge",
                      "When a node disappeared without notice. Shown while its cluster lacks it.");
     for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
-        if (!tombstone_is_missing(t))
+        if (!tombstone_is_missing(t) || tombstone_is_leaf(t)) /* tenants raise no alert */
             continue;
         metrics_put_label(out, DAEMON "lost_node_time_seconds{node=", t->name);
         metrics_put_label(out, ",id=", t->id);

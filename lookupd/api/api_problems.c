@@ -74,6 +74,12 @@ static void add_problem(struct problems *problems, const struct problem *problem
     json_put_close(out, '}');
 }
 
+/* The ending of a noun after this number. */
+static const char *plural_s(uint64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
 /* --- nodes that are gone ---------------------------------------------------------------------- */
 
 static void check_any_node(struct problems *problems)
@@ -89,21 +95,23 @@ static void check_any_node(struct problems *problems)
         add_problem(problems, &problem, "No node is registered.");
 }
 
-static void find_lost_nodes(struct problems *problems)
+static void find_lost_nodes(struct problems *problems, bool wants_leafs)
 {
     for (const struct tombstone *t = problems->registry->tombstones.first; t != NULL; t = t->next) {
         bool is_silent = strcmp(t->reason, "silent") == 0;
-        const struct problem problem = {.severity = CRITICAL,
-                                        .kind = "node_lost",
+        bool is_leaf = tombstone_is_leaf(t);
+        char text[64];
+        const struct problem problem = {.severity = is_leaf ? WARNING : CRITICAL,
+                                        .kind = is_leaf ? "leafnode_lost" : "node_lost",
                                         .node = t->name,
                                         .node_id = t->id,
                                         .since_wall_ns = t->since_wall_ns};
 
-        if (tombstone_is_missing(t)) {
-            add_problem(problems, &problem,
-                        is_silent ? "The node no longer answers."
-                                  : "The node disconnected without notice.");
-        }
+        if (!tombstone_is_missing(t) || is_leaf != wants_leafs)
+            continue;
+        snprintf(text, sizeof text, "The %s %s.", is_leaf ? "leaf node" : "node",
+                 is_silent ? "no longer answers" : "disconnected without notice");
+        add_problem(problems, &problem, text);
     }
 }
 
@@ -136,8 +144,8 @@ static void check_load(struct problems *problems, const struct member *m)
     if (!member_lacks_load(m))
         return;
     snprintf(text, sizeof text,
-             "Clients, routes and load of the node are unknown. This lookup daemon has "
-             "system_account \"%s\": set it to the same value as on the node.",
+             "The node does not report its clients, routes and load. Give it the same "
+             "system_account as this lookup daemon, which has \"%s\".",
              problems->registry->options->system_account);
     add_problem(problems, &problem, text);
 }
@@ -193,8 +201,8 @@ static void check_slow_consumers(struct problems *problems, const struct member 
     if (problem.since_wall_ns == 0 || count == 0)
         return;
     snprintf(text, sizeof text,
-             "Slow consumers disconnected in the last ten minutes: %.0f. They read too slowly.",
-             count);
+             "The node has disconnected %.0f slow consumer%s in the last ten minutes.", count,
+             plural_s((uint64_t)count));
     add_problem(problems, &problem, text);
 }
 
@@ -212,9 +220,16 @@ static void check_expiry(struct problems *problems, struct problem problem, cons
         problem.since_wall_ns = expires_s * NS_A_SECOND;
         snprintf(text, sizeof text, "%s has expired.", certificate);
     } else {
+        unsigned hours = (unsigned)((expires_s - now_s) / 3600);
+
         problem.since_wall_ns = (expires_s - CERTIFICATE_SECONDS) * NS_A_SECOND;
-        snprintf(text, sizeof text, "%s expires in %llu hours.", certificate,
-                 (unsigned long long)((expires_s - now_s) / 3600));
+        if (hours == 0)
+            snprintf(text, sizeof text, "%s expires within an hour.", certificate);
+        else if (hours < 48)
+            snprintf(text, sizeof text, "%s expires in %u hour%s.", certificate, hours,
+                     plural_s(hours));
+        else
+            snprintf(text, sizeof text, "%s expires in %u days.", certificate, hours / 24);
     }
     add_problem(problems, &problem, text);
 }
@@ -241,8 +256,8 @@ static void check_routes(struct problems *problems, const struct member *m)
 
     if (problem.since_wall_ns == 0)
         return;
-    snprintf(text, sizeof text, "The node cannot reach %llu other nodes of its cluster.",
-             (unsigned long long)m->condition.unreachable);
+    snprintf(text, sizeof text, "The node cannot reach %llu other node%s of its cluster.",
+             (unsigned long long)m->condition.unreachable, plural_s(m->condition.unreachable));
     add_problem(problems, &problem, text);
 }
 
@@ -254,7 +269,7 @@ static void check_hubs(struct problems *problems, const struct member *m)
     if (problem.since_wall_ns == 0)
         return;
     snprintf(text, sizeof text,
-             "The leaf node is not connected to %llu of its hubs. Its log says why (leafnode).",
+             "The leaf node is not connected to %llu of its hubs. Search its log for \"leafnode\".",
              (unsigned long long)m->condition.hubs_down);
     add_problem(problems, &problem, text);
 }
@@ -263,12 +278,12 @@ static void check_losses(struct problems *problems, const struct member *m)
 {
     const struct problem problem = node_problem(m, "lost_messages", m->condition.losing_since_ns);
     enum loss reason = m->condition.loss;
-    char text[320];
+    char text[384];
 
     if (problem.since_wall_ns == 0)
         return;
-    snprintf(text, sizeof text, "The node loses messages (%s): %s. %s", loss_name(reason),
-             loss_text(reason), loss_advice(reason));
+    snprintf(text, sizeof text, "The node is losing messages. It drops a message when %s (%s). %s",
+             loss_text(reason), loss_name(reason), loss_advice(reason));
     add_problem(problems, &problem, text);
 }
 
@@ -278,8 +293,8 @@ static void check_readiness(struct problems *problems, const struct member *m)
 
     if (m->info.unready && problems->registry->wall_ns >= m->since_wall_ns + UNREADY_NS) {
         add_problem(problems, &problem,
-                    "The node gets no clients, because other nodes refuse it or do not answer. Its "
-                    "log says why (cluster.alone).");
+                    "The node gets no clients, because other nodes refuse it or do not answer. "
+                    "Search its log for \"cluster.alone\".");
     }
 }
 
@@ -307,7 +322,7 @@ static void check_reload(struct problems *problems, const struct member *m)
 
 /* --- split clusters --------------------------------------------------------------------------- */
 
-/* Appends the names of the nodes in a part: "n1 n2 and 3 others". */
+/* Appends the names of the nodes in a part: "n1, n2 and 3 more". */
 static void name_part(struct buffer *out, const struct registry *registry,
                       const struct member *part)
 {
@@ -315,10 +330,10 @@ static void name_part(struct buffer *out, const struct registry *registry,
 
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
         if (m->part == part && count++ < PART_NODES_MAX)
-            buffer_printf(out, "%s%s", count > 1 ? " " : "", member_name(m));
+            buffer_printf(out, "%s%s", count > 1 ? ", " : "", member_name(m));
     }
     if (count > PART_NODES_MAX)
-        buffer_printf(out, " and %u others", count - PART_NODES_MAX);
+        buffer_printf(out, " and %u more", count - PART_NODES_MAX);
 }
 
 /* Whether <m> stands for its part, and for no smaller one than <other> does. */
@@ -343,7 +358,8 @@ static void report_split(struct problems *problems, const struct member *first)
     uint64_t since = registry->wall_ns;
 
     buffer_init(&text, API_ANSWER_MAX);
-    buffer_put_str(&text, "The cluster is split: clients of these nodes do not hear each other: ");
+    buffer_put_str(&text,
+                   "The cluster is split. Messages do not pass between these groups of nodes: ");
     name_part(&text, registry, first);
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
         if (m->part == NULL || !member_may_meet(m, first))
@@ -352,12 +368,12 @@ static void report_split(struct problems *problems, const struct member *first)
             since = m->apart_since_wall_ns;
         if (m->part != m || m == first)
             continue;
-        buffer_put_str(&text, " | ");
+        buffer_put_str(&text, "; ");
         name_part(&text, registry, m);
         if (is_smaller_part(registry, m, smallest))
             smallest = m;
     }
-    buffer_put(&text, bytes_of("", 1));
+    buffer_put(&text, bytes_of(".", 2)); /* with the NUL */
     problem = node_problem(smallest, "split", since);
     problem.severity = CRITICAL;
     if (!text.has_failed)
@@ -433,11 +449,11 @@ static void check_logins(struct problems *problems, struct problem problem)
         return;
     problem.kind = "login_refused";
     problem.since_wall_ns = refused->since_wall_ns;
-    snprintf(
-        text, sizeof text,
-        "This lookup daemon has refused %llu logins of nodes, the last from %s. Compare user and "
-        "password in cluster.authorization there and here.",
-        (unsigned long long)refused->count, refused->last_ip);
+    snprintf(text, sizeof text,
+             "This lookup daemon has refused %llu login%s from nodes, most recently from %s. "
+             "Compare user and "
+             "password in cluster.authorization there and here.",
+             (unsigned long long)refused->count, plural_s(refused->count), refused->last_ip);
     add_problem(problems, &problem, text);
 }
 
@@ -484,7 +500,7 @@ void api_problems(struct api_call *call)
     for (unsigned i = 0; i < SEVERITIES; i++)
         buffer_init(&problems.texts[i], API_ANSWER_MAX);
     check_any_node(&problems);
-    find_lost_nodes(&problems);
+    find_lost_nodes(&problems, false);
     check_splits(&problems, call->registry);
     check_daemon(&problems, call->facts);
     for (const struct member *m = call->registry->members; m != NULL; m = m->next) {
@@ -502,6 +518,7 @@ void api_problems(struct api_call *call)
         check_memory(&problems, m);
     }
     check_services(&problems);
+    find_lost_nodes(&problems, true); /* last, because the list has a limit */
     json_put_open(out, NULL, '{');
     json_put_open(out, "problems", '[');
     for (unsigned i = 0; i < SEVERITIES; i++) {

@@ -477,11 +477,19 @@ static void keep_dial(struct leaf_dial *dial, const struct leaf_remote *remote)
 static void remove_dial(struct leaf_dial *dial)
 {
     for (struct leaf *leaf = dial->leaf_io->leafnodes.first; leaf != NULL; leaf = leaf->next) {
-        if (leaf->dial == dial)
-            peer_close(&leaf->peer, STATUS_SHUTDOWN);
+        if (leaf->dial != dial)
+            continue;
+        leaf_handover_give_notice(leaf);
+        peer_close(&leaf->peer, STATUS_SHUTDOWN);
     }
     stop_dial(dial);
     free_dial(dial);
+}
+
+void leaf_io_give_notice(struct leaf_io *leaf_io)
+{
+    for (struct leaf *leaf = leaf_io->leafnodes.first; leaf != NULL; leaf = leaf->next)
+        leaf_handover_give_notice(leaf);
 }
 
 void leaf_io_reload(struct leaf_io *leaf_io)

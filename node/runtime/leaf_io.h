@@ -54,6 +54,9 @@ size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count);
 /* Closes the port, and sends the leaf nodes to other nodes of the cluster: see leaf_handover_begin(). */
 void leaf_io_hand_over(struct leaf_io *leaf_io);
 
+/* Tells the hubs that this node stops in order. */
+void leaf_io_give_notice(struct leaf_io *leaf_io);
+
 /* Closes the port and stops connecting. Existing connections stay until the worker closes them. */
 void leaf_io_stop(struct leaf_io *leaf_io);
 void leaf_io_fini(struct leaf_io *leaf_io); /* call it after all connections are closed */

@@ -341,6 +341,7 @@ void node_leave(struct node *node)
     node->leaves_by_ns = clock_now_ns() + LEAVE_NS_MAX;
     client_ports_close(node);
     system_account_say_shutdown(&node->system_account);
+    leaf_io_give_notice(&node->leaf_io);
     stop_the_world(node, close_clients, NULL);
     leaf_io_hand_over(&node->leaf_io);
     ev_timer_init(&node->leave_timer, continue_leaving, 0, LEAVE_SECONDS);
@@ -350,6 +351,7 @@ void node_leave(struct node *node)
 
 void node_leave_at_once(struct node *node)
 {
+    leaf_io_give_notice(&node->leaf_io);
     worker_stop(&node->workers[0]);
 }
 

@@ -78,7 +78,7 @@ static struct incident *copy_incident(const struct incident *incident)
 
 static struct incident_entry entry_of(struct incident *incident)
 {
-    bool is_of_client = !incident_is_of_node(incident);
+    bool is_of_client = !incident_is_of_node(incident) || incident_is_of_leaf(incident);
     uint32_t share = is_of_client ? bytes_hash(bytes_of_str(incident->texts[INCIDENT_ACCOUNT])) >> 8
                                   : (uint32_t)incident->kind;
 

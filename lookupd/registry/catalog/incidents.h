@@ -7,7 +7,7 @@
  * Limits     Incidents of nodes and those of clients have INCIDENTS_MAX and INCIDENTS_BYTES_MAX each, so neither can
  *            push out the other. At a limit, the account with the most incidents loses its oldest. For nodes, the most
  *            frequent kind does.
- *            Those of services count as those of clients.
+ *            Those of services and leaf nodes count as those of clients.
  * Cost       Adding looks at each entry once. */
 #ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
 #define NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
@@ -67,6 +67,14 @@ struct incident {
     uint64_t number; /* set by the list: counts its changes, from 1 */
     const char *texts[INCIDENT_TEXTS]; /* in the list never NULL, and printable UTF-8 */
 };
+
+/* Whether a leaf node was lost, is back or was dismissed. Then the cluster is that of its hub. */
+static inline bool incident_is_of_leaf(const struct incident *incident)
+{
+    const char *account = incident->texts[INCIDENT_ACCOUNT];
+
+    return incident->kind <= INCIDENT_DISMISSED && account != NULL && account[0] != '\0';
+}
 
 struct incident_entry {
     struct incident *incident;

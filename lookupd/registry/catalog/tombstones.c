@@ -8,6 +8,7 @@ static void free_tombstone(struct tombstone *t)
     free(t->id);
     free(t->name);
     free(t->cluster);
+    free(t->account);
     free(t);
 }
 
@@ -21,7 +22,8 @@ static struct tombstone *copy_of(const struct tombstone *template_of)
     t->id = strdup(template_of->id);
     t->name = strdup(template_of->name);
     t->cluster = strdup(template_of->cluster);
-    if (t->id != NULL && t->name != NULL && t->cluster != NULL)
+    t->account = strdup(template_of->account == NULL ? "" : template_of->account);
+    if (t->id != NULL && t->name != NULL && t->cluster != NULL && t->account != NULL)
         return t;
     free_tombstone(t);
     return NULL;
@@ -47,21 +49,40 @@ void tombstones_remove(struct tombstones *tombstones, struct tombstone *tombston
     tombstones->count--;
 }
 
+static int need_of(const struct tombstone *t)
+{
+    return tombstone_is_leaf(t) ? 1 : 2 * (t->is_lost + tombstone_is_missing(t));
+}
+
 static struct tombstone *find_least_needed(const struct tombstones *tombstones)
 {
     struct tombstone *found = tombstones->first;
 
     for (struct tombstone *t = found; t != NULL; t = t->next) {
-        if (t->is_lost + tombstone_is_missing(t) <= found->is_lost + tombstone_is_missing(found))
+        if (need_of(t) <= need_of(found))
             found = t;
     }
     return found;
+}
+
+/* The oldest leaf node of the account if that has too many, or else NULL. */
+static struct tombstone *find_excess_leaf(const struct tombstones *tombstones, const char *account)
+{
+    size_t count = 0;
+
+    for (struct tombstone *t = tombstones->first; t != NULL; t = t->next) {
+        if (tombstone_is_leaf(t) && strcmp(t->account, account) == 0 &&
+            ++count > TOMBSTONES_LEAFS_MAX)
+            return t;
+    }
+    return NULL;
 }
 
 void tombstones_add(struct tombstones *tombstones, const struct tombstone *template_of)
 {
     struct tombstone *added = copy_of(template_of);
     struct tombstone **at = &tombstones->first;
+    struct tombstone *excess;
 
     if (added == NULL)
         return;
@@ -69,7 +90,11 @@ void tombstones_add(struct tombstones *tombstones, const struct tombstone *templ
         at = &(*at)->next;
     added->next = *at;
     *at = added;
-    if (++tombstones->count > TOMBSTONES_MAX)
+    tombstones->count++;
+    excess = find_excess_leaf(tombstones, added->account);
+    if (excess != NULL)
+        tombstones_remove(tombstones, excess);
+    else if (tombstones->count > TOMBSTONES_MAX)
         tombstones_remove(tombstones, find_least_needed(tombstones));
 }
 

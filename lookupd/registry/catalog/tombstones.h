@@ -2,7 +2,8 @@
  *
  * Ownership  The list owns its texts.
  * Threads    One.
- * Limits     TOMBSTONES_MAX; the oldest are dropped first, but lost nodes after the others. */
+ * Limits     TOMBSTONES_MAX; the oldest are dropped first, but lost nodes after the others, and after leaf nodes.
+ *            TOMBSTONES_LEAFS_MAX leaf nodes of each account. */
 #ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_TOMBSTONES_H
 #define NATTER_LOOKUPD_REGISTRY_CATALOG_TOMBSTONES_H
 
@@ -11,12 +12,14 @@
 #include <stdint.h>
 
 #define TOMBSTONES_MAX 1000
+#define TOMBSTONES_LEAFS_MAX 10
 
 struct tombstone {
     struct tombstone *next; /* the next older one */
     char *id;
     char *name;
-    char *cluster;
+    char *cluster; /* for a leaf node, that of its hub */
+    char *account; /* of a leaf node, at its hub; "" for a node */
     char zone[64];
     const char *reason;    /* "left", "closed", "silent" or "tombstoned"; a string constant */
     bool is_lost;          /* it left without notice */
@@ -35,6 +38,11 @@ struct tombstones {
 static inline bool tombstone_is_missing(const struct tombstone *tombstone)
 {
     return tombstone->nodes_before > 0;
+}
+
+static inline bool tombstone_is_leaf(const struct tombstone *tombstone)
+{
+    return tombstone->account[0] != '\0';
 }
 
 /* NULL if there is none. */

@@ -83,6 +83,19 @@ void events_changed(struct registry *registry, const struct member *member)
     add_node_event(registry, member, "node.changed", &data);
 }
 
+void events_leaf(struct registry *registry, const struct tombstone *leaf, const char *type)
+{
+    const struct event_scope scope = {.cluster = bytes_of_str(leaf->cluster),
+                                      .account = bytes_of_str(leaf->account)};
+    struct buffer data;
+
+    begin_event(&data);
+    json_put_str(&data, "account", leaf->account);
+    json_put_str(&data, "id", leaf->id);
+    json_put_str(&data, "name", leaf->name);
+    add_event(registry, &scope, type, &data);
+}
+
 /* --- subjects and services -------------------------------------------------------------------- */
 
 /* Events of the global account do not name it. */

@@ -12,6 +12,9 @@ void events_joined(struct registry *registry, const struct member *member);
 void events_left(struct registry *registry, const struct member *member, const char *reason);
 void events_changed(struct registry *registry, const struct member *member); /* its state */
 
+/* <type> is "leafnode.lost" or "leafnode.returned". */
+void events_leaf(struct registry *registry, const struct tombstone *leaf, const char *type);
+
 /* Reports that a cluster's interest in <subject> has changed. Subjects that begin with '$' or '_' are not reported. */
 void events_interest(struct registry *registry, const struct subject_name *subject,
                      struct bytes queue, enum subjects_change change);

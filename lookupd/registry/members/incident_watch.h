@@ -29,6 +29,7 @@ struct incident_watch {
     uint64_t answered_ns; /* 0: never */
     uint64_t asked_closed_clients;
     uint64_t asked_slow_consumers;
+    uint64_t leaf_lost_wall_ns; /* the latest loss after which leaf_watch.h has asked the node */
 };
 
 /* An incident of <member> that happens now. Its texts belong to the member. */

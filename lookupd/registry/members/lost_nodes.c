@@ -1,5 +1,6 @@
 #include "lookupd/registry/members/lost_nodes.h"
 
+#include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -37,13 +38,14 @@ static void record_step(struct registry *registry, const struct tombstone *t,
                                                       .texts = {[INCIDENT_CLUSTER] = t->cluster,
                                                                 [INCIDENT_NODE] = t->name,
                                                                 [INCIDENT_NODE_ID] = t->id,
+                                                                [INCIDENT_ACCOUNT] = t->account,
                                                                 [INCIDENT_BY] = user}});
 }
 
 /* Whether <incident> is about the node with this name and cluster. */
 static bool is_about(const struct incident *incident, const char *name, const char *cluster)
 {
-    return strcmp(incident->texts[INCIDENT_NODE], name) == 0 &&
+    return !incident_is_of_leaf(incident) && strcmp(incident->texts[INCIDENT_NODE], name) == 0 &&
            strcmp(incident->texts[INCIDENT_CLUSTER], cluster) == 0;
 }
 
@@ -58,7 +60,8 @@ static bool has_namesake(const struct registry *registry, const struct incident 
     return m != NULL;
 }
 
-/* Removes the tombstones with the name and cluster of <incident> that are not later than <wall_ns>. */
+/* Removes the tombstones with the name and cluster of <incident> that are not later than <wall_ns>. The ID of a leaf
+ * node stands for both. */
 static void forget_namesakes(struct registry *registry, const struct incident *incident,
                              uint64_t wall_ns)
 {
@@ -66,7 +69,9 @@ static void forget_namesakes(struct registry *registry, const struct incident *i
 
     for (struct tombstone *t = registry->tombstones.first; t != NULL; t = next) {
         next = t->next;
-        if (t->since_wall_ns <= wall_ns && is_about(incident, t->name, t->cluster))
+        if (t->since_wall_ns <= wall_ns &&
+            (tombstone_is_leaf(t) ? strcmp(t->id, incident->texts[INCIDENT_NODE_ID]) == 0
+                                  : is_about(incident, t->name, t->cluster)))
             tombstones_remove(&registry->tombstones, t);
     }
 }
@@ -79,9 +84,10 @@ static void add_tombstone(struct registry *registry, const struct incident *inci
         .id = (char *)(uintptr_t)incident->texts[INCIDENT_NODE_ID],
         .name = (char *)(uintptr_t)incident->texts[INCIDENT_NODE],
         .cluster = (char *)(uintptr_t)incident->texts[INCIDENT_CLUSTER],
+        .account = (char *)(uintptr_t)incident->texts[INCIDENT_ACCOUNT],
         .reason = reason,
         .is_lost = incident->kind == INCIDENT_LOST,
-        .nodes_before = incident->nodes,
+        .nodes_before = incident_is_of_leaf(incident) ? 1 : incident->nodes,
         .since_wall_ns = incident->at_ns,
         .until_wall_ns = incident->at_ns + duration_ns,
         .until_ns = registry->now_ns + (incident->at_ns + duration_ns - registry->wall_ns),
@@ -108,7 +114,7 @@ static uint32_t count_members(const struct registry *registry, const char *clust
 
 static bool is_missing_in(const struct tombstone *t, const char *cluster)
 {
-    return tombstone_is_missing(t) && strcmp(t->cluster, cluster) == 0;
+    return tombstone_is_missing(t) && !tombstone_is_leaf(t) && strcmp(t->cluster, cluster) == 0;
 }
 
 /* Leaves as many nodes missing as the cluster lacks: the latest. <leaving> does not count. */
@@ -186,6 +192,31 @@ void lost_nodes_left(struct registry *registry, const struct member *member, con
         find_replaced(registry, member_cluster(member), member);
 }
 
+void lost_nodes_leaf_lost(struct registry *registry, const struct incident *incident)
+{
+    const char *id = incident->texts[INCIDENT_NODE_ID];
+    const struct tombstone *own;
+
+    if (tombstones_find(&registry->tombstones, id) != NULL)
+        return;
+    incident_watch_record(registry, *incident);
+    add_tombstone(registry, incident, incident->texts[INCIDENT_REASON], LOST_NODES_SHOWN_NS);
+    own = tombstones_find(&registry->tombstones, id);
+    if (own != NULL)
+        events_leaf(registry, own, "leafnode.lost");
+}
+
+void lost_nodes_leaf_seen(struct registry *registry, const char *id)
+{
+    struct tombstone *own = tombstones_find(&registry->tombstones, id);
+
+    if (own == NULL)
+        return;
+    record_step(registry, own, INCIDENT_RETURNED, NULL);
+    events_leaf(registry, own, "leafnode.returned");
+    tombstones_remove(&registry->tombstones, own);
+}
+
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user)
 {
     record_step(registry, tombstone, INCIDENT_DISMISSED, user);
@@ -210,7 +241,8 @@ static void replay_incident(struct registry *registry, const struct incident *in
                         (kind == INCIDENT_LEFT && !own->is_lost)))
         return;
     forget_namesakes(registry, incident, end_ns);
-    if (kind == INCIDENT_LOST && incident->nodes > 0 && !has_namesake(registry, incident, NULL) &&
+    if (kind == INCIDENT_LOST && (incident->nodes > 0 || incident_is_of_leaf(incident)) &&
+        !has_namesake(registry, incident, NULL) &&
         registry_find_id(registry, bytes_of_str(incident->texts[INCIDENT_NODE_ID])) == NULL) {
         add_tombstone(registry, incident,
                       strcmp(incident->texts[INCIDENT_REASON], "silent") == 0 ? "silent" : "closed",

@@ -4,6 +4,8 @@
  * same name and cluster registers, or an operator dismisses it. A lost node is *missing*, and so a problem, until its
  * cluster has as many nodes as before: Kubernetes replaces a pod under a new name.
  *
+ * A lost leaf node (leaf_watch.h) has a tombstone, too. It is missing until it is back, and no node replaces it.
+ *
  * Each step is an incident, so the file and other daemons can bring lost nodes back: see lost_nodes_restore().
  *
  * Threads   The registry's thread.
@@ -18,6 +20,12 @@
 /* The member is registered when these are called. <reason> is that of struct tombstone. */
 void lost_nodes_joined(struct registry *registry, const struct member *member);
 void lost_nodes_left(struct registry *registry, const struct member *member, const char *reason);
+
+/* <incident> is INCIDENT_LOST of a leaf node. Its reason is a constant. Does nothing if that is missing already. */
+void lost_nodes_leaf_lost(struct registry *registry, const struct incident *incident);
+
+/* The leaf node with this ID is connected. Does nothing unless it is missing. */
+void lost_nodes_leaf_seen(struct registry *registry, const char *id);
 
 /* Frees <tombstone>. <user> may be "". */
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user);

@@ -200,6 +200,10 @@ static void request_load_reports(struct server_session *session, const struct me
                        account, account, account, own, account, member->info.server_id, own);
 
     server_session_send(session, bytes_of(text, (size_t)len));
+    if (!member_is_natter(member))
+        return;
+    len = snprintf(text, sizeof text, "RS+ %s $SYS.SERVER.*.LEAFNODE.*\r\n", account);
+    server_session_send(session, bytes_of(text, (size_t)len));
 }
 
 enum status registration_register(struct server_session *session, struct server_info *info)

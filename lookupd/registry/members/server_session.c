@@ -6,6 +6,7 @@
 #include "lib/nats/route_parser.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/gossip.h"
+#include "lookupd/registry/members/leaf_watch.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/registration.h"
 #include "lookupd/registry/members/split.h"
@@ -328,6 +329,7 @@ static void store_load_report(struct server_session *session, const struct event
     split_note(session->registry, member);
     session->registry->counts.loads++;
     incident_watch_load(member);
+    leaf_watch_load(member);
     daemons_announce(member);
 }
 
@@ -355,6 +357,10 @@ static enum status on_message(struct server_session *session, const struct route
         store_load_report(session, &e->message);
     else if (is_own_event(session, subject, "SHUTDOWN"))
         handle_shutdown(session);
+    else if (is_own_event(session, subject, "LEAFNODE.LOST"))
+        leaf_watch_lost(session->member, e->message.payload);
+    else if (is_own_event(session, subject, "LEAFNODE.JOINED"))
+        leaf_watch_joined(session->member, e->message.payload);
     else if (bytes_equal_str(subject, SERVER_INFO_LOOKUPD_SUBJECT))
         daemons_receive(session->member, e->message.payload);
     return STATUS_OK;

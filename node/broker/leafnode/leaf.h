@@ -82,6 +82,7 @@ struct leaf {
     uint64_t backlog_count; /* entries that it has looked at since it was last up to date */
     enum handover_stage handover;
     bool moves;             /* as in CONNECT */
+    bool has_given_notice;  /* the leaf node has said that it stops or moves */
     uint64_t move_due_ns;   /* for HANDOVER_ASKED */
     struct leaf_move *move; /* see session/leaf_move.h; NULL: this node does not move */
     uint64_t first_cid;     /* its own cid, or that of the first connection that it has replaced */

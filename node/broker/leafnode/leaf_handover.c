@@ -110,8 +110,27 @@ bool leaf_handover_is_done(const struct leafnodes *leafnodes)
     return l == NULL;
 }
 
+void leaf_handover_give_notice(struct leaf *leaf)
+{
+    if (leaf->link.is_dialled && leaf->is_hub && leaf->is_natter && leaf->account != NULL)
+        send_lame_duck(leaf);
+}
+
+bool leaf_handover_is_lost(const struct leaf *leaf)
+{
+    enum status status = leaf->peer.status;
+
+    if (leaf->link.is_dialled || leaf->is_hub || leaf->has_given_notice ||
+        leaf->handover != HANDOVER_NONE)
+        return false;
+    return status == STATUS_STALE ||
+           (leaf->is_natter && (status == STATUS_PEER_CLOSED || status == STATUS_READ_ERROR ||
+                                status == STATUS_WRITE_ERROR));
+}
+
 void leaf_handover_info(struct leaf *leaf)
 {
+    leaf->has_given_notice = leaf->is_natter; /* it sends no other INFO */
     if (leaf->handover == HANDOVER_ASKED)
         leaf->handover = HANDOVER_MOVED;
 }

@@ -35,6 +35,14 @@ void leaf_handover_begin(struct leafnodes *leafnodes);
 /* Whether all of them are closed. */
 bool leaf_handover_is_done(const struct leafnodes *leafnodes);
 
+/* For a leaf node that stops, or no longer has this hub: sends INFO with "ldm", so that the hub does not report it as
+ * lost. Does nothing for other connections, and if the hub is a nats-server. */
+void leaf_handover_give_notice(struct leaf *leaf);
+
+/* Whether a closed connection was that of a leaf node which has stopped answering, or has disconnected without notice.
+ * nats-servers never give notice, so only their silence counts. */
+bool leaf_handover_is_lost(const struct leaf *leaf);
+
 /* Call these after each INFO of a leaf node, and after each PONG. */
 void leaf_handover_info(struct leaf *leaf);
 void leaf_handover_pong(struct leaf *leaf);

@@ -1,7 +1,7 @@
 #include "node/broker/system_account/leaf_events.h"
 
 #include "node/auth/auth.h"
-#include "node/broker/leafnode/leaf.h"
+#include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/system_event.h"
@@ -56,10 +56,14 @@ void leaf_events_begin(struct leaf *leaf)
     leaf->has_begun_events = true;
     publish(leaf, "$SYS.ACCOUNT.", leaf->link.account->name, ".CONNECT");
     publish(leaf, "$SYS.ACCOUNT.", leaf->link.account->name, ".LEAFNODE.CONNECT");
+    if (!leaf->link.is_dialled && !leaf->is_hub)
+        publish(leaf, "$SYS.SERVER.", leaf->peer.shard->broker->server_id, ".LEAFNODE.JOINED");
 }
 
 void leaf_events_end(struct leaf *leaf)
 {
+    if (leaf->has_begun_events && leaf_handover_is_lost(leaf))
+        publish(leaf, "$SYS.SERVER.", leaf->peer.shard->broker->server_id, ".LEAFNODE.LOST");
     if (leaf->has_begun_events)
         publish(leaf, "$SYS.ACCOUNT.", leaf->link.account->name, ".DISCONNECT");
     else if (leaf->login.has_failed)

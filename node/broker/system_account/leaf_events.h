@@ -4,8 +4,10 @@
  *     $SYS.ACCOUNT.<account>.LEAFNODE.CONNECT    the same, for subscribers that do not want the events of clients
  *     $SYS.ACCOUNT.<account>.DISCONNECT          it is closed, with its traffic and the reason
  *     $SYS.SERVER.<id>.CLIENT.AUTH.ERR           the login of a leaf node has failed
+ *     $SYS.SERVER.<id>.LEAFNODE.JOINED, .LOST    for lookup daemons: see leaf_handover_is_lost()
  *
- * The content is that of client_events.h, with the kind "Leafnode". nats-server 2.15 publishes all but the second.
+ * The content is that of client_events.h, with the kind "Leafnode". nats-server 2.15 has only the first, third and
+ * fourth.
  *
  * Threads   the home shard's.
  * Costs     one look at a plan for each event without subscribers. */

@@ -4,6 +4,7 @@
 const assert = require('node:assert/strict');
 const path = require('node:path');
 const { test } = require('node:test');
+const { freePort } = require('../support');
 const { OPERATOR, programs, run, until, withCluster } = require('./cluster');
 const { CONFIG, cutOffSlowConsumer } = require('./slow_consumer');
 
@@ -38,4 +39,26 @@ test('incidents survive a restart, and a daemon that was down learns them from a
     assert.equal((await natter(second, 'dismiss', 'b')).status, 0);
     assert.deepEqual(await second.tombstones(), []);
     assert.match((await natter(second, 'dismiss', 'b')).stderr, /no former node/);
+}));
+
+test('a killed leaf node is lost until it is back, and one that stops or moves is not', withCluster(async (cluster) => {
+    const daemon = await cluster.daemon();
+    const ports = [await freePort(), await freePort()];
+    const hub = (i) => cluster.node({ name: `hub-${i}`, config: `leafnodes { listen: "127.0.0.1:${ports[i]}" }` });
+    const hubsOfLeafs = async () => (await daemon.json('/leafnodes')).leafnodes.map(({ node }) => node).join();
+    const lost = async () => (await daemon.json('/problems')).problems.filter(({ kind }) => kind === 'leafnode_lost').map(({ node }) => node).join();
+    await hub(0);
+    const config = `leafnodes { reconnect: "100ms", remotes: [{ url: "nats-leaf://127.0.0.1:${ports[0]}" }] }`;
+    const [ulm, bern] = await Promise.all(['ulm', 'bern'].map((name) => cluster.node({ name, cluster: name, daemons: [], config })));
+    await until(async () => await hubsOfLeafs() === 'hub-0,hub-0', 'both leaf nodes are connected');
+    await bern.stop();
+    await ulm.kill();
+    await until(async () => await lost() === 'ulm', 'ulm is lost');
+    await ulm.start();
+    await until(async () => await lost() === '', 'ulm is back');
+    await cluster.isMeshed([cluster.nodes[0], await hub(1)]);
+    await daemon.post('/nodes/hub-0/drain');
+    await until(async () => await hubsOfLeafs() === 'hub-1', 'ulm has moved');
+    const { incidents } = await daemon.json('/incidents?account=$G&kind=node');
+    assert.deepEqual(incidents.map(({ node, text }) => `${node} ${text}`), ['ulm is back', 'ulm was lost as a leaf node: it disconnected without notice']);
 }));

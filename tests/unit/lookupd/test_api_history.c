@@ -130,8 +130,8 @@ Test(api_problems, node_with_another_system_account)
     pass(1);
     expect_part("/problems", "problems.0.kind", "\"no_load\"");
     expect_part("/problems", "problems.0.text",
-                "\"Clients, routes and load of the node are unknown. This lookup daemon has "
-                "system_account \\\"$SYS\\\": set it to the same value as on the node.\"");
+                "\"The node does not report its clients, routes and load. Give it the same "
+                "system_account as this lookup daemon, which has \\\"$SYS\\\".\"");
     expect_part("/problems", "problems.0.since", "\"2026-11-30T22:55:26.123Z\"");
     pass(60);
     cr_expect(member_of(a)->has_no_load);
@@ -148,8 +148,7 @@ Test(api_problems, new_slow_consumers_for_ten_minutes)
     reports(a, 0, 7);
     pass(5);
     expect_part("/problems", "problems.0.text",
-                "\"Slow consumers disconnected in the last ten minutes: 2. They read too "
-                "slowly.\"");
+                "\"The node has disconnected 2 slow consumers in the last ten minutes.\"");
     expect_part("/problems", "problems.0.since", "\"2026-11-30T22:55:36.123Z\"");
     for (unsigned i = 0; i < 40; i++) {
         pass(15);
@@ -215,9 +214,10 @@ Test(api_problems, lost_messages_while_their_number_grows)
     reports_losses(a, "\"out_of_memory\":50");
     expect_part("/problems", "problems", "[]");
     reports_losses(a, "\"out_of_memory\":51,\"route_full\":7,\"rate_limit\":99");
-    expect_part("/problems", "problems.0.text",
-                text_of("\"The node loses messages (route_full): %s. %s\"",
-                        loss_text(LOSS_ROUTE_FULL), loss_advice(LOSS_ROUTE_FULL)));
+    expect_part(
+        "/problems", "problems.0.text",
+        text_of("\"The node is losing messages. It drops a message when %s (route_full). %s\"",
+                loss_text(LOSS_ROUTE_FULL), loss_advice(LOSS_ROUTE_FULL)));
     reports_losses(a, "\"out_of_memory\":51,\"route_full\":7,\"rate_limit\":200");
     expect_part("/problems", "problems", "[]");
 }
@@ -255,8 +255,9 @@ Test(api_problems, cluster_that_is_split)
     expect_answer(
         "/problems", 200,
         "{\"problems\":[{\"severity\":\"critical\",\"kind\":\"split\",\"node\":\"name-b\","
-        "\"node_id\":\"b\",\"text\":\"The cluster is split: clients of these nodes do not "
-        "hear each other: name-a name-c | name-b\",\"since\":\"2026-11-30T22:55:36.123Z\"}]}");
+        "\"node_id\":\"b\",\"text\":\"The cluster is split. Messages do not pass between "
+        "these groups of nodes: name-a, name-c; "
+        "name-b.\",\"since\":\"2026-11-30T22:55:36.123Z\"}]}");
     reports_routes(b, "c");
     expect_answer("/problems", 200, "{\"problems\":[]}");
 }
@@ -274,9 +275,10 @@ Test(api_problems, refused_logins_are_one_entry)
         server_leaves(a);
     }
     expect_part("/problems", "problems.0.kind", "\"login_refused\"");
-    expect_part("/problems", "problems.0.text",
-                "\"This lookup daemon has refused 1000 logins of nodes, the last from 10.0.0.2. "
-                "Compare user and password in cluster.authorization there and here.\"");
+    expect_part(
+        "/problems", "problems.0.text",
+        "\"This lookup daemon has refused 1000 logins from nodes, most recently from 10.0.0.2. "
+        "Compare user and password in cluster.authorization there and here.\"");
     cr_expect_str_eq(part_of("/problems", "problems.1"), "nothing");
     pass(61);
     expect_answer("/problems", 200, "{\"problems\":[]}");

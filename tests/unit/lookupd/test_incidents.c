@@ -42,6 +42,80 @@ static void restart_daemon(void)
     buffer_fini(&lines);
 }
 
+/* --- lost leaf nodes -------------------------------------------------------------------------- */
+
+static void reports_leaf(struct server *hub, const char *what, const char *account,
+                         const char *name)
+{
+    const char *json = text_of(
+        "{\"client\":{\"acc\":\"%s\",\"name\":\"%s\",\"host\":\"10.1.1.1\"}}", account, name);
+
+    says(hub, "RMSG $SYS $SYS.SERVER.%s.LEAFNODE.%s %zu\r\n%s\r\n", hub->id, what, strlen(json),
+         json);
+}
+
+static size_t count_lost_leafs(void)
+{
+    return count_of(ask_text("/problems"), "leafnode_lost");
+}
+
+Test(lost_nodes, leaf_node_is_lost_until_it_joins_any_node_in_its_account)
+{
+    struct server *a = server_registers("a");
+    struct server *b;
+
+    reports_leaf(a, "LOST", "SHOP", "ulm");
+    cr_expect_eq(count_of(new_events(), "leafnode.lost shop"), 1);
+    expect_part("/problems", "problems.0.text", "\"The leaf node disconnected without notice.\"");
+    expect_part("/nodes", "tombstones.0.account", "\"SHOP\"");
+    cr_expect_eq(count_of(ask_text("/metrics"), "lost_node_time_seconds{"), 0);
+    b = server_registers_with("b", "shop", ",\"server_name\":\"ulm\"");
+    reports_leaf(b, "JOINED", "WEB", "ulm");
+    cr_expect_eq(count_lost_leafs(), 1);
+    reports_leaf(b, "JOINED", "SHOP", "ulm");
+    cr_expect_eq(count_lost_leafs(), 0);
+    cr_expect_eq(count_of(new_events(), "leafnode.returned shop"), 1);
+    restart_daemon();
+    expect_part("/nodes", "tombstones", "[]");
+}
+
+Test(lost_nodes, leaf_node_that_returned_while_the_daemon_was_down_is_found)
+{
+    struct server *a = server_registers("a");
+
+    reports_leaf(a, "LOST", "SHOP", "");
+    restart_daemon();
+    a = server_registers("a");
+    expect_part("/problems", "problems.0.node", "\"10.1.1.1\"");
+    reports_clients(a, 0);
+    answers_daemon(a, hears(a),
+                   "{\"data\":{\"leafs\":[{\"account\":\"SHOP\",\"ip\":\"10.1.1.1\"}]}}");
+    cr_expect_eq(count_lost_leafs(), 0);
+}
+
+Test(lost_nodes, leaf_nodes_of_one_account_do_not_flood_the_lists)
+{
+    struct server *a = server_registers("a");
+
+    reports_leaf(a, "LOST", "SHOP", "ulm");
+    for (unsigned i = 0; i < 100; i++)
+        reports_leaf(a, "LOST", "WEB", text_of("web-%u", i));
+    expect_part("/incidents?account=WEB", "total", "10");
+    sleep_through(HOUR);
+    reports_leaf(a, "LOST", "WEB", "late");
+    cr_expect_eq(count_lost_leafs(), 11);
+    cr_expect_eq(count_of(ask_text("/problems"), "\"ulm\""), 1);
+}
+
+Test(lost_nodes, leaf_node_that_registers_itself_is_lost_only_once)
+{
+    struct server *a = server_registers("a");
+
+    server_leaves(server_registers_with("b", "farm", ",\"server_name\":\"ulm\""));
+    reports_leaf(a, "LOST", "SHOP", "ulm");
+    cr_expect_eq(count_lost_problems(), 1);
+}
+
 /* --- lost nodes ------------------------------------------------------------------------------- */
 
 Test(lost_nodes, are_shown_for_a_day_and_others_for_a_minute)
@@ -180,7 +254,7 @@ Test(incidents, drains_are_listed_with_their_user_the_latest_first)
         ask("POST /nodes/a/undrain");
         pass(1);
     }
-    expect_part("/incidents", "incidents.0.text", "\"was undrained by ann\"");
+    expect_part("/incidents", "incidents.0.text", "\"was put back into service by ann\"");
     expect_part("/incidents?limit=1&offset=1", "incidents.0.text",
                 "\"began to drain, asked by ann\"");
     restart_daemon();
@@ -189,7 +263,7 @@ Test(incidents, drains_are_listed_with_their_user_the_latest_first)
     expect_part("/incidents?kind=client", "total", "0");
     expect_part("/incidents?since=3500ms", "total", "2");
     expect_part("/incidents?until=2026-11-30T23:55:27.2%2B01:00", "total", "2");
-    expect_part("/incidents?search=UNDRAINED&node=name-a", "total", "2");
+    expect_part("/incidents?search=PUT+BACK&node=name-a", "total", "2");
     expect_part("/incidents?node=b", "total", "0");
     expect_answer("/incidents?kind=x", 400, "{\"message\":\"INVALID_ARG_KIND\"}");
     expect_answer("/incidents?since=x", 400, "{\"message\":\"INVALID_ARG_SINCE\"}");
