@@ -62,12 +62,17 @@ const themeButton = () => h('button', { type: 'button', class: 'theme', title: `
 
 // --- the frame
 
+function badge(problems) {
+    const worst = ['critical', 'warning', 'ok'].find((severity) => problems.some((problem) => problem.severity === severity));
+    return problems.length > 0 && h('span', { class: `count ${worst}` }, problems.length, h('span', { class: 'for-readers' }, ' to look at'));
+}
+
 const header = () => h('header', { class: 'top' },
     h('a', { class: 'skip', href: '#main', onclick: (event) => { event.preventDefault(); document.getElementById('main').focus(); } }, 'Skip to the content'),
     h('a', { class: 'brand', href: '#/', 'aria-label': 'natter: overview' }, h('img', { src: 'icon.svg', alt: '', width: 22, height: 22 }), h('span', {}, 'natter')),
     h('nav', { 'aria-label': 'Views' }, Object.entries(views).filter(([key]) => isOffered(key)).map(([key, { title }]) =>
         h('a', { key, href: key === 'overview' ? '#/' : `#/${key}`, 'aria-current': key === route.view ? 'page' : null }, title,
-            key === 'overview' && cluster.problems.length > 0 && h('span', { class: 'count' }, cluster.problems.length, h('span', { class: 'for-readers' }, ' problems'))))),
+            key === 'overview' && badge(overview.allProblems())))),
     !isLimited() && daemonsMenu(), userMenu(), themeButton());
 
 let announced = '';

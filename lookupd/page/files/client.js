@@ -29,10 +29,11 @@ const REASONS = [
     [/^(Read|Write) Error/, 'The connection broke.'],
     [/^Authentication/, 'It did not log in with valid credentials.'],
     [/^Out Of Memory/, 'The node was short of memory, and this client used much of it.'],
-    [/^Kicked/, 'An operator disconnected it.'],
+    [/^Kicked/, 'The node closed it, to move it to another node or because an operator asked for that.'],
+    [/^Server Shutdown/, 'The node was shutting down.'],
 ];
 
-const isCutOff = (client) => client.reason !== 'Client Closed';
+const isCutOff = (client) => !['Client Closed', 'Kicked', 'Server Shutdown'].includes(client.reason);
 
 export function stateOf(client) {
     if (!client.closed) return state(client.slow ? 'slow' : 'ok');
@@ -106,10 +107,10 @@ function subscriptions(client) {
     // A client may subscribe to the same subject twice.
     const all = client.subscriptions_list.toSorted((a, b) => compareNames(a.subject, b.subject)).map((row, key) => ({ ...row, key }));
     const rows = sorted(all, columns, sorting).slice(0, SUBSCRIPTIONS_SHOWN);
-    const none = client.subscriptions === 0 ? 'None.' : `${plural(client.subscriptions, 'subscription')}. The node does not list them${client.closed ? ' for closed clients' : ''}.`;
+    const none = client.subscriptions === 0 ? 'It has no subscriptions.' : `${plural(client.subscriptions, 'subscription')}. The node does not list them${client.closed ? ' for closed clients' : ''}.`;
     return h('section', { class: 'card subscriptions' }, h('h2', {}, 'Subscriptions'),
         rows.length === 0 ? note(none) : table({ label: 'Subscriptions', columns, rows, sorting, keyOf: (row) => row.key }),
-        rows.length > 0 && rows.length < client.subscriptions && h('p', { class: 'legend' }, `${whole(rows.length)} of ${whole(client.subscriptions)}.`));
+        rows.length > 0 && rows.length < client.subscriptions && h('p', { class: 'legend' }, `Showing ${whole(rows.length)} of ${whole(client.subscriptions)}.`));
 }
 
 // In this list of the node, clients with the same name and address share a row.

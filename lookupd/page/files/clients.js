@@ -69,8 +69,8 @@ function clientTable(rows, { hidden = [], filters }) {
 const some = (names) => names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${whole(names.length - NAMES_MAX)} more` : '');
 
 export const missingNodes = (answer) => [
-    answer.missing_nodes.length > 0 && caution(`No answer in time from ${some(answer.missing_nodes.toSorted(compareNames))}: clients there are missing.`),
-    answer.incomplete_nodes.length > 0 && caution(`${some(answer.incomplete_nodes)}: too many clients to search them all.`),
+    answer.missing_nodes.length > 0 && caution(`The list lacks the clients of ${some(answer.missing_nodes.toSorted(compareNames))}, which did not answer in time.`),
+    answer.incomplete_nodes.length > 0 && caution(`There are too many clients on ${some(answer.incomplete_nodes)} to search them all.`),
 ];
 
 // --- the clients of one node, for its page

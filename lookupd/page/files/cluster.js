@@ -27,7 +27,7 @@ export const cluster = {
     notice: null, // { text, at }: what has happened to the connection
     info: null,
     nodes: [], // as the API has them, with `rates`: null or for each of RATES a number per second
-    tombstones: [],
+    tombstones: [], // also of leaf nodes, which have an account
     problems: [],
     events: [], // the latest, the newest first: { key, at, kind, severity, text, node }, see incidents.js
     incidents: null, // { changes, saved }
@@ -93,9 +93,11 @@ export const clientMessages = ({ rates }) => rates && rates.in_client_msgs + rat
 // The problems of a node, the worst first. That it drains is its state.
 export const problemsOf = (node) => cluster.problems.filter((problem) => problem.node_id === node.id && problem.kind !== 'node_draining');
 
+export const missingNodes = () => cluster.tombstones.filter(({ missing, account }) => missing && !account);
+
 // "4 nodes", or "4 of 5 nodes" while one is lost.
 export function nodeCount() {
-    const lost = cluster.tombstones.filter(({ missing }) => missing).length;
+    const lost = missingNodes().length;
     return `${lost > 0 ? `${whole(cluster.nodes.length)} of ` : ''}${plural(cluster.nodes.length + lost, 'node')}`;
 }
 

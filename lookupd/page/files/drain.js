@@ -1,24 +1,49 @@
 // drain: the button that drains or undrains a node, and how far a drain has come.
 
-import { explain, post } from './api.js';
+import { explain, get, post } from './api.js';
 import { cluster, fullName, redraw, refresh } from './cluster.js';
 import { h } from './dom.js';
 import { plural } from './format.js';
 import { addressOf, announce, confirm, errorLine, icon } from './parts.js';
+import { watched } from './poll.js';
 
 // --- progress
 
 const clientsLeft = (node) => h('a', { href: addressOf('clients', '', { node: node.id }) }, `${plural(node.load.connections, 'client')} left`);
 
-export const drainState = (node) => h('span', { class: 'state draining drain' }, icon('draining'),
-    h('span', {}, node.load === null ? 'draining' : node.load.connections === 0 ? 'empty: safe to stop' : ['draining, ', clientsLeft(node)]));
+const POLL_MS = 2000;
 
-// Describes the problem "node_draining" with the number of clients that are left, which the API does not include.
+// The key has the ids of nodes. Returns the numbers of their leaf nodes, without the nodes that did not answer.
+const watchLeafNodes = watched(async (ids) => {
+    const counts = new Map();
+    for (const id of ids.split(' ')) {
+        const { leafnodes, missing_nodes: missing } = await get(`leafnodes?${new URLSearchParams({ node: id, limit: 1000 })}`);
+        if (missing.length === 0) counts.set(id, leafnodes.filter(({ kind }) => kind === 'leaf').length);
+    }
+    return counts;
+}, { pauseMs: () => POLL_MS });
+
+const hasNoClients = (node) => node.state === 'draining' && node.load?.connections === 0;
+
+// Of a draining node without clients. Leaf nodes stay if no other node can take them. Undefined: not known.
+const leafNodesLeft = (node) => (hasNoClients(node) ? watchLeafNodes(cluster.nodes.filter(hasNoClients).map(({ id }) => id).join(' ')).answer?.get(node.id) : undefined);
+
+export function drainState(node) {
+    const leafs = leafNodesLeft(node);
+    if (leafs === 0) return h('span', { class: 'state ok drain' }, icon('ok'), h('span', {}, 'empty: safe to stop'));
+    return h('span', { class: 'state draining drain' }, icon('draining'),
+        h('span', {}, 'draining', leafs > 0 ? `, ${plural(leafs, 'leaf node')} left` : node.load?.connections > 0 && [', ', clientsLeft(node)]));
+}
+
+// Describes the problem "node_draining" with the clients and leaf nodes that are left, which the API does not include.
 export function drainProblem({ kind, node_id: id }) {
     const node = kind === 'node_draining' && cluster.nodes.find((one) => one.id === id);
     if (!node?.load) return null;
-    return node.load.connections === 0 ? { text: 'The node is empty: safe to stop.' }
-        : { text: 'The node is draining,', more: [' ', clientsLeft(node), '. Clients that know only its address can still connect, and stay.'] };
+    const leafs = leafNodesLeft(node);
+    if (leafs === 0) return { severity: 'ok', text: 'The node is empty and safe to stop.' };
+    if (leafs > 0) return { text: `The node is draining, but is still the hub of ${plural(leafs, 'leaf node')}. Stopping it would cut ${leafs === 1 ? 'that one' : 'them'} off.` };
+    return node.load.connections === 0 ? null
+        : { text: 'The node is draining, with', more: [' ', clientsLeft(node), '. Clients that know only its address can still connect, and stay.'] };
 }
 
 // --- the action

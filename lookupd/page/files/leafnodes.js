@@ -1,5 +1,6 @@
 // leafnodes: connections to leaf nodes and hubs, for the picture and for lists. The daemon asks the nodes.
 
+import { cluster } from './cluster.js';
 import { h } from './dom.js';
 import { compareNames, whole } from './format.js';
 import { keyOfLink, linkColumns, watchLinks } from './links.js';
@@ -8,11 +9,13 @@ import { sortBy, sorted, table } from './table.js';
 
 const watch = watchLinks('leafnodes');
 
-// Each leaf node or hub once, with the connections of all nodes. A hub that is down has no name yet.
+// Each leaf node or hub once, with the connections of all nodes. A hub that is down has no name yet, and a
+// lost leaf node has no connections.
 export function allPeers() {
     const groups = Map.groupBy(watch().rows, (row) => `${row.kind} ${row.state} ${row.name ?? row.address}`);
+    const lost = cluster.tombstones.filter(({ account }) => account).map(({ id, name }) => ({ key: id, name, kind: 'leaf', state: 'lost', connections: [] }));
     return [...groups].map(([key, connections]) => ({ key, name: connections[0].name || connections[0].address, kind: connections[0].kind, state: connections[0].state, connections }))
-        .sort((a, b) => compareNames(a.state, b.state) || compareNames(a.name, b.name));
+        .concat(lost).sort((a, b) => compareNames(a.state, b.state) || compareNames(a.name, b.name));
 }
 
 const KINDS = { hub: 'hub', leaf: 'leaf node' };
@@ -24,7 +27,7 @@ const columns = [
     { key: 'state', title: 'State', show: (row) => state(row.state) },
     { key: 'node', title: 'Node', show: (row) => linkToNode(row.node_id, row.node) },
     { key: 'account', title: 'Account', isLess: true, isOnPhone: true,
-        show: (row) => [h('span', { class: 'main' }, h('bdi', {}, row.account)), row.remote_account && row.remote_account !== row.account && h('span', { class: 'sub' }, 'there ', h('bdi', {}, row.remote_account))] },
+        show: (row) => [h('span', { class: 'main' }, h('bdi', {}, row.account)), row.remote_account && row.remote_account !== row.account && h('span', { class: 'sub' }, `the ${KINDS[row.kind]} calls it `, h('bdi', {}, row.remote_account))] },
     ...linkColumns,
 ];
 

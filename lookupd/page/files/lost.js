@@ -7,12 +7,12 @@ import { latestEvents } from './events.js';
 import { announce, confirm, note, state } from './parts.js';
 import { problemList } from './problems.js';
 
-const REASONS = { left: 'It left in order.', closed: 'It disconnected without notice.', silent: 'It stopped answering.', tombstoned: 'An operator had hidden it.' };
+const REASONS = { left: 'was shut down', closed: 'disconnected without notice', silent: 'stopped answering', tombstoned: 'left after an operator had hidden it' };
 
 let failure = null; // { id, text }
 
 async function dismiss(gone) {
-    const text = 'It will no longer be shown as lost, and its alert ends. Its events stay.';
+    const text = `It will no longer be shown as lost${gone.account ? '' : ', and its alert ends'}. Its events stay.`;
     if (!await confirm({ title: `Dismiss ${fullName(gone)}?`, text, action: 'Dismiss' })) return;
     try {
         await post(`nodes/${encodeURIComponent(gone.id)}/dismiss`);
@@ -34,8 +34,8 @@ export function dismissButton(id) {
         failure?.id === id && h('span', { class: 'error', role: 'alert' }, failure.text)];
 }
 
-const problemOf = (gone) => ({ severity: gone.missing ? 'critical' : 'info', since: gone.since, action: dismissButton(gone.id),
-    text: [gone.lost && 'Lost.', REASONS[gone.reason] ?? gone.reason, gone.lost && !gone.missing && 'The cluster has as many nodes as before.'].filter(Boolean).join(' ') });
+const problemOf = (gone) => ({ severity: !gone.missing ? 'info' : gone.account ? 'warning' : 'critical', since: gone.since, action: dismissButton(gone.id),
+    text: `The ${gone.account ? 'leaf node' : 'node'} ${REASONS[gone.reason] ?? 'is gone'}.${gone.lost && !gone.missing ? ' Another one has replaced it.' : ''}` });
 
 // For the list of nodes: those that the cluster lacks, or all others.
 export const goneNodes = (isMissing) => problemList(isMissing ? 'Lost nodes' : 'Former nodes',
@@ -45,7 +45,7 @@ export const goneNodes = (isMissing) => problemList(isMissing ? 'Lost nodes' : '
 export function formerNode(name, title) {
     const gone = cluster.tombstones.find((node) => node.id === name || node.name === name);
     const id = gone?.id ?? name;
-    return [h('div', { class: 'heading' }, h('h1', {}, title), gone?.lost && state('lost'), gone?.zone && h('p', {}, 'zone ', h('bdi', {}, gone.zone))),
+    return [h('div', { class: 'heading' }, h('h1', {}, title), gone?.lost && state('lost'), gone?.account && h('p', {}, 'leaf node in the account ', h('bdi', {}, gone.account)), gone?.zone && h('p', {}, 'zone ', h('bdi', {}, gone.zone))),
         gone === undefined ? note('No such node is registered.') : problemList('Problems', [problemOf(gone)]),
         cluster.events.some((event) => event.node.id === id) && latestEvents(id)];
 }

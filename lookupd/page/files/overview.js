@@ -17,13 +17,18 @@ import { talkersCard } from './talkers.js';
 
 export const title = 'Overview';
 
+// For the list, and for the badge that counts its entries.
+export function allProblems() {
+    const nameOf = (id, name) => fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
+    return cluster.problems.map((problem) => ({ ...problem, more: clientsOf(problem), ...drainProblem(problem),
+        node: problem.node && { id: problem.node_id, name: nameOf(problem.node_id, problem.node) }, action: /node_lost$/.test(problem.kind) && dismissButton(problem.node_id) }));
+}
+
 function problems() {
     if (cluster.problems.length === 0 && cluster.nodes.length === 0) return null; // the next answer has the problem
     const ofServices = serviceProblems();
     if (cluster.problems.length + ofServices.length === 0) return h('p', { class: 'all-well' }, icon('ok'), 'No problems');
-    const nameOf = (id, name) => fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
-    return problemList('Problems', cluster.problems.map((problem) => ({ ...problem, more: clientsOf(problem), ...drainProblem(problem),
-        node: problem.node && { id: problem.node_id, name: nameOf(problem.node_id, problem.node) }, action: problem.kind === 'node_lost' && dismissButton(problem.node_id) })).concat(ofServices));
+    return problemList('Problems', allProblems().concat(ofServices));
 }
 
 function summary() {

@@ -5,7 +5,7 @@
 // More nodes become a map: a cell for each, filled as far as its processor is busy. A lost node keeps its
 // place as long as the cluster misses it. Leaf nodes and hubs are boxes outside the ring.
 
-import { clientMessages, cluster, problemsOf, redraw } from './cluster.js';
+import { clientMessages, cluster, missingNodes, problemsOf, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { compareNames, isolate, percent, plural, short, shorten } from './format.js';
 import { allPeers } from './leafnodes.js';
@@ -17,7 +17,7 @@ const SPACING = 80; // pixels of the ring that a node needs
 const NEIGHBOURS = 128; // pixels between two nodes of a zone, if there is room
 const LETTERS = 17; // of a label, so that neighbours do not overlap
 const RING_MAX = 20; // nodes
-const HEIGHTS = [150, 190, 230, 270]; // half of the ring's; the first is taken that has room for all labels
+const HEIGHTS = [70, 110, 150, 190, 230, 270]; // half of the ring's; the first is taken that has room for all labels
 const QUIET = 100; // messages a second; the widest line stands for at least so many
 const NARROW = 520;
 const PEER = { width: 160, height: 40, gap: 16, letters: 20 }; // of a leaf node or hub
@@ -38,7 +38,7 @@ const observer = new ResizeObserver((entries) => {
 
 function members() {
     const nodes = [...cluster.nodes.map((node) => ({ ...node, problem: problemsOf(node)[0]?.text })),
-        ...cluster.tombstones.filter(({ missing }) => missing).map((lost) => ({ ...lost, state: 'gone', load: null, rates: null }))];
+        ...missingNodes().map((lost) => ({ ...lost, state: 'gone', load: null, rates: null }))];
     return nodes.sort((a, b) => compareNames(a.cluster, b.cluster) || compareNames(a.zone, b.zone) || compareNames(a.name, b.name));
 }
 
@@ -168,10 +168,16 @@ function label(node) {
         h('text', { class: 'detail', x: f(x), y: f(y + 15), 'text-anchor': anchor }, detail)];
 }
 
+// From 0 to 1: the node's messages, compared with those of the busiest one.
+function addShares(nodes) {
+    const most = Math.max(QUIET, ...nodes.map(clientMessages));
+    for (const node of nodes) node.share = clientMessages(node) / most;
+}
+
 function ringNode(node, radius) {
     const cpu = (node.load?.cpu ?? 0) / 100;
-    return h('a', { ...linkProperties(node), class: `node ${node.state}`, transform: `translate(${f(node.x)} ${f(node.y)})` },
-        h('circle', { class: 'disc', r: radius }),
+    return h('a', { ...linkProperties(node), class: `node ${node.state}${clientMessages(node) < 1 ? ' idle' : ''}`, transform: `translate(${f(node.x)} ${f(node.y)})` },
+        h('circle', { class: 'disc', r: radius, style: { '--share': node.share.toFixed(2) } }),
         cpu > 0.005 && h('path', { class: 'load', d: arc(radius, cpu) }),
         h('text', { class: 'rate', y: 4.5, 'text-anchor': 'middle' }, node.state === 'gone' ? '✕' : node.rates === null ? '–' : short(clientMessages(node))),
         node.problem && h('g', { class: 'badge', transform: `translate(${f(radius * 0.75)} ${f(-radius * 0.75)})` }, h('circle', { r: 8 }), h('text', { y: 4, 'text-anchor': 'middle' }, '!')),
@@ -180,7 +186,7 @@ function ringNode(node, radius) {
 
 // --- leaf nodes and hubs
 
-const mean = (values) => values.reduce((sum, value) => sum + value, 0) / values.length;
+const mean = (values) => values.reduce((sum, value) => sum + value, 0) / (values.length || 1);
 
 // Places a row of boxes, each near the nodes that it is connected to. If there are too many, the last one has the
 // number of the others.
@@ -190,7 +196,7 @@ function placeRow(peers, y) {
     const shown = peers.slice(0, peers.length > room ? room - 1 : room);
     const rest = peers.slice(shown.length);
     if (rest.length > 0)
-        shown.push({ key: `others ${y}`, name: `${rest.length} others`, kind: 'others', state: rest.some((peer) => peer.state === 'down') ? 'down' : 'up',
+        shown.push({ key: `others ${y}`, name: `${rest.length} others`, kind: 'others', state: rest.find((peer) => peer.state !== 'up')?.state ?? 'up',
             connections: rest.flatMap((peer) => peer.connections), ends: [...new Set(rest.flatMap((peer) => peer.ends))] });
     const row = shown.map((peer) => ({ ...peer, y, x: mean(peer.ends.map((node) => node.x)) })).sort((one, other) => one.x - other.x);
     const wanted = mean(row.map(({ x }) => x));
@@ -206,8 +212,8 @@ function placeRow(peers, y) {
 function placePeers(nodes, top, bottom) {
     const places = new Map(nodes.map((node) => [node.id, node]));
     const peers = allPeers().map((peer) => ({ ...peer, ends: [...new Set(peer.connections.map((connection) => connection.node_id))].map((id) => places.get(id)).filter(Boolean) }))
-        .filter(({ ends }) => ends.length > 0);
-    const isAbove = ({ ends }) => mean(ends.map(({ y }) => y)) < 0;
+        .filter(({ ends, state }) => ends.length > 0 || state === 'lost');
+    const isAbove = ({ ends }) => mean(ends.map(({ y }) => y)) <= 0;
     const rows = [[peers.filter(isAbove), top - PEER.height - 12], [peers.filter((peer) => !isAbove(peer)), bottom + 12]];
     return rows.flatMap(([row, y]) => (row.length === 0 ? [] : placeRow(row, y)));
 }
@@ -219,7 +225,7 @@ function peerBox({ key, name, kind, state, connections, x, y }) {
     return h('g', { key, class: `peer ${state}`, transform: `translate(${f(x)} ${f(y)})` },
         h('rect', { x: -PEER.width / 2, y: 0, width: PEER.width, height: PEER.height, rx: 8 }),
         h('text', { class: 'name', y: 17, 'text-anchor': 'middle' }, shorten(name, PEER.letters)),
-        h('text', { class: 'detail', y: 32, 'text-anchor': 'middle' }, [what, state === 'down' ? 'down' : rate].filter(Boolean).join(' · ')));
+        h('text', { class: 'detail', y: 32, 'text-anchor': 'middle' }, [what, state === 'up' ? rate : state].filter(Boolean).join(' · ')));
 }
 
 // --- lines: { key, link, ends, d }, where <link> has the figures, and <ends> are nodes or boxes
@@ -295,12 +301,13 @@ export function clusterPicture() {
     const isNarrow = width < NARROW;
     const nodes = members();
     const zones = zonesOf(nodes);
+    addShares(nodes);
     const radius = isNarrow ? 20 : 25;
     const isRing = fitRing(zones, nodes, radius, isNarrow);
     const chosen = nodes.find((node) => node.id === pointed);
     const isNamed = nodes.length <= NAMED_MAX;
     const [picture, aboutLine] = isRing ? ringPicture(zones, nodes, radius) : [width > 0 && nodeMap(zones, isNamed)];
-    const legend = isRing ? 'In the circle: messages a second from and to its clients. Around it: CPU load.'
+    const legend = isRing ? 'Each circle shows the messages a second from and to its clients: the busier the node, the stronger the blue. The arc is its CPU load.'
         : `${isNamed ? 'Messages a second from and to clients. The bar is the CPU load.' : 'The fuller the colour, the higher the CPU load.'} Open a node for its routes.`;
     const unknown = isRing && unknownRoutes();
     return h('div', { class: 'picture', ref: (element) => observer.observe(element) }, unknown && caution(unknown), picture,

@@ -48,5 +48,5 @@ export function talkersCard() {
         answer === null ? note(problem ?? 'Asking the nodes…')
             : answer.subjects.length === 0 ? note(missing < cluster.nodes.length ? 'Nobody has published in the last seconds.' : 'No node reports its traffic.')
                 : h('div', { class: 'sides' }, list('Top subjects', 'Subject', subject, answer.subjects), list('Top clients', 'Client', sender, answer.clients)),
-        missing > 0 && h('p', { class: 'legend' }, `Without ${plural(missing, 'node')}: nats-servers, nodes with no_traffic_stats, or nodes that did not answer.`));
+        missing > 0 && h('p', { class: 'legend' }, `This leaves out ${plural(missing, 'node')}. A node is left out if it is a nats-server, has no_traffic_stats, or does not answer.`));
 }

@@ -168,7 +168,7 @@ test('clients and routes of nodes that do not answer are unknown, not absent', a
         window.fetch = async (url, options) => (/account=SILENT|\/routes\?/.test(url) ? new Response(answer) : fetch(url, options));
     });
     await page.goTo('clients?account=SILENT');
-    await page.sees(/number unknown[^]*from a, b[^]*It is unknown which clients/, 'main');
+    await page.sees(/number unknown[^]*of a, b, which[^]*It is unknown which clients/, 'main');
     await page.goTo('');
     await page.sees('The routes are unknown', '.picture');
 });

@@ -5,6 +5,7 @@ const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
 const { Cluster, until } = require('../lookupd/cluster');
 const { CONFIG, cutOffSlowConsumer } = require('../lookupd/slow_consumer');
+const { freePort } = require('../support');
 const { openBrowser } = require('./browser');
 
 const cluster = new Cluster();
@@ -33,7 +34,7 @@ after(async () => {
 });
 
 test('the overview names the lost node and the client, and links to it', async () => {
-    await page.sees(/n2\s+The node disconnected without notice[^]*n1\s+Slow consumers .* Latest: mailer/, '.problems');
+    await page.sees(/n2\s+The node disconnected without notice[^]*n1\s+The node has disconnected 1 slow consumer in the last ten minutes\. Latest: mailer/, '.problems');
     await page.sees('1 of 2 nodes', '.heading');
     await page.sees(/mailer on n1 was cut off: Slow Consumer[^]*n2 was lost/, '.latest');
     const { incidents: [{ node_id: id, cid }] } = await daemon.json('/incidents?kind=client');
@@ -72,7 +73,26 @@ test('a lost node is named with its cluster, also if it was the last one there',
     const other = await cluster.node({ name: 'n1', cluster: 'farm' });
     await until(async () => (await daemon.json('/nodes')).total === 2, 'it has joined');
     await other.kill();
-    await page.sees(/n1\W* of cluster \W*farm\W*\s+Lost/, '.problems');
+    await page.sees(/n1\W* of cluster \W*farm\W*\s+The node disconnected/, '.problems');
+});
+
+test('the only hub of a leaf node is not safe to stop, and a killed leaf node is lost', async () => {
+    const port = await freePort();
+    const hub = await cluster.node({ name: 'hub', config: `leafnodes { listen: "127.0.0.1:${port}" }` });
+    const leaf = await cluster.node({ name: 'ulm', cluster: 'ulm', daemons: [], config: `leafnodes { remotes: [{ url: "nats-leaf://127.0.0.1:${port}" }] }` });
+    await nodes[0].stop();
+    await until(async () => (await daemon.json('/leafnodes')).total === 1, 'the leaf node is connected');
+    await daemon.post('/nodes/hub/drain');
+    await page.sees('draining, 1 leaf node left', 'tbody');
+    await page.goTo('');
+    await page.sees('is still the hub of 1 leaf node', '.problems .warning');
+    await leaf.kill();
+    await page.sees(/ulm[^]*The leaf node disconnected without notice/, '.problems');
+    await page.sees(/ulm\s+leaf node · lost/, '.picture');
+    await page.sees('safe to stop', '.problems .ok');
+    await page.sees('1 of 2 nodes', '.heading');
+    await page.sees(new RegExp(`^${await page.evaluate(() => document.querySelectorAll('.problems li').length)}\\b`), '.count');
+    nodes[0] = hub;
 });
 
 test('no node at all is a problem, also after the last one has left in order', async () => {

@@ -46,6 +46,14 @@ test('overview shows nodes, zones, routes and rates', async () => {
     await page.sees(/Busiest node\s+by messages \S+ [\d.]+k?\/s/, '.busiest');
 });
 
+test('charts have more room than the picture, in which busy nodes stand out', async () => {
+    const page = await browser.look(daemon, '', { width: 1440 });
+    await page.sees(/leaf node · \d/, '.picture');
+    const [charts, picture] = await page.evaluate(() => ['.charts', '.picture'].map((part) => document.querySelector(part).clientHeight));
+    assert.ok(charts > picture, `${charts} and ${picture} pixels`);
+    await until(() => page.evaluate(() => new Set([...document.querySelectorAll('.disc')].map((disc) => getComputedStyle(disc).fill)).size > 1), 'the nodes differ');
+});
+
 test('leaf nodes are in the picture, in the list and on the page of their node', async () => {
     const page = await browser.look(daemon);
     await page.sees(/workshop-bern\s+leaf node · \d+\/s/, '.picture');
@@ -132,7 +140,7 @@ test('node is drained only after a confirmation', async () => {
     await page.sees(/draining, \d+ clients? left|empty: safe to stop/, 'tbody');
     assert.equal(await stateOf('eu-2-d'), 'draining');
     await page.goTo('');
-    await page.sees(/eu-2-d\s+The node is (draining, \d+ clients? left|empty)/, '.problems');
+    await page.sees(/eu-2-d\s+The node is (draining, with \d+ clients? left|empty)/, '.problems');
 
     await page.goTo('nodes/eu-2-d');
     await page.page.focus('.heading .action');
@@ -270,7 +278,7 @@ test('right node is drained if two clusters have one of the same name', async ()
     await page.sees('empty: safe to stop', '.heading');
     assert.deepEqual((await both.nodes()).map((node) => `${node.cluster} ${node.state}`).sort(), ['east up', 'west draining']);
     await page.goTo('');
-    await page.sees(/twin of cluster west\s+The node is empty: safe to stop/, '.problems');
+    await page.sees(/twin of cluster west\s+The node is empty and safe to stop/, '.problems');
     await Promise.all(nodes.map((node) => node.kill()));
 });
 
