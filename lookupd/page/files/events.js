@@ -4,7 +4,7 @@ import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, plural, timeOfDay } from './format.js';
 import { readEvents } from './incidents.js';
-import { cardLinks, errorLine, icon, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
+import { cardLinks, errorLine, icon, linkTo, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
 import { poll } from './poll.js';
 
 export const title = 'Events';
@@ -16,7 +16,7 @@ const LATEST = 8;
 const LATEST_CLIENTS = 4; // of these, if nodes have events too
 
 const KINDS = [['', 'Everything'], ['lost,returned,replaced,dismissed', 'Lost nodes'], ['drained,undrained', 'Drains'],
-    ['client', 'Clients cut off'], ['joined,left', 'Nodes that joined or left'], ['service', 'Services']];
+    ['client', 'Clients cut off'], ['service', 'Services'], ['joined,left', 'Nodes that joined or left']];
 const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['15m', 'Last 15 minutes']];
 
 // --- one event
@@ -24,7 +24,7 @@ const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['
 const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
 
 function sentence({ node, client, service, what }) {
-    if (service !== undefined) return h('span', { class: 'what' }, 'Service ', h('strong', {}, h('bdi', {}, service)), ` ${what}`);
+    if (service !== null) return h('span', { class: 'what' }, 'Service ', h('strong', {}, linkTo('services', service.name, { account: service.account })), ` ${what}`);
     const nodeLink = linkToNode(node.id, fullName(node));
     return h('span', { class: 'what' }, client === null ? [h('strong', {}, nodeLink), ` ${what}`]
         : [h('strong', {}, linkToClient(node.id, client.cid, client.name)), ' on ', nodeLink, ` ${what}`]);
@@ -37,8 +37,9 @@ const details = ({ account, user, ip }) => h('span', { class: 'more' },
 
 export function latestEvents(nodeId) {
     const all = cluster.events.filter((event) => nodeId === undefined || event.node.id === nodeId);
-    let clients = Math.max(LATEST_CLIENTS, LATEST - all.filter((event) => event.client === null).length);
-    const shown = all.filter((event) => event.client === null || clients-- > 0).slice(0, LATEST);
+    const isOfNode = (event) => event.client === null && event.service === null;
+    let clients = Math.max(LATEST_CLIENTS, LATEST - all.filter(isOfNode).length);
+    const shown = all.filter((event) => isOfNode(event) || clients-- > 0).slice(0, LATEST);
     return h('section', { key: 'latest', class: 'card latest' }, h('h2', {}, 'Latest events', cardLinks(['All events', '#/events'])),
         shown.length === 0 ? note('Nothing has happened yet.')
             : h('ol', {}, shown.map((event) => h('li', { key: event.key, class: `event ${event.severity}` }, icon(event.severity), sentence(event),
@@ -72,7 +73,7 @@ function ask(changes, delayMs) {
 
 const row = (event) => h('li', { key: event.key, class: `event ${event.severity}` },
     h('time', { class: 'clock', datetime: event.at, title: event.at }, timeOfDay(event.at)), icon(event.severity),
-    h('span', { class: 'text' }, sentence(event), event.client !== null && details(event.client)), h('span', { class: 'ago' }, ago(event.at)));
+    h('span', { class: 'text' }, sentence(event), (event.client ?? event.service) !== null && details(event.client ?? event.service)), h('span', { class: 'ago' }, ago(event.at)));
 
 const days = () => [...Map.groupBy(list.events, (event) => day.format(new Date(event.at)))].map(([name, events]) =>
     h('section', { key: name, class: 'card' }, h('h2', {}, name), h('ol', {}, events.map(row))));

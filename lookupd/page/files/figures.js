@@ -12,7 +12,7 @@ import { linkToNode } from './parts.js';
 // Large clusters use many cores.
 const processor = (value) => (value >= 1000 ? `${short(value / 100)} cores` : percent(value));
 
-const eventsOf = (node) => cluster.events.filter((event) => node === undefined || (event.node.name === node.name && event.node.cluster === node.cluster))
+const eventsOf = (node) => cluster.events.filter((event) => event.service === null && (node === undefined || (event.node.name === node.name && event.node.cluster === node.cluster)))
     .map(({ at, what, client, node: where, severity }) => ({ at, isBad: severity === 'critical' || severity === 'warning',
         text: `${client === null ? '' : `${isolate(client.name)} on `}${fullName(where)} ${what}` }));
 

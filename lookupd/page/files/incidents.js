@@ -1,7 +1,8 @@
 // incidents: reads /incidents, as events for the views and the charts.
 //
-// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client, service }. <text> is a whole
-// sentence, and <what> its part after the name. <client> is null or { cid, name, user, account, ip }.
+// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client, service }. <text> is a whole sentence,
+// and <what> its part after the name. <client> is null or { cid, name, user, account, ip }, and
+// <service> null or { name, account }.
 
 import { get } from './api.js';
 
@@ -10,11 +11,12 @@ const CLIENT_EVENTS = 30;
 
 const SEVERITIES = { 'node.lost': 'critical', 'client.cut_off': 'warning', 'node.drained': 'draining',
     'node.joined': 'ok', 'node.returned': 'ok', 'node.replaced': 'ok', 'node.undrained': 'ok',
-    'service.down': 'critical', 'service.broken': 'warning', 'service.up': 'ok', 'service.recovered': 'ok' };
+    'service.down': 'critical', 'service.up': 'ok', 'service.broken': 'warning', 'service.recovered': 'ok' };
 
 function eventOf({ at, kind, text: what, node: name = '', node_id: id, cluster = '', cid, client: clientName, user, account, ip, service, instance }) {
     const client = kind.startsWith('client.') ? { cid, name: clientName ?? `client ${cid}`, user, account, ip } : null;
-    return { key: `${kind} ${id} ${cid} ${account} ${service} ${instance} ${at}`, at, kind, severity: SEVERITIES[kind] ?? 'info', what, node: { id, name, cluster }, client, service,
+    return { key: `${kind} ${id} ${cid} ${account} ${service} ${instance} ${at}`, at, kind, severity: SEVERITIES[kind] ?? 'info', what, node: { id, name, cluster }, client,
+        service: service ? { name: service, account } : null,
         text: client === null ? `${service ?? name} ${what}` : `${client.name} on ${name} ${what}` };
 }
 
@@ -26,6 +28,6 @@ export async function readEvents(query) {
 
 // The newest first. A crowd of clients does not hide what has happened to nodes.
 export async function readLatestEvents() {
-    const lists = await Promise.all([readEvents({ kind: 'node', limit: NODE_EVENTS }), readEvents({ kind: 'client', limit: CLIENT_EVENTS })]);
+    const lists = await Promise.all([readEvents({ kind: 'node', limit: NODE_EVENTS }), readEvents({ kind: 'client,service', limit: CLIENT_EVENTS })]);
     return lists.flatMap((list) => list.events).sort((a, b) => Date.parse(b.at) - Date.parse(a.at));
 }

@@ -5,30 +5,30 @@ import { cluster, fullName, nodeCount } from './cluster.js';
 import { h } from './dom.js';
 import { drainProblem } from './drain.js';
 import { latestEvents } from './events.js';
-import { serviceProblems } from './failing.js';
 import { busiest, charts } from './figures.js';
 import { plural, version } from './format.js';
 import { leafnodeCard } from './leafnodes.js';
 import { dismissButton } from './lost.js';
-import { icon, note } from './parts.js';
+import { addressOf, icon, note } from './parts.js';
 import { clusterPicture } from './picture.js';
 import { clientsOf, problemList } from './problems.js';
 import { talkersCard } from './talkers.js';
 
 export const title = 'Overview';
 
+const serviceLink = ({ service, account }) => [' ', h('a', { href: addressOf('services', service, { account }) }, 'Show the service')];
+
 // For the list, and for the badge that counts its entries.
 export function allProblems() {
     const nameOf = (id, name) => fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
-    return cluster.problems.map((problem) => ({ ...problem, more: clientsOf(problem), ...drainProblem(problem),
+    return cluster.problems.map((problem) => ({ ...problem, more: problem.service ? serviceLink(problem) : clientsOf(problem), ...drainProblem(problem),
         node: problem.node && { id: problem.node_id, name: nameOf(problem.node_id, problem.node) }, action: /node_lost$/.test(problem.kind) && dismissButton(problem.node_id) }));
 }
 
 function problems() {
     if (cluster.problems.length === 0 && cluster.nodes.length === 0) return null; // the next answer has the problem
-    const ofServices = serviceProblems();
-    if (cluster.problems.length + ofServices.length === 0) return h('p', { class: 'all-well' }, icon('ok'), 'No problems');
-    return problemList('Problems', allProblems().concat(ofServices));
+    if (cluster.problems.length === 0) return h('p', { class: 'all-well' }, icon('ok'), 'No problems');
+    return problemList('Problems', allProblems());
 }
 
 function summary() {

@@ -23,7 +23,7 @@ export const icon = (name) => h('svg', { class: 'icon', viewBox: '0 0 16 16', 'a
 const STATES = {
     up: ['ok', 'up'], ok: ['ok', 'ok'], draining: ['draining', 'draining'], tombstoned: ['silent', 'hidden'],
     silent: ['silent', 'silent'], new: ['info', 'new'], slow: ['warning', 'slow'], down: ['critical', 'down'], unknown: ['info', 'unknown'],
-    lost: ['critical', 'lost'],
+    lost: ['critical', 'lost'], degraded: ['warning', 'degraded'], failing: ['critical', 'failing'], moving: ['info', 'moving'],
 };
 
 export function state(name) {

@@ -1,45 +1,45 @@
-// services: NATS micro-services, with their instances and endpoints. Instances that do not answer are marked, not
-// hidden.
+// services: the services of an account, with their instances and endpoints. Broken ones come first. The daemon decides
+// all states. All texts come from tenants: they are never used as markup, or as the address of a link.
 
 import { accountField, accountOf } from './accounts.js';
 import { get } from './api.js';
 import { redraw } from './cluster.js';
 import { h } from './dom.js';
-import { addFailures, failingState } from './failing.js';
-import { ago, milliseconds, plural, whole } from './format.js';
-import { addressOf, backLink, icon, incompleteSubjects, isIncomplete, linkTo, linkToNode, note, searchField, state } from './parts.js';
+import { ago, compareNames, milliseconds, plural, whole } from './format.js';
+import { addressOf, backLink, facts, incompleteSubjects, isIncomplete, linkTo, linkToClient, linkToNode, note, searchField, state } from './parts.js';
 import { watched } from './poll.js';
+import { addSample, serviceCharts, SPAN } from './service_charts.js';
 import { sortBy, sorted, table } from './table.js';
 
 export const title = 'Services';
 
-const POLL_MS = 5000;
-
 let account = null; // in the address
 let search = '';
-const sorting = sortBy('name');
+const sorting = sortBy('state');
 
 export function leave() {
     search = '';
 }
 
-// Shows what the daemon knows, then lets it ask the services for their statistics again and again, which takes up to
-// two seconds.
-const watch = watched(async (path, round) => {
-    const answer = await get(round > 0 ? `${path}&refresh=1` : path)
-        .catch((problem) => { if (problem.message === 'SERVICE_NOT_FOUND') return { instances: [] }; throw problem; });
-    addFailures(new URLSearchParams(path.split('?')[1]).get('account'), answer.services ?? answer.instances, round > 0);
-    return answer;
-}, { pauseMs: (round) => (round > 0 ? POLL_MS : 0) });
+const HEALTHY = ['ok', 'moving', 'unknown']; // as in the API's count "healthy", which only the list has
+const WORST_FIRST = ['down', 'failing', 'silent', 'degraded', 'moving', 'unknown', 'new', 'ok'];
+const rankOf = ({ status }) => WORST_FIRST.indexOf(status);
+
+const watch = watched(async (path, round, last) => {
+    const answer = await get(path).catch((problem) => { if (problem.message === 'SERVICE_NOT_FOUND') return { instances: [] }; throw problem; });
+    const items = answer.services ?? answer.instances;
+    const sum = (count) => items.reduce((total, item) => total + Number(count(item)), 0);
+    const counts = { healthy: sum((item) => item.healthy ?? HEALTHY.includes(item.status)), instances: sum((item) => item.instances ?? 1) };
+    return { ...answer, history: addSample(last?.history, items, counts) };
+}, { pauseMs: () => SPAN.stepMs });
 
 const read = (path) => (account === null ? { answer: null, problem: null } : watch(`${path}?${new URLSearchParams({ account, limit: 1000 })}`));
 
 // --- the list
 
 function health(service) {
-    const { instances, silent } = service;
-    if (silent === 0) return failingState(service) || state('ok');
-    return h('span', { class: 'state silent' }, icon('silent'), silent === instances ? 'silent' : `${silent} of ${instances} silent`);
+    const counts = WORST_FIRST.filter((status) => status !== 'ok' && service[status] > 0).map((status) => `${whole(service[status])} ${status}`);
+    return [state(service.status), counts.length > 0 && h('span', { class: 'sub' }, counts.join(', '))];
 }
 
 const errors = (count) => h('span', { class: count > 0 ? 'has-errors' : '' }, whole(count));
@@ -54,23 +54,23 @@ const statistics = [
 
 const columns = [
     { key: 'name', title: 'Service', value: (s) => s.name, show: (s) => linkTo('services', s.name, { account }) },
-    { key: 'state', title: 'State', value: (s) => -s.silent - (s.failure ? 0.5 : 0), show: health },
-    { key: 'instances', title: 'Instances', isNumber: true, value: (s) => s.instances, show: (s) => whole(s.instances) },
+    { key: 'state', title: 'State', value: rankOf, show: health },
+    { key: 'instances', title: 'Healthy', isNumber: true, value: (s) => s.healthy, show: (s) => `${whole(s.healthy)} of ${whole(s.instances)}` },
     { key: 'nodes', title: 'Nodes', isNumber: true, isLess: true, isOnPhone: true, value: (s) => s.nodes, show: (s) => whole(s.nodes) },
     ...statistics,
-    { key: 'since', title: 'Seen first', isLess: true, isOnPhone: true, value: (s) => s.since, show: (s) => ago(s.since) },
+    { key: 'since', title: 'First seen', isLess: true, isOnPhone: true, value: (s) => s.since, show: (s) => ago(s.since) },
 ];
 
 function list(route) {
     const { answer, problem, warning } = read('services');
     const services = answer?.services ?? null;
-    const text = search.toLowerCase();
-    const rows = (services ?? []).filter((service) => service.name.toLowerCase().includes(text));
+    const rows = (services ?? []).filter((service) => service.name.toLowerCase().includes(search.toLowerCase()));
     return [
-        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Services'), h('p', {}, services !== null && plural(services.length, 'service')), accountField(route, account),
+        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Services'), h('p', {}, services !== null && `${rows.length < services.length ? `${whole(rows.length)} of ` : ''}${plural(services.length, 'service')}`), accountField(route, account),
             searchField({ label: 'Search services', value: search, oninput: (value) => { search = value; redraw(); } })),
         warning,
         isIncomplete(answer) && incompleteSubjects(),
+        services?.length > 0 && serviceCharts(answer.history),
         services === null ? note(problem ?? 'Reading the services…')
             : rows.length === 0 ? !isIncomplete(answer) && note(services.length === 0 ? 'No service is running in this account. NATS micro-services appear here by themselves.' : 'No service matches this search.')
                 : table({ label: 'Services', columns, rows: sorted(rows, columns, sorting), sorting, keyOf: (service) => `${service.cluster} ${service.name}` }),
@@ -85,15 +85,27 @@ const endpointColumns = [
     ...statistics.map(({ value, ...column }) => column),
 ];
 
+const text = (value) => (value ? h('bdi', {}, value) : null);
+
+const addressText = ({ address, port }) => (address && port ? `${address.includes(':') ? `[${address}]` : address}:${port}` : address ?? (port && `port ${port}`));
+
+const programOf = ({ client, node }) => (client === undefined ? null : linkToClient(node.id, client.cid, client.name));
+
 function instanceCard(instance) {
-    return h('section', { key: instance.id, class: 'card instance' },
-        h('h2', {}, h('code', {}, h('bdi', {}, instance.id)), (instance.status === 'ok' && failingState(instance)) || state(instance.status), instance.version && h('span', { class: 'muted' }, 'version ', h('bdi', {}, instance.version)),
-            h('span', { class: 'muted' }, 'on ', linkToNode(instance.node.id, instance.node.name), `, seen first ${ago(instance.since)}`)),
-        instance.status === 'silent' && h('p', { class: 'error caution' }, icon('silent'), 'It is subscribed, but did not answer when the lookup daemon asked for its statistics.'),
-        instance.last_error && h('p', { class: 'error' }, icon('warning'), h('span', {}, 'Last error: ', h('bdi', {}, instance.last_error))),
-        instance.endpoints?.length > 0 && table({ label: `Endpoints of ${instance.id}`, columns: endpointColumns, rows: instance.endpoints, sorting: {},
-            keyOf: (endpoint) => `${endpoint.name} ${endpoint.subject}` }));
+    const { id, node, reason, tags = [], metadata = {} } = instance;
+    const others = Object.entries(metadata).filter(([key]) => !['address', 'port', 'tags'].includes(key));
+    return h('section', { key: `${instance.cluster} ${id}`, class: `card instance ${instance.status}` },
+        h('h2', {}, programOf(instance) ?? text(id), state(instance.status), reason && h('bdi', { class: 'reason' }, `because ${reason}`),
+            h('span', { class: 'muted' }, 'on ', linkToNode(node.id, node.name), `, first seen ${ago(instance.since)}`)),
+        h('div', { class: 'parts' },
+            facts([['Address', text(addressText(instance))], ['Tags', tags.length > 0 ? tags.map((tag) => [h('bdi', { class: 'tag' }, tag), ' ']) : null],
+                ['Version', text(instance.version)], ['Id', h('code', {}, text(id))], ['Last error', text(instance.last_error)],
+                ['Metadata', others.length > 0 ? others.map(([key, value]) => h('div', {}, h('bdi', { class: 'muted' }, key), ' ', text(value))) : null]]),
+            instance.endpoints?.length > 0 && table({ label: `Endpoints of ${id}`, columns: endpointColumns, rows: instance.endpoints, sorting: {},
+                keyOf: (endpoint) => `${endpoint.name} ${endpoint.subject}` })));
 }
+
+const worstFirst = (instances) => instances.toSorted((a, b) => rankOf(a) - rankOf(b) || compareNames(a.client?.name ?? a.id, b.client?.name ?? b.id));
 
 function one(route) {
     const { answer, problem, warning } = read(`services/${encodeURIComponent(route.name)}`);
@@ -103,7 +115,9 @@ function one(route) {
         h('div', { class: 'heading' }, h('h1', {}, h('bdi', {}, route.name)), h('p', {}, instances !== null && plural(instances.length, 'instance')), accountField(route, account)),
         warning,
         isIncomplete(answer) && incompleteSubjects(),
-        instances === null ? note(problem ?? 'Reading its instances…') : instances.length === 0 ? !isIncomplete(answer) && note('This service is not running in this account.') : instances.map(instanceCard),
+        instances?.[0]?.description && h('p', { class: 'muted description' }, text(instances[0].description)),
+        instances?.length > 0 && serviceCharts(answer.history),
+        instances === null ? note(problem ?? 'Reading its instances…') : instances.length === 0 ? !isIncomplete(answer) && note('This service is not running in this account.') : worstFirst(instances).map(instanceCard),
     ];
 }
 

@@ -48,7 +48,7 @@ async function logInAtNodes(user) {
 test('overview names the client that floods, and leads to its page', async () => {
     await page.sees(/Subject.*\s+clicks\.home\s+WEB · no subscribers/, '.talkers');
     await page.sees(/Client.*\s+flood\s+WEB · on b/, '.talkers');
-    await page.sees(/A service is failing: stock in STORE, 1 error in 1 request since its start/, '.problems');
+    await page.sees('No problems');
     await page.press('flood', 'link');
     await page.sees(/Sent\s+[1-9][\d.]*k?\s+messages\/s/, '.tiles');
     await page.sees('clicks.home', '.unheard');
@@ -65,27 +65,27 @@ test('services start with an account that has some, and the search field stays i
     assert.equal(await page.evaluate(() => { window.observer.disconnect(); return [...window.places].filter(Boolean).length; }), 1);
     assert.equal(await address(), '#/services?account=STORE');
     await page.press('stock', 'link');
-    await page.sees(/Last error: .*out of stock/, '.instance');
+    await page.sees(/Last error\s+.*out of stock/, '.instance');
 });
 
-test('service with many errors is not shown as ok', async () => {
-    await page.evaluate(() => {
-        const { fetch } = window;
-        const answer = JSON.stringify({ services: [{ name: 'pay', instances: 1, silent: 0, nodes: 1, requests: 30, errors: 20 }] });
-        window.fetch = async (url, options) => (String(url).includes('/services?account=FAILING') ? new Response(answer) : fetch(url, options));
-    });
-    await page.goTo('services?account=FAILING');
-    await page.sees(/pay\s+failing: 67% errors/, 'tbody');
-    const verdicts = await page.evaluate(async () => {
-        const { addFailures } = await import('./failing.js');
-        // Begins to fail, restarts, recovers.
-        return [[1000, 0], [1030, 20], [30, 20], [130, 20]].map(([requests, errors]) => {
-            const service = { name: 'ship', requests, errors };
-            addFailures('FAILING', [service], true);
-            return service.failure?.errors ?? 'ok';
-        });
-    });
-    assert.deepEqual(verdicts, ['ok', 20, 20, 'ok']);
+test('broken instances come first with their reason, and metadata is only text', async () => {
+    const markup = '<img src=x onerror=alert(1)>';
+    const clients = await Promise.all(['passing', 'failing'].map(async (check, i) => {
+        const client = await scene.connect('store', `pay-${i}`);
+        const service = await client.services.add({ name: 'till', version: '1.0.0', description: markup, statsHandler: async () => ({ check, output: markup }),
+            metadata: { address: '10.0.0.7', port: `808${i}`, tags: `blue,${markup}`, [markup]: markup } });
+        service.addEndpoint('pay', () => {});
+        return client;
+    }));
+    await page.goTo('services?account=STORE');
+    await page.sees(/^till\s+degraded\s+1 failing\s+1 of 2[^]*stock\s+ok/, 'tbody');
+    await page.press('till', 'link');
+    await page.sees(/^pay-1\s+failing\s+because its check fails: <img[^]*10\.0\.0\.7:8081\s+Tags\s+blue <img[^]*pay-0\s+ok/, '.instance');
+    await page.sees(/Instances[^]*1\s+healthy\s+2\s+registered/, '.charts');
+    assert.equal(await page.evaluate(() => document.querySelector('main img')), null);
+    await page.press('pay-1', 'link');
+    await page.sees('pay-1', '.clients h1');
+    await Promise.all(clients.map((client) => client.close()));
 });
 
 test('request shows the reply with its headers, errors of services, and that nobody responds', async () => {

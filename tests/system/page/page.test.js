@@ -39,7 +39,8 @@ const stateOf = async (name) => (await daemon.json(`/nodes/${name}`)).state;
 test('overview shows nodes, zones, routes and rates', async () => {
     const page = await browser.look(daemon);
     await page.sees('5 nodes · 3 zones');
-    await page.sees('No problems');
+    await page.sees(/^\W*critical:\s+The service reports has no healthy instance\. Show the service[^.]*$/, '.problems');
+    await page.sees(/^1\b/, '.count');
     await page.sees(/eu-1-a\n?.*eu-1 · \d+ clients/s, '.picture');
     await page.sees(/Messages\n+[\d.]+k?\n?\/s/, '.charts');
     await has(page, 10, '.link.route');
@@ -220,11 +221,12 @@ test('clients are found by name, and lead to their node', async () => {
 
 test('services show their statistics, and those that hang are marked', async () => {
     const page = await browser.look(daemon, 'services');
-    await page.sees(/reports\s+silent/, 'tbody');
-    await page.sees(/stock\s+ok\s+2\s+2\s+[1-9]/, 'tbody');
+    await page.sees(/^reports\s+down\s+1 silent/, 'tbody');
+    await page.sees(/stock\s+ok\s+2 of 2\s+2\s+[1-9]/, 'tbody');
     await page.press('stock', 'link');
     await page.sees('2 instances');
     await page.sees(/reserve\s+stock\.reserve\s+[1-9]/, '.instance');
+    await page.sees(/Requests[^]*[1-9][\d.]*\s*\/s\s+all/, '.charts');
 });
 
 test('published message arrives at a listener', async () => {

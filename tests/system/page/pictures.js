@@ -14,16 +14,20 @@ const { startScene } = require('./scene');
 
 const FOLDER = path.join(__dirname, '../../../docs/images');
 
+const MINUTES = Number(process.argv[2] ?? 10);
+const SERVICES_MINUTES = Math.min(4, MINUTES); // the last ones: these charts fill only while they are shown
+
 const PICTURES = [
-    { name: 'overview', view: '', width: 1420, height: 1204, prepare: showTraffic },
-    { name: 'overview-dark', view: '', width: 1420, height: 1204, theme: 'dark', prepare: showTraffic },
+    { name: 'services', view: 'services', width: 1420, height: 530, prepare: () => pause(SERVICES_MINUTES * 60_000) },
+    { name: 'overview', view: '', width: 1420, height: 1330, prepare: showTraffic },
+    { name: 'overview-dark', view: '', width: 1420, height: 1330, theme: 'dark', prepare: showTraffic },
     { name: 'subjects', view: 'subjects/orders.%3E', width: 1420, height: 880, prepare: listen },
-    { name: 'services', view: 'services', width: 1420, height: 300, prepare: (page) => page.sees(/\d,\d{3}/, 'tbody') },
 ];
 
 // The widths of the lines need two answers of the nodes.
-async function showTraffic(page) {
-    await page.sees('is draining', '.problems');
+async function showTraffic(page, daemon) {
+    await daemon.post('/nodes/eu-2-d/drain');
+    await page.sees(/is draining|safe to stop/, '.problems');
     await page.sees(/leaf node · \d/, '.picture');
     await page.page.waitForSelector('.link.route:not([stroke-width="1.0"])');
 }
@@ -37,14 +41,12 @@ async function listen(page) {
     const cluster = new Cluster();
     const scene = await startScene(cluster, { isLively: true });
     const browser = await openBrowser({ hasScrollbars: false });
-    const minutes = Number(process.argv[2] ?? 10);
-    console.log(`the cluster runs for ${minutes} minutes first: ${scene.daemon.url}`);
-    await pause(minutes * 60_000);
-    await scene.daemon.post('/nodes/eu-2-d/drain');
+    console.log(`the cluster runs for ${MINUTES} minutes first: ${scene.daemon.url}`);
+    await pause((MINUTES - SERVICES_MINUTES) * 60_000);
     for (const { name, view, width, height, theme, prepare } of PICTURES) {
         const page = await browser.look(scene.daemon, view, { width, theme });
         await page.resize(width, theme, height);
-        await prepare?.(page);
+        await prepare?.(page, scene.daemon);
         await page.isDrawn();
         const file = path.join(FOLDER, `${name}.png`);
         await page.page.screenshot({ path: file });

@@ -22,7 +22,7 @@ const CAST = [
     ['invoices', 3, (client) => client.subscribe('orders.*.paid', { queue: 'invoices', callback: () => {} })],
     ['warehouse', 4, (client, n) => client.subscribe(`orders.${REGIONS[n % 3]}.>`, { queue: 'warehouse', callback: () => {} })],
     ['dashboard', 5, (client, n) => { client.subscribe('sensors.>', { callback: () => {} }); client.subscribe(`alerts.hall-${n % 3 + 1}`, { callback: () => {} }); }],
-    ['stock', 2, (client) => serve(client, 'stock', '1.4.0', ['reserve', 'level'])],
+    ['stock', 2, (client, n) => serve(client, 'stock', '1.4.0', ['reserve', 'level'], { address: `10.0.4.${n + 11}`, port: '8080', tags: n === 0 ? 'primary,eu' : 'eu' })],
     ['prices', 1, (client) => serve(client, 'prices', '0.9.2', ['quote'])],
     ['reports', 1, pretendToServe],
     ['web', 3, (client) => askSteadily(client, ['stock.reserve', 'stock.level', 'prices.quote'])],
@@ -55,8 +55,8 @@ function askSteadily(client, subjects) {
     });
 }
 
-async function serve(client, name, version, endpoints) {
-    const service = await client.services.add({ name, version, description: `answers requests about ${name}` });
+async function serve(client, name, version, endpoints, metadata) {
+    const service = await client.services.add({ name, version, metadata, description: `answers requests about ${name}` });
     for (const endpoint of endpoints) {
         let served = 0;
         service.addGroup(name).addEndpoint(endpoint, (error, message) => {

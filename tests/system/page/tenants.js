@@ -31,6 +31,7 @@ async function startTenants(cluster) {
     }, TICK_MS);
     return {
         daemon,
+        connect: (user, name) => connect({ servers: a.url, user, pass: 'sesame', name }),
         // Sends three messages to "audit", whose rule lets only one pass at once.
         async hurryAudit() {
             audit.subscribe('rates.>', { callback: () => {} });
