@@ -1,8 +1,8 @@
 // incidents: reads /incidents, as events for the views and the charts.
 //
-// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client, service }. <text> is a whole sentence,
-// and <what> its part after the name. <client> is null or { cid, name, user, account, ip }, and
-// <service> null or { name, account }.
+// An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client, service }. <text> is a whole
+// sentence, and <what> its part after the name. <client> is null or { cid, name, user, account, ip }, and <service>
+// null or { name, account }.
 
 import { get } from './api.js';
 
