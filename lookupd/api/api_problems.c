@@ -223,13 +223,14 @@ static void check_expiry(struct problems *problems, struct problem problem, cons
         unsigned hours = (unsigned)((expires_s - now_s) / 3600);
 
         problem.since_wall_ns = (expires_s - CERTIFICATE_SECONDS) * NS_A_SECOND;
-        if (hours == 0)
+        if (hours == 0) {
             snprintf(text, sizeof text, "%s expires within an hour.", certificate);
-        else if (hours < 48)
+        } else if (hours < 48) {
             snprintf(text, sizeof text, "%s expires in %u hour%s.", certificate, hours,
                      plural_s(hours));
-        else
+        } else {
             snprintf(text, sizeof text, "%s expires in %u days.", certificate, hours / 24);
+        }
     }
     add_problem(problems, &problem, text);
 }
