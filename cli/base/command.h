@@ -107,7 +107,7 @@ enum command_peer {
 /* X(name, number, meaning): the exit statuses, the same for all commands. */
 #define COMMAND_STATUSES(X)                                                                        \
     X(COMMAND_DONE, 0, "success")                                                                  \
-    X(COMMAND_FAILED, 1, "the request failed")                                                     \
+    X(COMMAND_FAILED, 1, "the request failed, or its answer is incomplete")                        \
     X(COMMAND_USAGE, 2, "wrong arguments; nothing was sent")                                       \
     X(COMMAND_NO_SERVER, 3, "cannot connect to a server or lookup daemon")                         \
     X(COMMAND_NO_RESPONDERS, 4, "no subscribers for the request")                                  \
