@@ -64,6 +64,9 @@ enum handover_stage {
     HANDOVER_WITHDRAWN
 };
 
+/* See leaf_handover_fence(). */
+enum fence_stage { FENCE_NONE, FENCE_ASKED, FENCE_ON_ROUTES };
+
 struct leaf {
     union { /* first */
         struct link link;
@@ -81,6 +84,10 @@ struct leaf {
     uint32_t first_count;   /* entries of its first list that it has yet to look at */
     uint64_t backlog_count; /* entries that it has looked at since it was last up to date */
     enum handover_stage handover;
+    enum fence_stage fence;
+    uint16_t fence_count;   /* that the leaf node has asked for */
+    bool has_fences;        /* the hub answers them */
+    bool awaits_fence;      /* this node has asked its hub for one */
     bool moves;             /* as in CONNECT */
     bool has_given_notice;  /* the leaf node has said that it stops or moves */
     uint64_t move_due_ns;   /* for HANDOVER_ASKED */
@@ -141,6 +148,7 @@ struct leafnodes {
     struct unauthenticated_links unauthenticated;
     struct leaf_callbacks callbacks;
     struct deadline handover; /* see leaf_handover.h */
+    struct deadline fences;   /* the same */
     struct shard_stats past;  /* traffic of closed connections */
     uint16_t port;            /* that leaf nodes connect to; 0: none */
     uint64_t urls_digest;     /* of the addresses that leaf nodes were told last */

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/interest_sync.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -139,6 +140,64 @@ void leaf_handover_pong(struct leaf *leaf)
 {
     if (leaf->handover == HANDOVER_WITHDRAWN && keepalive_is_flushed(&leaf->peer))
         peer_close(&leaf->peer, STATUS_SHUTDOWN);
+}
+
+/* --- fences ----------------------------------------------------------------------------------- */
+
+static bool is_fence_on_routes(const struct cluster *cluster)
+{
+    const struct route *r = cluster == NULL ? NULL : cluster->routes;
+
+    while (r != NULL && (r->fence_pongs == 0 || r->peer.is_closing))
+        r = r->next;
+    return r != NULL;
+}
+
+static void send_fence_on_routes(struct cluster *cluster)
+{
+    interest_sync_changes(cluster);
+    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
+        if (cluster_has_node(r)) {
+            keepalive_ping(&r->peer);
+            r->fence_pongs = r->peer.pongs_due;
+        }
+    }
+}
+
+/* All leaf nodes that have asked share one PING on each route. */
+static void advance_fences(struct deadline *deadline, uint64_t now_ns)
+{
+    struct leafnodes *leafnodes =
+        (struct leafnodes *)((char *)deadline - offsetof(struct leafnodes, fences));
+    struct cluster *cluster = leafnodes->home->broker->cluster;
+    bool is_asked = false;
+
+    if (!is_fence_on_routes(cluster)) {
+        for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+            if (l->fence == FENCE_ON_ROUTES)
+                peer_send(&l->peer, bytes_of_str(LEAF_FENCE));
+            is_asked |= l->fence == FENCE_ASKED;
+            l->fence = l->fence == FENCE_ASKED ? FENCE_ON_ROUTES : FENCE_NONE;
+        }
+        if (!is_asked)
+            return;
+        if (cluster != NULL)
+            send_fence_on_routes(cluster);
+    }
+    timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
+}
+
+void leaf_handover_fence(struct leaf *leaf)
+{
+    struct leafnodes *leafnodes = leaf->leafnodes;
+
+    if (leaf->account == NULL || leaf->fence != FENCE_NONE || leaf->fence_count == LEAF_FENCES_MAX)
+        return;
+    leaf->fence_count++;
+    leaf->fence = FENCE_ASKED;
+    leafnodes->fences.act = advance_fences;
+    if (!timers_set(&leafnodes->home->timers, &leafnodes->fences.timer, leafnodes->home->now_ns))
+        peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
 }
 
 /* --- connections that may be dead ------------------------------------------------------------- */

@@ -14,6 +14,11 @@
  * lost on the connection, and queue groups use their other members meanwhile. An earlier natter-node gets "ldm" before
  * the PING, so that it connects again without a pause.
  *
+ * A leaf node that moves gets messages on both connections, and must know when all copies have arrived. So it sends
+ * LEAF_FENCE. The hub node sends a PING on each route, and returns the line after the last PONG. Unlike a flush, a
+ * fence closes no slow route, and lets no account's messages overtake those of others. A hub node also sends the line
+ * after the login, to show that it knows fences.
+ *
  * If the line fails silently instead, the old node still has the interest of the leaf node, and chooses it for queue
  * messages. But a leaf node announces its loop subject (leaf.h) on each new connection, and other nodes learn that with
  * the name of its cluster. They then probe their own connections to that cluster. A leaf node that is alive answers and
@@ -27,6 +32,10 @@
 #include "node/broker/leafnode/leaf.h"
 
 #define LEAF_HANDOVER_MOVE_NS (4 * CLOCK_NS_A_SECOND)
+
+#define LEAF_FENCE_JSON "{\"fence\":true}"
+#define LEAF_FENCE "INFO " LEAF_FENCE_JSON "\r\n"
+#define LEAF_FENCES_MAX 1000 /* on one connection; a hub ignores further ones */
 
 /* Begins to hand over the leaf nodes that are connected now. They stay if no other node could take them. So do hubs,
  * and leaf nodes that this node has dialled. <leafnodes> may be NULL. */
@@ -43,7 +52,10 @@ void leaf_handover_give_notice(struct leaf *leaf);
  * nats-servers never give notice, so only their silence counts. */
 bool leaf_handover_is_lost(const struct leaf *leaf);
 
-/* Call these after each INFO of a leaf node, and after each PONG. */
+/* Call it when a leaf node has sent LEAF_FENCE. Ignored before its login, and while its last fence is unanswered. */
+void leaf_handover_fence(struct leaf *leaf);
+
+/* Call these after each other INFO of a leaf node, and after each PONG. */
 void leaf_handover_info(struct leaf *leaf);
 void leaf_handover_pong(struct leaf *leaf);
 

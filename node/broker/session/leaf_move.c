@@ -5,14 +5,22 @@
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
 
 #define CHECK_NS (100 * CLOCK_NS_A_MS)
 #define SWITCH_NS_MAX (3 * CLOCK_NS_A_SECOND) /* the hub may wait PROBE_NS for a silent node */
-#define ENDING_NS CLOCK_NS_A_SECOND           /* for copies that are still on the hub's routes */
+#define ENDING_NS CLOCK_NS_A_SECOND           /* for late copies, if the hub knows no fences */
+#define COMPARING_NS_MAX CLOCK_NS_A_SECOND
+#define ROUND_PAUSE_NS (5 * CLOCK_NS_A_MS)
+
+/* After the first round, all nodes of the hub know the interest of the new connection. The messages that they have sent
+ * before arrive by the end of the second. */
+#define EARLY_ROUNDS 2
 
 #define BUCKETS 32768
 #define COPIES_A_BUCKET 8
@@ -21,14 +29,19 @@ enum move_stage {
     MOVE_SENDING_INTEREST,
     MOVE_AWAITING_INTEREST, /* and PONG, which shows that the hub has read ours */
     MOVE_SETTLING,          /* the hub's other nodes learn of it */
+    MOVE_COMPARING,         /* in rounds; each is a fence on both connections */
     MOVE_SWITCHING,
     MOVE_ENDING,
-    MOVE_AWAITING_COPIES /* all have arrived with the next PONG */
+    MOVE_AWAITING_COPIES /* if the hub knows no fences, the next PONG ends the move */
 };
 
 struct copies {
     uint32_t digest;
-    int32_t surplus; /* on the old connection, less those on the new one; 0: the slot is free */
+    int32_t surplus;  /* on the old connection, less those on the new one */
+    int32_t due;      /* of <surplus> when the round began, less the copies that have come since */
+    uint16_t round;   /* in which, or after which, the last one has arrived */
+    bool is_in_doubt; /* <surplus> may include early messages, whose copies never come */
+    bool has_dropped; /* on the new connection */
 };
 
 struct leaf_move {
@@ -38,10 +51,40 @@ struct leaf_move {
     enum move_stage stage;
     uint64_t interest_count; /* of <to>, one step ago */
     uint64_t seed;
+    uint64_t switch_due_ns; /* for MOVE_COMPARING */
+    uint16_t rounds_begun;
+    uint16_t rounds_done;
+    bool has_doubt;      /* a message in doubt has arrived in this round */
+    bool has_last_fence; /* it was sent after the old connection had closed */
     struct copies copies[BUCKETS][COPIES_A_BUCKET];
 };
 
 /* --- messages that arrive twice --------------------------------------------------------------- */
+
+/* Frees a slot. Counts the messages that were dropped as copies, but have never come on the old connection. */
+static void forget(struct leaf_move *move, struct copies *copies)
+{
+    if (copies->has_dropped && copies->surplus < 0) {
+        lost_count(move->to->peer.shard,
+                   &(struct lost){.reason = LOSS_ROUTE_CLOSED,
+                                  .count = (uint64_t)-(int64_t)copies->surplus,
+                                  .account = move->to->account,
+                                  .peer = &move->to->peer});
+    }
+    *copies = (struct copies){.round = move->rounds_begun};
+}
+
+/* Copies that have not come by the end of a round never will. After a whole round without the message, none is on its
+ * way on either connection. */
+static void expire(struct leaf_move *move, struct copies *copies)
+{
+    if (copies->round < move->rounds_done) {
+        forget(move, copies);
+    } else if (copies->round == move->rounds_done) {
+        copies->surplus -= copies->due;
+        copies->due = 0;
+    }
+}
 
 /* Returns the slot of the message, or a free one. NULL: there is none. Each copy of a traced message has headers of its
  * own. */
@@ -54,14 +97,26 @@ static struct copies *find_copies(struct leaf_move *move, const struct event *m)
     struct copies *unused = NULL;
 
     for (struct copies *c = bucket; c < bucket + COPIES_A_BUCKET; c++) {
-        if (c->surplus == 0)
-            unused = c;
-        else if (c->digest == (uint32_t)digest)
+        expire(move, c);
+        if (c->digest == (uint32_t)digest)
             return c;
+        if (c->surplus == 0 && (unused == NULL || unused->is_in_doubt))
+            unused = c;
     }
     if (unused != NULL)
-        unused->digest = (uint32_t)digest;
+        *unused = (struct copies){.digest = (uint32_t)digest};
     return unused;
+}
+
+static void count_copy(struct leaf_move *move, struct copies *copies, bool is_on_old)
+{
+    if (copies->round != move->rounds_begun && copies->surplus > 0)
+        copies->due = copies->surplus;
+    copies->due -= !is_on_old && copies->due > 0;
+    copies->surplus += is_on_old ? 1 : -1;
+    copies->round = move->rounds_begun;
+    copies->is_in_doubt |= move->stage < MOVE_SWITCHING && move->rounds_done < EARLY_ROUNDS;
+    move->has_doubt |= copies->is_in_doubt;
 }
 
 /* A mapping gives the other copy to all queue groups: see SOURCE_HUB_RENAMED. */
@@ -98,15 +153,36 @@ bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source
     copies = find_copies(move, &e->message);
     if (move->from == NULL && (copies == NULL || copies->surplus <= 0))
         return true;
-    if (copies != NULL)
-        copies->surplus += hub == move->from ? 1 : -1;
-    else if (hub == move->from)
+    if (copies == NULL) {
+        bool is_on_old = hub == move->from;
+
+        if (!is_on_old && queues.len > 0)
+            lost_count_one(&hub->peer, LOSS_OUT_OF_MEMORY, hub->account, e->message.subject);
         peer_close(&move->to->peer, STATUS_OUT_OF_MEMORY); /* frees <move> */
-    if (hub->move == NULL || hub == hub->move->from)
+        return is_on_old;
+    }
+    count_copy(move, copies, hub == move->from);
+    if (hub == move->from)
         return true;
     skip_version(hub, e->message.subject);
+    if (move->from == NULL && copies->is_in_doubt) /* perhaps it is no copy */
+        lost_count_one(&hub->peer, LOSS_ROUTE_CLOSED, hub->account, e->message.subject);
     *kind = SOURCE_LEAF_REROUTED;
-    return queues.len > 0 && !is_mapped(hub, e->message.subject);
+    if (queues.len > 0 && !is_mapped(hub, e->message.subject))
+        return true;
+    copies->has_dropped = true;
+    return false;
+}
+
+/* Call it when the old connection has closed. */
+static void count_missing(struct leaf_move *move)
+{
+    for (size_t b = 0; b < BUCKETS; b++) {
+        for (struct copies *c = move->copies[b]; c < move->copies[b] + COPIES_A_BUCKET; c++) {
+            if (c->surplus < 0)
+                forget(move, c);
+        }
+    }
 }
 
 /* --- steps ------------------------------------------------------------------------------------ */
@@ -154,6 +230,68 @@ static void begin_switch(struct leaf_move *move)
         peer_send(&from->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
 }
 
+/* Sending may close the connection, and so free its move. */
+static void send_fence(struct leaf *hub)
+{
+    hub->awaits_fence = true;
+    peer_send(&hub->peer, bytes_of_str(LEAF_FENCE));
+}
+
+/* Begins a round, or switches if no doubt remains or the time is over. */
+static void compare(struct leaf_move *move, uint64_t now_ns)
+{
+    struct leaf *from = move->from;
+    struct leaf *to = move->to;
+    bool is_waiting = from->awaits_fence || to->awaits_fence;
+
+    if (now_ns >= move->switch_due_ns || !from->has_fences || !to->has_fences ||
+        (!is_waiting && move->rounds_done >= EARLY_ROUNDS && !move->has_doubt)) {
+        begin_switch(move);
+        return;
+    }
+    if (!is_waiting) {
+        move->rounds_begun++;
+        move->has_doubt = false;
+    }
+    continue_after(move, MOVE_COMPARING, ROUND_PAUSE_NS);
+    if (!is_waiting && from->move != NULL)
+        send_fence(from);
+    if (!is_waiting && to->move != NULL)
+        send_fence(to);
+}
+
+static void send_last_fence(struct leaf *to)
+{
+    if (to->move == NULL || !to->has_fences || to->awaits_fence)
+        return;
+    to->move->has_last_fence = true;
+    send_fence(to);
+}
+
+static void complete_move(struct leaf *to)
+{
+    end_move(to->move);
+    if (to->is_hub_leaving)
+        leaf_move_ask(to);
+}
+
+void leaf_move_fenced(struct leaf *hub)
+{
+    struct leaf_move *move = hub->move;
+    bool was_asked = hub->awaits_fence;
+
+    hub->has_fences = true;
+    hub->awaits_fence = false;
+    if (move == NULL || !was_asked)
+        return;
+    if (move->has_last_fence)
+        complete_move(hub);
+    else if (move->from == NULL)
+        send_last_fence(hub);
+    else if (!move->from->awaits_fence && !move->to->awaits_fence)
+        move->rounds_done = move->rounds_begun;
+}
+
 /* Sending may close a connection, and so free <move>. */
 static void take_step(struct deadline *deadline, uint64_t now_ns)
 {
@@ -161,15 +299,15 @@ static void take_step(struct deadline *deadline, uint64_t now_ns)
     struct leaf *to = move->to;
     enum move_stage stage = move->stage;
 
-    (void)now_ns;
-    if (stage == MOVE_SETTLING) {
-        begin_switch(move);
+    if (stage == MOVE_SETTLING)
+        move->switch_due_ns = now_ns + COMPARING_NS_MAX;
+    if (stage == MOVE_SETTLING || stage == MOVE_COMPARING) {
+        compare(move, now_ns);
     } else if (stage == MOVE_SWITCHING) {
         peer_close(&move->from->peer, STATUS_STALE);
-    } else if (stage == MOVE_AWAITING_COPIES && keepalive_is_flushed(&to->peer)) {
-        end_move(move);
-        if (to->is_hub_leaving)
-            leaf_move_ask(to);
+    } else if (stage == MOVE_AWAITING_COPIES && keepalive_is_flushed(&to->peer) &&
+               !to->awaits_fence) {
+        complete_move(to);
     } else if (stage == MOVE_ENDING ||
                (stage == MOVE_SENDING_INTEREST && to->account != NULL && !leaf_is_behind(to))) {
         continue_after(move, stage + 1, CHECK_NS);
@@ -218,6 +356,12 @@ void leaf_move_begin(struct leaf *hub)
     continue_after(move, MOVE_SENDING_INTEREST, CHECK_NS);
 }
 
+void leaf_move_check_headers(struct leaf *hub)
+{
+    if (hub->move != NULL && hub->move->from->peer.headers != hub->peer.headers)
+        peer_close(&hub->move->from->peer, STATUS_SHUTDOWN);
+}
+
 void leaf_move_closed(struct leaf *leaf)
 {
     struct leaf_move *move = leaf->move;
@@ -245,6 +389,8 @@ void leaf_move_closed(struct leaf *leaf)
             link_replace_interest(&from->link, &to->link);
         from->move = NULL;
         move->from = NULL;
+        count_missing(move);
         continue_after(move, MOVE_ENDING, ENDING_NS);
+        send_last_fence(to);
     }
 }

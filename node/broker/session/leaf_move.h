@@ -5,19 +5,26 @@
  *
  *                  old connection                       new connection
  *     exchanging   carries all messages                 both sides send their interest; this node sends no messages
+ *     comparing    carries all messages; fences         fences
  *     switching    INFO with "ldm"; no more messages    neither read nor written, so that messages stay in order
- *     ending       closed by the hub                    carries all messages
+ *     ending       closed by the hub                    carries all messages; a last fence ends the move
  *
  * Meanwhile the hub's cluster sends messages for plain subscriptions on both connections. Until the switch, the node
  * drops the copies on the new connection. It also counts the messages on both by their digest, so afterwards it knows
  * which copies it has delivered already. A message for a queue group names that group on only one connection, so it is
  * always delivered to the group.
  *
+ * Early messages come only on the old connection, and an equal one must not be taken for their copy. So the node sends
+ * fences (leaf_handover.h) on both connections, in rounds. After a round it expects no more copies of the messages that
+ * came before it. Equal messages that arrive during the round leave a doubt. The node switches after a round without
+ * doubt, or after a second. If it then drops a message in doubt, it counts a loss. It also counts the messages that it
+ * has dropped on the new connection if they never come on the old one.
+ *
  * If the new connection fails, the old one goes on. If the old one fails, the new one takes over at once.
  *
- * Ownership  A move belongs to its two connections, and ends with them or about a second after the switch.
+ * Ownership  A move belongs to its two connections, and ends with them or soon after the switch.
  * Threads    The home shard's.
- * Limits     A move takes up to 2 MiB. If about 50,000 different messages have come on only one connection, the node
+ * Limits     A move takes up to 4 MiB. If about 50,000 different messages have come on only one connection, the node
  *            closes the new one, and tries again. */
 #ifndef NATTER_NODE_BROKER_SESSION_LEAF_MOVE_H
 #define NATTER_NODE_BROKER_SESSION_LEAF_MOVE_H
@@ -32,9 +39,16 @@ void leaf_move_ask(struct leaf *hub);
  * that one if memory runs out. */
 void leaf_move_begin(struct leaf *hub);
 
+/* Call it after the first INFO of a hub. If only one of the two connections carries headers, copies would differ. Then
+ * it closes the old one. */
+void leaf_move_check_headers(struct leaf *hub);
+
 /* Decides about a message on a connection with a <move>. False: drop it. Sets *kind to SOURCE_LEAF_REROUTED if it is
  * only for the queue groups that it names. */
 bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source_kind *kind);
+
+/* Call it when a hub has sent LEAF_FENCE. */
+void leaf_move_fenced(struct leaf *hub);
 
 /* Call it when any leaf connection closes. */
 void leaf_move_closed(struct leaf *leaf);

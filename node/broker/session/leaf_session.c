@@ -248,6 +248,8 @@ static enum status accept_leaf(struct leaf *leaf)
     if (st != STATUS_OK)
         return st;
     send_info(leaf, true); /* before LS+ */
+    if (leaf->moves)
+        peer_send(&leaf->peer, bytes_of_str(LEAF_FENCE));
     leaf_events_begin(leaf);
     value_exchange_open(&leaf->link, leaf->cluster);
     leaf_login_forget_connect(leaf);
@@ -460,6 +462,8 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
         leaf->link.sent_payload_max = (size_t)info->max_payload;
     if (!leaf->link.has_connected) {
         st = send_connect(leaf, info);
+        if (st == STATUS_OK)
+            leaf_move_check_headers(leaf);
         if (st != STATUS_OK || info->info_on_connect)
             return st;
         st = set_permissions(leaf, info); /* old hubs do not answer CONNECT */
@@ -483,6 +487,13 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
     struct server_info info;
     enum status st;
 
+    if (bytes_equal(e->message.args, bytes_of_str(LEAF_FENCE_JSON))) {
+        if (leaf->dial == NULL)
+            leaf_handover_fence(leaf);
+        else
+            leaf_move_fenced(leaf);
+        return STATUS_OK;
+    }
     if (leaf->dial == NULL) {
         leaf_handover_info(leaf); /* nats-servers send it to ask for compression */
         return STATUS_OK;

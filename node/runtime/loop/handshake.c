@@ -383,8 +383,8 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
         peer_mark_dirty(conn->peer);
     } else if (handshake->is_optional && !handshake->has_tls_begun &&
                conn->peer->type != PEER_ROUTE) {
-        finish_tls(
-            conn); /* a plain client may wait for INFO; a plain route would have sent CONNECT */
+        /* a plain client may wait for INFO; a plain route would have sent CONNECT */
+        finish_tls(conn);
     } else {
         fail_handshake(conn, "handshake timed out");
     }

@@ -62,6 +62,31 @@ function startRequests(name, senders, receivers) {
     };
 }
 
+// Publishes the same message every 10 ms. Returns a function that stops, and says how many are missing.
+async function startBeats(subject, sender, receiver) {
+    let missing = 0, hasBegun = false, hasEnded = false;
+    receiver.subscribe(subject, {
+        callback: (_, m) => {
+            missing -= m.string() === 'beat';
+            hasBegun = true;
+            hasEnded ||= m.string() === 'end';
+        },
+    });
+    await until(() => { sender.publish(subject, 'begin'); return hasBegun; });
+    const timer = setInterval(() => {
+        if (sender.isClosed()) return;
+        sender.publish(subject, 'beat');
+        missing++;
+    }, 10);
+    timer.unref();
+    return async () => {
+        clearInterval(timer);
+        sender.publish(subject, 'end');
+        await until(() => hasEnded);
+        return missing;
+    };
+}
+
 it('requests in both directions are answered once while the nodes of a hub are replaced', { skip: isReference }, async (t) => {
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-hub-'));
     const balancer = await startBalancer();
@@ -104,6 +129,8 @@ it('requests in both directions are answered once while the nodes of a hub are r
     const atHub = [await join(hub[0])], atSite = [await join(site[0]), await join(site[1])];
     loads.push(startRequests('up', atSite, atHub), startRequests('down', atHub, atSite));
     for (const load of loads) await load.start();
+    const stopUp = await startBeats('beats.up', atSite[0], atHub[0]);
+    const stopDown = await startBeats('beats.down', atHub[0], atSite[0]);
 
     for (const old of hub.slice(1)) {
         balancer.nodes.push(await startHub([hub[0], ...balancer.nodes.filter((node) => node.process.exitCode === null)]));
@@ -113,5 +140,9 @@ it('requests in both directions are answered once while the nodes of a hub are r
     }
 
     for (const load of loads) assert.deepEqual(await load.stop(), []);
+    assert.equal(await stopUp(), 0);
+    const missing = await stopDown();
+    assert.ok(missing >= 0, 'no beat arrives twice');
+    if (missing > 0) await until(() => site[0].log.includes('route_closed')); // on a busy machine
     for (const leaf of site) await until(() => leaf.log.includes('reason="Handed Over"'));
 });

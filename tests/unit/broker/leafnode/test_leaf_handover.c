@@ -200,6 +200,41 @@ Test(leaf_handover, leaf_node_that_does_not_move_is_closed)
     cr_expect(leaf_handover_is_done(fixture.broker.leafnodes));
 }
 
+Test(leaf_handover, fence_returns_behind_the_messages_that_are_on_the_routes)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"west\",\"moves\":true}\r\nLS+ news\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), LEAF_FENCE), 1);
+    fake_route_heard(other_node);
+    fake_leaf_say(leaf, LEAF_FENCE LEAF_FENCE);
+    pass(0.2);
+    cr_expect_str_eq(fake_route_heard(other_node), "PING\r\n");
+    cr_expect_str_empty(fake_leaf_heard(leaf));
+    fake_route_say(other_node, "RMSG $G news 2\r\nhi\r\nPONG\r\nPONG\r\n");
+    pass(0.2);
+    cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG news 2\r\nhi\r\n" LEAF_FENCE);
+}
+
+Test(leaf_handover, fences_before_the_login_or_beyond_the_limit_are_ignored)
+{
+    struct leaf *leaf = site_joins("west");
+    size_t answers = 0;
+
+    fake_leaf_say(fake_leaf_connects(), LEAF_FENCE);
+    pass(0.1);
+    cr_expect_str_empty(fake_route_heard(other_node));
+    for (int i = 0; i < LEAF_FENCES_MAX + 10; i++) {
+        fake_route_say(other_node, "PONG\r\n");
+        fake_leaf_say(leaf, LEAF_FENCE);
+        pass(0.002);
+        fake_route_say(other_node, "PONG\r\n");
+        pass(0.002);
+        answers += count_of(fake_leaf_heard(leaf), LEAF_FENCE);
+    }
+    cr_expect_eq(answers, LEAF_FENCES_MAX);
+}
+
 /* --- this node moves -------------------------------------------------------------------------- */
 
 static struct leaf *old_hub;
@@ -285,6 +320,17 @@ Test(leaf_handover, new_connection_takes_over_if_the_old_one_fails)
     cr_expect_str_eq(fake_leaf_heard(new_hub), "LMSG up 1\r\na\r\n");
 }
 
+Test(leaf_handover, connections_do_not_overlap_if_only_one_carries_headers)
+{
+    old_hub = fake_hub_accepts("");
+    fake_leaf_say(old_hub, "INFO {\"ldm\":true}\r\n");
+    new_hub = fake_hub_is_reached();
+    fake_leaf_say(new_hub,
+                  "INFO {\"server_id\":\"N\",\"client_id\":3,\"info_on_connect\":true}\r\n");
+    cr_expect_eq(old_hub->peer.status, STATUS_SHUTDOWN);
+    cr_expect_not(new_hub->peer.is_closing);
+}
+
 Test(leaf_handover, hub_that_never_closes_the_old_connection_does_not_hold_up_the_new_one)
 {
     begin_moving();
@@ -305,4 +351,104 @@ Test(leaf_handover, too_many_messages_on_one_connection_end_the_move)
     }
     cr_expect_eq(lost_hubs.count, 2);
     cr_expect_not(old_hub->peer.is_closing);
+}
+
+/* --- equal messages --------------------------------------------------------------------------- */
+
+#define BEAT "LMSG news 1\r\nb\r\n"
+
+static uint64_t lost_in_move(void)
+{
+    return fixture.broker.losses.by_reason[LOSS_ROUTE_CLOSED];
+}
+
+/* Two beats come before the hub knows the new connection. With <is_busy>, one more comes on both in each round. */
+static struct client *switch_with_fences(bool is_busy)
+{
+    struct client *client = begin_moving();
+    const char *text;
+
+    fake_leaf_say(old_hub, LEAF_FENCE BEAT BEAT);
+    fake_leaf_say(new_hub, LEAF_FENCE);
+    pass(0.15);
+    fake_leaf_say(new_hub, "PONG\r\n");
+    for (int i = 0; count_of(text = fake_leaf_heard(old_hub), "\"ldm\":true") == 0; i++) {
+        cr_assert_lt(i, 1000);
+        if (count_of(text, LEAF_FENCE) > 0) {
+            cr_assert_eq(count_of(fake_leaf_heard(new_hub), LEAF_FENCE), 1);
+            fake_leaf_say(new_hub, is_busy ? BEAT LEAF_FENCE : LEAF_FENCE);
+            fake_leaf_say(old_hub, is_busy ? BEAT LEAF_FENCE : LEAF_FENCE);
+        }
+        pass(0.005);
+    }
+    heard(client);
+    return client;
+}
+
+Test(leaf_handover, message_that_equals_an_early_one_is_not_taken_for_its_copy)
+{
+    struct client *client = switch_with_fences(false);
+
+    fake_leaf_say(old_hub, BEAT);
+    peer_close(&old_hub->peer, STATUS_PEER_CLOSED);
+    fake_leaf_say(new_hub, BEAT BEAT BEAT);
+    cr_expect_eq(count_of(heard(client), "MSG news"), 3);
+    cr_expect_eq(lost_in_move(), 0);
+}
+
+Test(leaf_handover, equal_messages_without_a_pause_are_counted_if_they_are_dropped)
+{
+    struct client *client = switch_with_fences(true);
+
+    peer_close(&old_hub->peer, STATUS_PEER_CLOSED);
+    fake_leaf_say(new_hub, BEAT BEAT BEAT);
+    cr_expect_eq(count_of(heard(client), "MSG news"), 2, "one early beat is in doubt");
+    cr_expect_eq(lost_in_move(), 1);
+}
+
+Test(leaf_handover, copy_is_dropped_however_late_it_comes_before_the_last_fence)
+{
+    struct client *client = switch_with_fences(false);
+
+    fake_leaf_say(old_hub, BEAT);
+    peer_close(&old_hub->peer, STATUS_PEER_CLOSED);
+    for (int i = 0; i < 10; i++) {
+        pass(0.5);
+        fake_leaf_say(new_hub, "PONG\r\n");
+    }
+    fake_leaf_say(new_hub, BEAT LEAF_FENCE);
+    cr_expect_eq(count_of(heard(client), "MSG news"), 1);
+    cr_expect_eq(lost_in_move(), 0);
+    fake_leaf_say(new_hub, "INFO {\"ldm\":true}\r\n");
+    cr_expect_eq(lost_hubs.count, 2, "the move has ended, so the next one can begin");
+}
+
+Test(leaf_handover, dropped_copy_is_counted_if_the_old_connection_never_brings_the_message)
+{
+    begin_moving();
+    fake_leaf_say(new_hub, BEAT BEAT "LMSG jobs | w 1\r\na\r\n");
+    fake_leaf_say(old_hub, BEAT);
+    peer_close(&old_hub->peer, STATUS_READ_ERROR);
+    cr_expect_eq(lost_in_move(), 1);
+}
+
+Test(leaf_handover, either_connection_may_close_at_any_time_of_a_move)
+{
+    for (int steps = 0; steps < 24; steps++) {
+        begin_moving();
+        fake_leaf_say(old_hub, LEAF_FENCE BEAT);
+        fake_leaf_say(new_hub, LEAF_FENCE);
+        for (int i = 0; i < steps / 2; i++) {
+            pass(i < 3 ? 0.1 : 0.003);
+            fake_leaf_say(old_hub, LEAF_FENCE);
+            if (!new_hub->peer.is_suspended)
+                fake_leaf_say(new_hub, "PONG\r\n" LEAF_FENCE);
+        }
+        peer_close(steps % 2 == 0 ? &old_hub->peer : &new_hub->peer, STATUS_READ_ERROR);
+        cr_expect_not(new_hub->peer.is_held);
+        peer_close(steps % 2 == 0 ? &new_hub->peer : &old_hub->peer, STATUS_READ_ERROR);
+        cr_expect_eq(lost_hubs.count, 2);
+        pass(2);
+        lost_hubs.count = 0;
+    }
 }
