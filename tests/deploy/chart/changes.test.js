@@ -110,7 +110,7 @@ const certificate = (secretName) => ({ tls: { cluster: { secretName } } });
 
 /** The files that each of these pods gets from the objects of a release. */
 const files = (objects, of = servers(objects)) => of.map(({ spec }) => spec.volumes.map(({ configMap, secret }) => {
-  const object = objects.find(({ metadata }) => metadata.name === (configMap?.name ?? secret?.secretName));
+  const object = objects.find(({ kind, metadata }) => kind === (configMap ? "ConfigMap" : "Secret") && metadata.name === (configMap?.name ?? secret?.secretName));
   return object?.data ?? object?.stringData;
 }));
 

@@ -321,7 +321,7 @@ describe("while clients work", () => {
     await until(() => before.nodes.every((pod) => pod in ends));
     assert.deepEqual(before.nodes.map((pod) => ends[pod]), [0, 0, 0], "each node ended by itself");
 
-    await startUpgrade("tls.cluster.allowNonTLS=false");
+    await startUpgrade("tls.cluster.allowNonTLS=false", "checkConfig=never"); // from here on, save the time of the Jobs
     await expectUpdate(true);
     assert.equal(secret("shop-natter-passwords"), before.passwords);
     expectOpenGate(gate);
