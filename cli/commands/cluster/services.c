@@ -171,7 +171,8 @@ static bool print_addresses(const json_t *document)
     if (lines.len > 0)
         is_printed = print_line(&lines);
     else
-        report_error("no passing instance has an address");
+        report_error("found no passing instance with an address; to see the instances and their "
+                     "statuses, leave out --addresses");
     buffer_fini(&lines);
     return is_printed;
 }

@@ -43,7 +43,8 @@ bool query_read(struct api_call *call, struct query *query)
     if (status[0] == '\0' ||
         directory_read_statuses(bytes_of_str(status), &query->selects.statuses))
         return true;
-    call_refuse(call, 400, "INVALID_ARG_STATUS");
+    call_explain(call, 400, "INVALID_ARG_STATUS",
+                 "Write passing, new, ok, silent, failing, moving or unknown.");
     return false;
 }
 
