@@ -224,6 +224,7 @@ void requests_cancel(struct registry *registry, const void *arg)
 void requests_drop(struct registry *registry, struct request *request)
 {
     request->answered = NULL;
+    request->introduced = NULL;
     end_request(registry, request, bytes_of(NULL, 0));
 }
 

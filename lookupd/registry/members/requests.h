@@ -98,7 +98,7 @@ bool requests_send_to_node(struct registry *registry, struct member *member,
 /* From now on, no answer is passed to <arg>. Takes time in proportion to the number of requests. */
 void requests_cancel(struct registry *registry, const void *arg);
 
-/* Ends one request at once, without passing on an answer. */
+/* Ends one request at once, without passing on an answer or a client. */
 void requests_drop(struct registry *registry, struct request *request);
 
 /* No longer counts requests in *waiting. */

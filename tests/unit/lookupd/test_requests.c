@@ -143,3 +143,12 @@ Test(requests, leaf_node_can_deny_a_request_but_a_known_client_cannot)
     says(a, "RMSG $G %s 6\r\ndenied\r\n", inbox);
     cr_expect_str_eq(calls, "no client;denied;none;17,::1,;denied;");
 }
+
+Test(requests, dropped_request_to_a_leaf_node_calls_nobody)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+
+    introduces(a, ask(a), "allowed");
+    requests_drop(&fixture.registry, fixture.registry.requests.newest);
+    cr_expect_str_eq(calls, "");
+}
