@@ -507,6 +507,19 @@ static void ask_instance(struct registry *registry, struct instance *instance)
 
 /* --- time ------------------------------------------------------------------------------------- */
 
+/* Without nodes, an instance has nowhere to come back to. So its time begins anew with the first node; otherwise the
+ * daemon would answer "no instances" after an outage, until the clients have reconnected. */
+static void on_moving_timer(struct registry *registry, struct instance *instance)
+{
+    uint64_t since_ns =
+        registry->member_count == 0 ? registry->now_ns : registry->instances.first_join_ns;
+    uint64_t due_ns = since_ns + INSTANCES_MOVING_NS;
+
+    if (due_ns <= registry->now_ns ||
+        !timers_set(&registry->instances.timers, &instance->timer, due_ns))
+        remove_instance(registry, instance);
+}
+
 static void on_instance_timer(struct registry *registry, struct instance *instance)
 {
     uint64_t slot = bytes_digest(instance->id, bytes_digest(instance->service->name, 0)) %
@@ -516,8 +529,9 @@ static void on_instance_timer(struct registry *registry, struct instance *instan
 
     if (wait_ns < SLOT_NS)
         wait_ns += INSTANCES_INTERVAL_NS; /* the two clocks differ a little */
-    if (instance->member != NULL &&
-        timers_set(&registry->instances.timers, &instance->timer, registry->now_ns + wait_ns))
+    if (instance->member == NULL)
+        on_moving_timer(registry, instance);
+    else if (timers_set(&registry->instances.timers, &instance->timer, registry->now_ns + wait_ns))
         set_due(&registry->instances, instance, true);
     else
         remove_instance(registry, instance);

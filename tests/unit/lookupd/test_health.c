@@ -331,6 +331,23 @@ Test(health, instances_of_a_lost_node_have_ten_seconds_to_come_back)
     cr_expect_eq(count_of(new_events(), "service.down"), 0);
 }
 
+Test(health, ten_seconds_to_come_back_begin_when_there_is_a_node_again)
+{
+    starts(a, 1, "");
+    starts(a, 2, "");
+    run_for(1);
+    server_leaves(a);
+    server_leaves(b);
+    pass(65);
+    register_nodes();
+    run_for(9.9);
+    cr_expect(directory_is_known(directory));
+    cr_expect_str_eq(list_of(PASSING), "1:moving 2:moving");
+    starts(b, 1, "");
+    run_for(0.2);
+    cr_expect_str_eq(list_of(PASSING), "1:ok");
+}
+
 Test(health, only_healthy_instances_move_from_a_draining_node)
 {
     starts(a, 1, "");
