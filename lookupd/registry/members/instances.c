@@ -210,10 +210,16 @@ static void set_known(struct registry *registry, bool is_known)
 
 void instances_member_joined(struct registry *registry)
 {
-    if (registry->member_count > 1)
+    struct instances *instances = &registry->instances;
+    uint64_t after_ns = registry->now_ns - instances->first_join_ns;
+
+    if (registry->member_count == 1)
+        instances->first_join_ns = registry->now_ns;
+    else if (directory_is_known(&registry->directory) || after_ns < INSTANCES_SETTLE_NS ||
+             after_ns >= INSTANCES_LATE_NODES_NS)
         return;
-    registry->instances.first_join_ns = registry->now_ns;
-    registry->instances.settle_due_ns = registry->now_ns + INSTANCES_SETTLE_NS;
+    instances->settle_due_ns = registry->now_ns + INSTANCES_SETTLE_NS;
+    instances->settle_end_ns = registry->now_ns + INSTANCES_SETTLE_MAX_NS;
 }
 
 void instances_member_left(struct registry *registry, struct member *member)
@@ -224,18 +230,35 @@ void instances_member_left(struct registry *registry, struct member *member)
         set_known(registry, false);
 }
 
+/* Whether a node has routes to more nodes than have registered. A nats-server also lists those to daemons. */
+static bool misses_nodes(const struct registry *registry)
+{
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (member_is_natter(m) && m->routes.count >= registry->member_count)
+            return true;
+    }
+    return false;
+}
+
+static bool has_new_instances(const struct directory_list *services)
+{
+    for (uint32_t at = 0; at < services->count; at++) {
+        if (service_count(services->items[at], DIRECTORY_STATUS(INSTANCE_NEW)) > 0)
+            return true;
+    }
+    return false;
+}
+
 static void settle(struct registry *registry)
 {
-    const struct directory_list *services = &registry->directory.services;
-    bool may_wait = registry->now_ns < registry->instances.first_join_ns + INSTANCES_SETTLE_MAX_NS;
+    struct instances *instances = &registry->instances;
+    uint64_t now_ns = registry->now_ns;
 
-    for (uint32_t at = 0; may_wait && at < services->count; at++) {
-        if (service_count(services->items[at], DIRECTORY_STATUS(INSTANCE_NEW)) > 0) {
-            registry->instances.settle_due_ns = registry->now_ns + SLOT_NS;
-            return;
-        }
-    }
-    set_known(registry, true);
+    if ((now_ns < instances->first_join_ns + INSTANCES_LATE_NODES_NS && misses_nodes(registry)) ||
+        (now_ns < instances->settle_end_ns && has_new_instances(&registry->directory.services)))
+        instances->settle_due_ns = now_ns + SLOT_NS;
+    else
+        set_known(registry, true);
 }
 
 /* --- adding, moving and removing -------------------------------------------------------------- */

@@ -27,6 +27,9 @@ struct registry;
 /* After the first node has registered, the others follow within this time: they try at least once a second. */
 #define INSTANCES_SETTLE_NS (1500 * CLOCK_NS_A_MS)
 #define INSTANCES_SETTLE_MAX_NS (4 * CLOCK_NS_A_SECOND) /* even if some instances are still new */
+/* A node that has another daemon of the same host name finds this one only at its next DNS lookup, within ten seconds.
+ * The daemon waits this long for nodes that the registered ones have routes to. */
+#define INSTANCES_LATE_NODES_NS (12 * CLOCK_NS_A_SECOND)
 #define INSTANCES_LASTING_NS                                                                       \
     (30 * CLOCK_NS_A_SECOND) /* trouble that lasts so long is an incident */
 /* A service without any instance is down for this time. Then it counts as stopped on purpose, and is forgotten. */
@@ -41,6 +44,7 @@ struct instances {
     } turns;        /* accounts that have an instance that is due, and may ask it */
     uint32_t asked; /* requests without an answer, to all instances */
     uint64_t first_join_ns;
+    uint64_t settle_end_ns; /* when to stop waiting for the answers of new instances */
     uint64_t
         settle_due_ns; /* when to see whether the directory is known; 0: it is, or there is no node */
 };

@@ -480,6 +480,41 @@ Test(health, directory_is_unknown_without_nodes_and_until_instances_were_asked)
     cr_expect(directory_is_known(directory));
 }
 
+/* The daemon starts anew, and the node "a" says that it has a route to "b". */
+static void only_a_registers(void)
+{
+    const char *json =
+        "{\"server\":{\"id\":\"a\"},\"statsz\":{\"routes\":[{\"name\":\"name-b\"}]}}";
+
+    server_leaves(a);
+    server_leaves(b);
+    a = server_registers_with("a", "shop", NATTER);
+    says(a, "RMSG $SYS $SYS.SERVER.a.STATSZ %zu\r\n%s\r\n", strlen(json), json);
+}
+
+Test(health, directory_is_unknown_until_a_late_node_has_told_its_instances)
+{
+    only_a_registers();
+    run_for(10);
+    cr_expect_not(directory_is_known(directory));
+    b = server_registers_with("b", "shop", NATTER);
+    run_for(1);
+    cr_expect_not(directory_is_known(directory));
+    starts(b, 1, "");
+    run_for(0.6);
+    cr_expect(directory_is_known(directory));
+    cr_expect_str_eq(list_of(PASSING), "1:ok");
+}
+
+Test(health, daemon_waits_only_twelve_seconds_for_a_node_that_never_registers)
+{
+    only_a_registers();
+    run_for(11.9);
+    cr_expect_not(directory_is_known(directory));
+    run_for(0.2);
+    cr_expect(directory_is_known(directory));
+}
+
 /* --- problems, incidents and metrics ---------------------------------------------------------- */
 
 #define HEALTHY_METRIC                                                                             \
