@@ -88,12 +88,13 @@ static bool read_duration(const char *text, int64_t *out_ms)
 static bool set_number(const struct args_option *row, const char *value, uint32_t *field,
                        struct args_error *error)
 {
+    uint32_t max = row->kind == ARGS_PORT ? UINT16_MAX : ARGS_NUMBER_MAX;
     uint64_t number;
 
-    if (!bytes_to_u64(bytes_of_str(value), ARGS_NUMBER_MAX, &number) || number < row->number_min) {
+    if (!bytes_to_u64(bytes_of_str(value), max, &number) || number < row->number_min) {
         snprintf(error->text, sizeof error->text,
-                 "option '--%s' takes a number from %u to %d, not '%.40s'", row->name,
-                 row->number_min, ARGS_NUMBER_MAX, value);
+                 "option '--%s' takes a number from %u to %u, not '%.40s'", row->name,
+                 row->number_min, max, value);
         return false;
     }
     *field = (uint32_t)number;
@@ -184,6 +185,7 @@ static bool set_option(const struct args_option *row, char *value, void *target,
         *(const char **)field = value;
         return true;
     case ARGS_NUMBER:
+    case ARGS_PORT:
         return set_number(row, value, field, error);
     case ARGS_SIZE:
         return set_size(row, value, field, error);
@@ -276,12 +278,30 @@ static void explain_option_error(const struct getopt_tables *tables, int verdict
     }
 }
 
+/* The operands begin at argv[first], and those that followed "--" at argv[dashed]. */
+static bool check_dashes(const struct args_operand *operand, char **argv, int first, int dashed,
+                         struct args_error *error)
+{
+    for (; operand != NULL && operand->name != NULL && first < dashed; operand++, first++) {
+        if (strncmp(operand->name, "-- ", 3) == 0) {
+            snprintf(error->text, sizeof error->text,
+                     "unexpected argument '%.60s'; remove it, or put '--' before a program to run",
+                     argv[first]);
+            return false;
+        }
+    }
+    return true;
+}
+
 int args_read_options(const struct args_spec *spec, int argc, char **argv, void *target,
                       struct args_error *error)
 {
     struct getopt_tables tables;
+    int dashed = 1;
     int code;
 
+    while (dashed < argc && strcmp(argv[dashed - 1], "--") != 0)
+        dashed++; /* getopt_long() does not move the words after "--" */
     fill_tables(&tables, spec);
     optind = 0; /* tells glibc to start again with another argv */
     opterr = 0;
@@ -293,7 +313,7 @@ int args_read_options(const struct args_spec *spec, int argc, char **argv, void 
         if (!set_option(find_row(&tables, code), optarg, target, error))
             return 0;
     }
-    return optind;
+    return check_dashes(spec->operands, argv, optind, dashed, error) ? optind : 0;
 }
 
 static bool takes_many(const struct args_operand *operand)

@@ -20,6 +20,7 @@ enum args_kind {
     ARGS_FLAG,     /* bool, without a value */
     ARGS_TEXT,     /* const char * */
     ARGS_NUMBER,   /* uint32_t, up to ARGS_NUMBER_MAX */
+    ARGS_PORT,     /* uint32_t, up to 65535 */
     ARGS_SIZE,     /* uint32_t, bytes: "64", "2k" (2000), "2kb" (2048) */
     ARGS_DURATION, /* int64_t, milliseconds: "5s", "1m30s", "250ms"; a bare number is seconds */
     ARGS_LIST,     /* struct args_list; the option may be repeated */
@@ -42,7 +43,7 @@ struct args_option {
     const char *name;  /* without the dashes */
     const char *value; /* the placeholder in --help; NULL for a flag */
     enum args_kind kind;
-    uint32_t number_min; /* for ARGS_NUMBER and ARGS_SIZE */
+    uint32_t number_min; /* for ARGS_NUMBER, ARGS_PORT and ARGS_SIZE */
     size_t offset;       /* of the field */
     const char *help;    /* '\n' starts a new line */
 };
@@ -86,7 +87,7 @@ void args_compare(struct args_nearest *nearest, const char *word, const char *kn
 
 /* Parses the options in argv[1..] into <target> and moves the operands to the end of argv.
  * Returns the index of the first operand. Returns 0 and sets *error if an option is unknown or
- * has an invalid value. */
+ * has an invalid value, or if an operand such as "-- COMMAND..." does not follow "--". */
 int args_read_options(const struct args_spec *spec, int argc, char **argv, void *target,
                       struct args_error *error);
 

@@ -199,6 +199,9 @@ static natsStatus set_reconnect(natsOptions *options, enum connection_use use)
                                          use == CONNECTION_TO_LISTEN ? missed : nothing);
     if (s == NATS_OK && use == CONNECTION_TO_REGISTER)
         s = natsOptions_SetPingInterval(options, REGISTER_PING_MS);
+    /* The connection's address becomes that of the instance, and many programs serve only IPv4. */
+    if (s == NATS_OK && use == CONNECTION_TO_REGISTER)
+        s = natsOptions_IPResolutionOrder(options, 46);
     if (s == NATS_OK)
         s = natsOptions_SetClosedCB(options, on_closed, NULL);
     /* One thread handles the messages of all subscriptions, in the order of their arrival. */

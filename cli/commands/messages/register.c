@@ -8,7 +8,9 @@
 #include "lib/base/system_file.h"
 #include "lib/base/utf8.h"
 
+#include <arpa/inet.h>
 #include <assert.h>
+#include <ctype.h>
 #include <curl/curl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -229,6 +231,18 @@ static enum command_status stay_registered(const void *arg)
 
 /* --- the command ------------------------------------------------------------------------------ */
 
+/* Whether it is an IPv6 address, or has only the characters of a host name or an IPv4 address. */
+static bool is_host(const char *text)
+{
+    struct in6_addr ip;
+    size_t len = 0;
+
+    while (isalnum((unsigned char)text[len]) ||
+           (text[len] != '\0' && strchr(".-_", text[len]) != NULL))
+        len++;
+    return (len > 0 && text[len] == '\0') || inet_pton(AF_INET6, text, &ip) == 1;
+}
+
 static bool check_options(const struct register_options *o)
 {
     for (size_t i = 0; i < o->tags.count; i++) {
@@ -243,9 +257,13 @@ static bool check_options(const struct register_options *o)
             return false;
         }
     }
-    if (o->port > UINT16_MAX)
-        report_error("--port takes a number from 1 to %d", UINT16_MAX);
-    else if (count_checks(o) > 1)
+    if (o->address != NULL && !is_host(o->address)) {
+        report_error("--address takes only a host name or an IP address, such as 10.0.0.7 or "
+                     "fd00::7, not '%.60s'; use --port for the port",
+                     o->address);
+        return false;
+    }
+    if (count_checks(o) > 1)
         report_error("use only one of --check-tcp, --check-http and --check");
     else if (o->checks_tcp && o->port == 0)
         report_error("--check-tcp needs --port");
@@ -314,7 +332,7 @@ static enum command_status run_register(const void *options)
 #define FIELD(name) offsetof(struct register_options, name)
 
 static const struct args_option instance_options[] = {
-    {'p', "port", "PORT", ARGS_NUMBER, 1, FIELD(port), "the port on which the program listens"},
+    {'p', "port", "PORT", ARGS_PORT, 1, FIELD(port), "the port on which the program listens"},
     {0, "address", "HOST", ARGS_TEXT, 0, FIELD(address),
      "its address, if that is not the one from which\nnatter connects"},
     {0, "tag", "TAG", ARGS_LIST, 0, FIELD(tags), "add a tag; may be repeated"},

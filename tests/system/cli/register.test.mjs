@@ -177,10 +177,23 @@ test('it logs in again after libnats has given up', async () => {
     await node.stop()
 })
 
+test('a program runs only after --, and an address may be a name or of IPv6', async () => {
+    const { status, stdout, stderr } = await run(['register', 'a', 'echo', 'started'])
+    assert.deepEqual([status, stdout], [2, ''])
+    assert.match(stderr, /unexpected argument 'echo'.*'--'/)
+    for (const address of ['db-1.example', 'fd00::1'])
+        assert.equal((await broker.run(['register', 'a', '--address', address, '--', 'true'])).status, 0)
+})
+
 test('wrong arguments are refused before the program starts', async () => {
     for (const [args, error] of [
         [['a.b'], /NAME takes letters/],
-        [['a', '--port', '65536'], /--port takes/],
+        [['a', '--port', '65536'], /'--port' takes a number from 1 to 65535/],
+        [['a', '--port', 'http'], /'--port' takes a number from 1 to 65535/],
+        [['a', '--address', '1.2.3.4:80'], /--address takes .* use --port/],
+        [['a', '--address', '[::1]:80'], /--address takes/],
+        [['a', '--address', 'http://db'], /--address takes/],
+        [['a', '--port', '1', '--check-tcp', '5432'], /unexpected argument '5432'/],
         [['a', '--check-tcp'], /needs --port/],
         [['a', '--check', 'true', '--check-http', 'x'], /only one of/],
         [['a', '--tag', 'x,y'], /one tag/],
