@@ -422,7 +422,7 @@ static bool check_service(void *arg, const struct service *service)
     problems->account = service->owner;
     if (problems->count_of_account > SERVICES_OF_ACCOUNT_MAX)
         return true;
-    snprintf(text, sizeof text, "The service %.*s%s%.*s has no %s.",
+    snprintf(text, sizeof text, "The service '%.*s'%s%.*s has no %s.",
              (int)(service->name.len < 128 ? service->name.len : 128), service->name.data,
              is_global ? "" : " of account ", is_global ? 0 : (int)service->account.len,
              service->account.data, broken > 0 ? "healthy instance" : "instance left");

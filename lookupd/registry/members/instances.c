@@ -352,6 +352,49 @@ static void lose_instance(struct registry *registry, struct instance *instance)
     review_instance(registry, instance);
 }
 
+static bool has_nodes(const struct registry *registry, struct bytes cluster)
+{
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (bytes_equal_str(cluster, member_cluster(m)))
+            return true;
+    }
+    return false;
+}
+
+struct former_search {
+    const struct registry *registry;
+    struct bytes id;
+    struct instance *found;
+};
+
+static bool look_for_former(void *arg, const struct service *service)
+{
+    struct former_search *search = arg;
+    const struct service_name name = {service->account, service->name, service->cluster};
+    struct instance *instance = directory_find(&search->registry->directory, &name, search->id);
+
+    if (instance != NULL && instance->member == NULL &&
+        !has_nodes(search->registry, service->cluster))
+        search->found = instance;
+    return search->found == NULL;
+}
+
+/* A cluster without a configured name gets a new one when it restarts. Removes what <instance> was under the old name.
+ * Clusters that still have a node lose nothing, so that a client of one cluster cannot harm another. */
+static void remove_former(struct registry *registry, const struct instance *instance)
+{
+    const struct directory_query query = {.account = instance->service->account,
+                                          .name = instance->service->name};
+    struct former_search search = {.registry = registry, .id = instance->id};
+
+    directory_services(&registry->directory, &query, look_for_former, &search);
+    if (search.found == NULL)
+        return;
+    if (search.found->service->instances.count == 1)
+        search.found->service->was_healthy = false; /* it has moved, and is not down */
+    remove_instance(registry, search.found);
+}
+
 /* An instance that has reconnected is at two nodes, until the old one notices. <changed> has the latest news. */
 static struct member *choose_member(const struct subject *subject, struct member *changed,
                                     const struct member *current)
@@ -497,6 +540,7 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     const struct server_session *session = instance->member->session;
     struct registry *registry = session->registry;
     uint64_t due_ns = instance->request->due_ns;
+    bool is_first = instance->health == INSTANCE_NEW;
     struct instance_stats stats;
 
     (void)tag;
@@ -509,6 +553,8 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     else if (!instance->has_mute_node)
         instance->health = INSTANCE_SILENT;
     review_instance(registry, instance);
+    if (is_first && may_move(instance))
+        remove_former(registry, instance);
     (void)make_room(registry, 0, bytes_of("", 0));
 }
 

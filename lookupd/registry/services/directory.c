@@ -466,9 +466,12 @@ static void count_instance(struct directory *directory, struct instance *instanc
 void directory_update(struct directory *directory, struct instance *instance)
 {
     struct bytes address = instance->profile.address;
+    const char *ip = instance->client.ip;
 
-    instance->address =
-        instance_address_read(address.len > 0 ? address : bytes_of_str(instance->client.ip));
+    /* A client of "localhost" takes either address when it reconnects, and many programs serve only IPv4. */
+    if (address.len == 0)
+        address = bytes_of_str(strcmp(ip, "::1") == 0 ? "127.0.0.1" : ip);
+    instance->address = instance_address_read(address);
     count_instance(directory, instance, instance->node->is_hidden ? 0 : digest_instance(instance),
                    sizeof *instance + OVERHEAD_BYTES + instance->id.len + instance->profile.bytes +
                        instance->stats.details.len + instance->stats.check_output.len);

@@ -15,6 +15,7 @@ struct program {
     struct server *server; /* NULL: it does not run */
     const char *metadata;  /* members of an object */
     const char *endpoint;  /* the same */
+    const char *ip;        /* of its client */
     bool hangs;
     bool is_denied;
     unsigned requests;
@@ -32,7 +33,8 @@ static const struct directory *const directory = &fixture.registry.directory;
 static void answer(struct server *server, const char *verb, unsigned id, const char *inbox)
 {
     struct program *program = &programs[id];
-    const char *client = program->is_denied ? "denied 7 10.1.1.1 shop" : "allowed 7 10.1.1.1 shop";
+    const char *client =
+        text_of("%s 7 %s shop", program->is_denied ? "denied" : "allowed", program->ip);
     bool is_info = strcmp(verb, "INFO") == 0;
     const char *json =
         text_of("{\"name\":\"web\",\"version\":\"1.0.0\",%s\"metadata\":{%s},\"endpoints\":[{"
@@ -78,7 +80,8 @@ static void run_for(double seconds)
 
 static struct program *starts(struct server *server, unsigned id, const char *metadata)
 {
-    programs[id] = (struct program){.server = server, .metadata = metadata, .endpoint = ""};
+    programs[id] =
+        (struct program){.server = server, .metadata = metadata, .endpoint = "", .ip = "10.1.1.1"};
     says(server, "RS+ $G $SRV.PING.web.%u\r\n", id);
     return &programs[id];
 }
@@ -176,6 +179,18 @@ Test(health, new_instance_has_its_address_after_a_tenth_of_a_second)
     cr_expect_eq(first_instance()->profile.port, 8080);
     expect_text(first_instance()->profile.tags, "a,b");
     expect_text(first_instance()->profile.description, "pages");
+}
+
+Test(health, client_at_the_loopback_address_of_ipv6_gets_that_of_ipv4)
+{
+    starts(a, 1, "")->ip = "::1";
+    run_for(1);
+    expect_text(first_instance()->address.text, "127.0.0.1");
+    cr_expect_str_eq(first_instance()->client.ip, "::1");
+    ends(1);
+    starts(a, 1, "\"address\":\"::1\"")->ip = "::1";
+    run_for(1);
+    expect_text(first_instance()->address.text, "::1");
 }
 
 Test(health, address_is_that_of_the_client_unless_the_metadata_has_one)
@@ -371,6 +386,34 @@ Test(health, instance_stays_at_its_new_node_when_the_old_one_notices)
     cr_expect_str_eq(list_of(ALL), "1:ok");
 }
 
+Test(health, instance_is_listed_once_when_its_cluster_returns_with_another_name)
+{
+    starts(a, 1, "");
+    run_for(1);
+    server_leaves(a);
+    server_leaves(b);
+    a = server_registers_with("c", "renamed", NATTER);
+    starts(a, 1, "");
+    cr_expect_str_eq(list_of(PASSING), "1:moving");
+    run_for(0.1);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+    run_for(15);
+    cr_expect_null(strstr(new_events(), "service.down"));
+}
+
+Test(health, same_id_in_another_cluster_ends_no_instance_of_a_cluster_with_nodes)
+{
+    starts(a, 1, "");
+    starts(b, 2, "");
+    run_for(1);
+    server_leaves(a);
+    a = server_registers_with("c", "farm", NATTER);
+    starts(a, 1, "");
+    starts(a, 2, "");
+    run_for(1);
+    cr_expect_str_eq(list_of(ALL), "1:ok 2:ok 1:moving 2:ok");
+}
+
 Test(health, silence_of_the_node_is_not_blamed_on_its_instances)
 {
     starts(a, 1, "");
@@ -533,7 +576,7 @@ Test(health, stopped_service_is_a_problem_for_ten_minutes)
     cr_expect_eq(count_down(), 0);
     ends(1);
     expect_event("service.down shop {\"service\":\"web\"}");
-    expect_part("/problems", "problems.0.text", "\"The service web has no instance left.\"");
+    expect_part("/problems", "problems.0.text", "\"The service 'web' has no instance left.\"");
     pass(599);
     cr_expect_eq(count_down(), 1);
     cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC "0\n"), 1);
