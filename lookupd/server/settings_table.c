@@ -273,6 +273,10 @@ static void check_dns(struct reading *reading, const struct options *options)
                        "dns: name the accounts whose services everybody may look up, such as "
                        "accounts: [\"$G\"]");
     }
+    if (options->dns_port == 0 && options->dns_accounts[0] != '\0') {
+        reading_report(reading, false, reading_place(reading, "dns.accounts", NULL),
+                       "dns.accounts has no effect without dns.port, such as port: 4163");
+    }
 }
 
 /* Nodes always have a certificate, since they also accept connections. So we can require it. */

@@ -94,6 +94,11 @@ describe('DNS', { concurrency: true }, () => {
         assert.deepEqual([...ids].sort(), [1, 2]);
     }));
 
+    test('the daemon warns about accounts without a port', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ lines: 'dns { accounts: A }' });
+        await until(() => /dns\.accounts has no effect without dns\.port/.test(daemon.log), 'the warning is in the log');
+    }));
+
     test('the daemon refuses a port without accounts, a bad domain, and a port in use', withCluster(async (cluster, t) => {
         const daemon = await cluster.daemon();
         const udp = dgram.createSocket('udp4').bind(daemon.httpPort, '127.0.0.7');
