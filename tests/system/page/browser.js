@@ -46,8 +46,15 @@ class Look {
         await this.page.locator(`::-p-aria([name="${name}"][role="${role}"])`).setTimeout(TIMEOUT_MS).click();
     }
 
+    // fill() empties a field without an event. If the page draws before the first key, the old text would come back.
     async type(label, text) {
-        await this.page.locator(`::-p-aria([name="${label}"])`).setTimeout(TIMEOUT_MS).fill(text);
+        const field = this.page.locator(`::-p-aria([name="${label}"])`).setTimeout(TIMEOUT_MS);
+        await (await field.waitHandle()).evaluate((input) => {
+            if (!input.value) return;
+            input.value = '';
+            input.dispatchEvent(new Event('input'));
+        });
+        await field.fill(text);
     }
 
     // The login for the browser's dialog. After a wrong password, the dialog is cancelled.

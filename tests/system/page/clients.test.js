@@ -90,6 +90,7 @@ test('broken instances come first with their reason, and metadata is only text',
 
 test('request shows the reply with its headers, errors of services, and that nobody responds', async () => {
     await page.goTo('subjects/stock.level?account=STORE');
+    await page.sees('stock-1', '.interest'); // until then, the buttons below it move
     await logInAtNodes('store');
     await page.type('Headers', 'Item: tea');
     await page.press('Request');
@@ -119,6 +120,7 @@ test('typed subject opens in the account that receives it, with the names of its
 test('listener in another account gets a hint, and stops when another subject is chosen', async () => {
     const listeners = async () => (await scene.daemon.json('/clients?search=natter-lookupd')).total;
     await page.goTo('subjects/orders.eu.paid?account=SHOP');
+    await page.sees(/^(?=[^]*invoices-1)(?=[^]*audit)/, '.interest'); // until then, the buttons below it move
     await logInAtNodes('web');
     await page.press('Start');
     await page.sees('You listen in the account WEB.', '.listen');
