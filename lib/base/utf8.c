@@ -68,3 +68,12 @@ size_t utf8_printable_len(struct bytes text)
     len = utf8_read(text, &point);
     return len > 0 && utf8_is_control(point) ? 0 : len;
 }
+
+bool utf8_is_printable(struct bytes text)
+{
+    size_t len;
+
+    while (text.len > 0 && (len = utf8_printable_len(text)) > 0)
+        text = bytes_after(text, len);
+    return text.len == 0;
+}

@@ -20,4 +20,7 @@ bool utf8_is_control(uint32_t point);
 /* Returns the length of the first character of <text>, or 0 if its first byte must be escaped. */
 size_t utf8_printable_len(struct bytes text);
 
+/* Whether no byte of <text> must be escaped. */
+bool utf8_is_printable(struct bytes text);
+
 #endif

@@ -232,7 +232,8 @@ uint32_t subjects_count_with_prefix(struct subjects *subjects, const struct subj
 void subjects_from(struct subjects *subjects, const struct subjects_scope *scope, struct bytes from,
                    subjects_visit_fn *each, void *arg);
 
-/* Splits "$SRV.PING.name.id" into name and ID. False if <pattern> is not of this form. */
+/* Splits "$SRV.PING.name.id" into name and ID. False if <pattern> is not of this form, or if the name is not
+ * printable UTF-8: it becomes a key in JSON and a label in metrics, where two such names could look the same. */
 bool subjects_service(struct bytes pattern, struct bytes *name, struct bytes *id);
 
 void subjects_check(const struct subjects *subjects);

@@ -5,6 +5,7 @@
  *                    "last_error":"400:not a number","processing_time":1200000,"data":{"check":"passing"}}]} */
 #include "lookupd/registry/services/instance.h"
 
+#include "lib/base/utf8.h"
 #include "lib/json/put.h"
 #include "lib/json/scan.h"
 
@@ -177,8 +178,8 @@ static void add_pair(struct metadata *metadata, struct bytes json_key, struct by
         json_value.data[0] == '"' ? json_scan_text(json_value, text, sizeof text) : json_value;
     uint64_t digest = bytes_digest(name, 0);
 
-    if (name.len == 0 || name.len > INSTANCE_TEXT_MAX || json_value.data[0] == '{' ||
-        json_value.data[0] == '[' || value.len > INSTANCE_VALUE_MAX ||
+    if (name.len == 0 || name.len > INSTANCE_TEXT_MAX || !utf8_is_printable(name) ||
+        json_value.data[0] == '{' || json_value.data[0] == '[' || value.len > INSTANCE_VALUE_MAX ||
         metadata->key_count == INSTANCE_METADATA_KEYS_MAX ||
         metadata->bytes + name.len + value.len > INSTANCE_METADATA_MAX)
         return;

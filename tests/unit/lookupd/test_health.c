@@ -228,6 +228,16 @@ Test(health, metadata_is_limited_but_keeps_the_port)
     free(profile.memory);
 }
 
+Test(health, keys_of_metadata_that_cannot_be_printed_are_left_out)
+{
+    const char *json = "{\"name\":\"web\",\"metadata\":{\"a\":\"1\",\"a\\u001b\":\"2\"}}";
+    struct instance_profile profile;
+
+    cr_assert(instance_profile_read(bytes_of_str(json), &profile));
+    expect_text(profile.metadata, "\"a\":\"1\"");
+    free(profile.memory);
+}
+
 Test(health, statistics_are_asked_for_every_four_seconds_and_info_once)
 {
     const struct program *one = starts(a, 1, "");

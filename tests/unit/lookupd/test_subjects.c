@@ -326,7 +326,8 @@ Test(subjects, other_subjects_are_not_services)
     const char *const others[] = {"$SRV.PING",        "$SRV.PING.echo",  "$SRV.PING.echo.x.y",
                                   "$SRV.INFO.echo.x", "$SRV.PING.*.x",   "$SRV.PING.echo.>",
                                   "$SRV.PING.echo.*", "$SRV.PING..x",    "$SRV.PING.echo.",
-                                  "SRV.PING.echo.x",  "$SRV.PINGecho.x", ""};
+                                  "SRV.PING.echo.x",  "$SRV.PINGecho.x", "",
+                                  "$SRV.PING.\xff.x", "$SRV.PING.\x1b.x"};
     struct bytes name;
     struct bytes id;
 
