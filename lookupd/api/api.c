@@ -206,11 +206,12 @@ static bool check_reach(struct api_call *call, const struct route *route)
         snprintf(call->own_account, sizeof call->own_account, "%s", caller->accounts[0]);
     if (!call_account(call, account))
         return false;
-    if (account[0] == '\0')
+    if (account[0] == '\0') {
         call_explain(call, 400, "MISSING_ARG_ACCOUNT",
                      "This user has several accounts. Name one of them.");
-    else if (!caller_may_see(caller, bytes_of_str(account)))
+    } else if (!caller_may_see(caller, bytes_of_str(account))) {
         call_explain(call, 403, "FOREIGN_ACCOUNT", "This user may not see this account.");
+    }
     return call->reply->status == 200;
 }
 
