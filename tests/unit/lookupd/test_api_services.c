@@ -138,9 +138,15 @@ Test(api_services, names_are_single_tokens)
 
 Test(api_services, names_are_escaped)
 {
-    says_bytes(server_registers("a"), bytes_of_str("RS+ $G $SRV.PING.a\"/\xff.1\"\r\n"));
-    expect_part("/services", "services.0.name", "\"a\\\"/\\ufffd\"");
-    expect_part("/services/a%22%2F%FF", "instances.0.id", "\"1\\\"\"");
+    says(server_registers("a"), "RS+ $G $SRV.PING.a\"/.1\"\xff\r\n");
+    expect_part("/services", "services.0.name", "\"a\\\"/\"");
+    expect_part("/services/a%22%2F", "instances.0.id", "\"1\\\"\\ufffd\"");
+}
+
+Test(api_services, names_with_invalid_utf8_are_no_services)
+{
+    says(server_registers("a"), "RS+ $G $SRV.PING.a\xff.1\r\n");
+    expect_part("/services", "services", "[]");
 }
 
 Test(api_services, instances_end_with_their_node)
