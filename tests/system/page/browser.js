@@ -144,7 +144,7 @@ async function openBrowser({ hasScrollbars = true } = {}) {
         async close() {
             const errors = looks.flatMap((look) => look.errors);
             await browser.close();
-            assert.deepEqual(errors, [], 'errors in the browser');
+            assert.deepEqual(errors, [], `errors in the browser: ${errors.join('; ')}`);
         },
     };
 }

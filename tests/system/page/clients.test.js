@@ -207,6 +207,8 @@ test('a user who is limited to an account gets its services, subjects and client
         const node = await small.node({ config: 'accounts { STORE { users: [ { user: store, password: sesame } ] } }' });
         const client = await connect({ servers: node.url, user: 'store', pass: 'sesame', name: 'stock-1', reconnect: false });
         (await client.services.add({ name: 'stock', version: '1.4.0' })).addEndpoint('level', () => {});
+        const headers = { authorization: `Basic ${btoa('store:sesame')}` };
+        await until(async () => (await fetch(`${daemon.url}/services/stock`, { headers })).ok, 'the new daemon knows the service');
         page = await browser.look(daemon, '', { user: 'store:sesame' });
         await page.sees('stock', 'main.services');
         await page.seesNot('Nodes', 'nav');
