@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-/* What a route shows to a user who is limited to accounts. tests/unit/lookupd/test_api_limited.c tries each route. */
+/* How far a route serves a user who is limited to accounts. tests/unit/lookupd/test_api_limited.c tries each one. */
 enum reach {
     WHOLE_CLUSTER, /* It may show something of any account, so such users are refused. */
     ONE_ACCOUNT,   /* It shows only the account of call_account(), which must be the user's. */
