@@ -9,17 +9,23 @@
 #ifndef NATTER_NODE_AUTH_LAST_VALUE_OPTION_H
 #define NATTER_NODE_AUTH_LAST_VALUE_OPTION_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #define LAST_VALUE_RULES_MAX 256    /* of one account */
 #define LAST_VALUE_SUBJECT_MAX 1024 /* bytes; longer subjects have no value */
 
+#define LAST_VALUE_KEEP_MAX 100000
+#define LAST_VALUE_GRACE_DEFAULT_NS (INT64_C(5) * 1000 * 1000 * 1000)
 #define LAST_VALUE_COUNT_DEFAULT 1000000
 #define LAST_VALUE_BYTES_DEFAULT (INT64_C(256) << 20)
 
 struct last_value_rule {
     const char *pattern;
     int64_t max_age_ns; /* -1: no limit */
+    uint32_t keep;      /* messages of each subject; 0 and 1: only the newest */
+    bool ends_with_client;
+    int64_t grace_ns; /* such a value outlives its connection or its node by this time */
 };
 
 /* Limits are -1 if there is none. */

@@ -32,6 +32,29 @@ void last_value_read_age(struct auth_reading *r, const struct conf_value *value,
     }
 }
 
+static void read_keep(struct auth_reading *r, const struct conf_value *value, uint32_t *out)
+{
+    if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= LAST_VALUE_KEEP_MAX)
+        *out = (uint32_t)value->integer;
+    else
+        auth_report(r, value->place, "keep: expected a number from 1 to %d", LAST_VALUE_KEEP_MAX);
+}
+
+static void read_flag(struct auth_reading *r, const struct conf_value *value, bool *out)
+{
+    if (value->kind == CONF_BOOL)
+        *out = value->boolean;
+    else
+        auth_error(r, value, value->key, "true or false");
+}
+
+static void read_grace(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
+{
+    last_value_read_age(r, value, out_ns);
+    if (*out_ns < 0)
+        auth_report(r, value->place, "grace: expected a duration above 0, such as 5s");
+}
+
 /* Returns NULL after reporting an error. */
 static const char *read_pattern(struct auth_reading *r, const struct conf_value *value)
 {
@@ -53,7 +76,8 @@ static const char *read_pattern(struct auth_reading *r, const struct conf_value 
 static void read_rule(struct auth_reading *r, const struct conf_value *entry,
                       struct last_value_option *option)
 {
-    struct last_value_rule rule = {.max_age_ns = -1};
+    struct last_value_rule rule = {
+        .max_age_ns = -1, .keep = 1, .grace_ns = LAST_VALUE_GRACE_DEFAULT_NS};
     const struct conf_value *subject = entry;
 
     if (entry->kind == CONF_MAP) {
@@ -61,6 +85,12 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
         for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
             if (auth_is_key(value, "max_age"))
                 last_value_read_age(r, value, &rule.max_age_ns);
+            else if (auth_is_key(value, "keep"))
+                read_keep(r, value, &rule.keep);
+            else if (auth_is_key(value, "ends_with_client"))
+                read_flag(r, value, &rule.ends_with_client);
+            else if (auth_is_key(value, "grace"))
+                read_grace(r, value, &rule.grace_ns);
             else if (!auth_is_key(value, "subject"))
                 auth_error_at_key(r, value);
         }

@@ -1,0 +1,299 @@
+/* Applies the option last_value to an account's store, and answers questions about it: see last_values.h. */
+#include "lib/base/buffer.h"
+#include "lib/nats/subject.h"
+#include "node/broker/account/last_value_store.h"
+#include "node/broker/account/subscription.h"
+
+#include <stdlib.h>
+
+/* Marks the node's own subscriptions. Other servers give a weight only to queue groups. */
+#define OWN_WEIGHT UINT32_MAX
+
+/* --- questions ------------------------------------------------------------------------------- */
+
+bool last_values_is_subscription(const struct subscription *sub)
+{
+    return !subscription_has_sid(sub) && subscription_is_plain(sub) && sub->weight == OWN_WEIGHT;
+}
+
+bool last_values_are_kept(const struct account *account)
+{
+    return last_values_option_digest(account) != 0;
+}
+
+uint64_t last_values_option_digest(const struct account *account)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    return store == NULL ? 0 : atomic_load(&store->option_digest);
+}
+
+uint64_t last_values_reloaded(const struct account *account)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    return store == NULL ? 0 : atomic_load(&store->reloaded_number);
+}
+
+void last_values_copy_digests(const struct account *account, uint32_t out[LAST_VALUE_BUCKETS])
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    last_values_lock(store->all, 0);
+    memcpy(out, store->digests, sizeof store->digests);
+    last_values_unlock(store->all);
+}
+
+void last_values_write_patterns(const struct account *account, struct buffer *out)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    last_values_lock(store->all, 0);
+    for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
+        buffer_put_str(out, " ");
+        buffer_put(out, subscription_pattern(store->rules[i].sub));
+    }
+    last_values_unlock(store->all);
+}
+
+bool last_values_overlap(const struct account *account, struct bytes pattern)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+    bool overlaps = false;
+
+    if (store == NULL || atomic_load(&store->rule_count) == 0)
+        return false;
+    last_values_lock(store->all, 0);
+    for (uint32_t i = 0; i < atomic_load(&store->rule_count) && !overlaps; i++)
+        overlaps = subject_overlap(subscription_pattern(store->rules[i].sub), pattern);
+    last_values_unlock(store->all);
+    return overlaps;
+}
+
+uint64_t last_values_number(const struct account *account)
+{
+    uint64_t number;
+
+    last_values_lock(account->all_last_values, 0);
+    number = account->all_last_values->number;
+    last_values_unlock(account->all_last_values);
+    return number;
+}
+
+void last_values_add_stats(const struct account *account, struct last_value_stats *sum)
+{
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    if (store == NULL)
+        return;
+    last_values_lock(store->all, 0);
+    sum->values += store->stats.values;
+    sum->deletions += store->stats.deletions;
+    sum->bytes += store->stats.bytes;
+    sum->evicted += store->stats.evicted;
+    sum->refused += store->stats.refused;
+    last_values_unlock(store->all);
+}
+
+/* --- the option ------------------------------------------------------------------------------ */
+
+static bool subscribe_rule(struct account *account, struct store_rule *rule)
+{
+    if (!rule->is_subscribed)
+        rule->is_subscribed = account_subscribe(account, rule->sub) == STATUS_OK;
+    return rule->is_subscribed;
+}
+
+static void unsubscribe_rule(struct account *account, struct store_rule *rule)
+{
+    if (rule->is_subscribed)
+        account_unsubscribe(account, rule->sub);
+    rule->is_subscribed = false;
+}
+
+static void free_rules(struct account *account, struct store_rule *rules, uint32_t count)
+{
+    for (uint32_t i = 0; rules != NULL && i < count; i++) {
+        unsubscribe_rule(account, &rules[i]);
+        subscription_free(rules[i].sub);
+    }
+    free(rules);
+}
+
+static int64_t max_age_in(const struct last_value_option *option, uint32_t rule)
+{
+    int64_t own_ns =
+        option->rules[rule].max_age_ns < 0 ? INT64_MAX : option->rules[rule].max_age_ns;
+
+    return option->max_age_ns >= 0 && option->max_age_ns < own_ns ? option->max_age_ns : own_ns;
+}
+
+/* Returns NULL when out of memory. */
+static struct store_rule *new_rules(struct account *account, const struct last_value_option *option)
+{
+    struct store_rule *rules = calloc(option->rule_count + 1, sizeof *rules);
+
+    for (uint32_t i = 0; rules != NULL && i < option->rule_count; i++) {
+        struct subscription_request request = {.pattern = bytes_of_str(option->rules[i].pattern)};
+        struct store_rule *rule = &rules[i];
+
+        rule->max_age_ns = max_age_in(option, i);
+        rule->swept = AGE_KEY_FIRST;
+        rule->sweeps = rule->max_age_ns != INT64_MAX;
+        for (uint32_t before = 0; before < i; before++)
+            rule->sweeps = rule->sweeps && rules[before].max_age_ns != rule->max_age_ns;
+        rule->sub = subscription_new(account->all_last_values->peer, &request);
+        if (rule->sub != NULL)
+            rule->sub->weight = OWN_WEIGHT;
+        if (rule->sub == NULL || !subscribe_rule(account, rule)) {
+            free_rules(account, rules, i + 1);
+            return NULL;
+        }
+    }
+    return rules;
+}
+
+static bool has_rules_of(const struct last_value_store *store,
+                         const struct last_value_option *option)
+{
+    bool is_same = atomic_load(&store->rule_count) == option->rule_count;
+
+    for (uint32_t i = 0; is_same && i < option->rule_count; i++) {
+        const struct store_rule *rule = &store->rules[i];
+
+        is_same = rule->is_subscribed && rule->max_age_ns == max_age_in(option, i) &&
+                  bytes_equal_str(subscription_pattern(rule->sub), option->rules[i].pattern);
+    }
+    return is_same;
+}
+
+/* Returns NULL if no rule has exactly this pattern. */
+static const struct store_rule *rule_with_pattern(const struct last_value_store *store,
+                                                  const char *pattern)
+{
+    for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
+        if (bytes_equal_str(subscription_pattern(store->rules[i].sub), pattern))
+            return &store->rules[i];
+    }
+    return NULL;
+}
+
+/* Only this thread changes rules and their subscriptions, so it reads them without the lock. */
+static bool replace_rules(struct last_value_store *store, const struct last_value_option *option)
+{
+    struct store_rule *rules = new_rules(store->account, option);
+    struct store_rule *former = store->rules;
+    uint32_t former_count = atomic_load(&store->rule_count);
+    uint64_t digest = option->rule_count > 0;
+
+    if (rules == NULL)
+        return false;
+    for (uint32_t i = 0; i < option->rule_count; i++) {
+        const struct store_rule *same = rule_with_pattern(store, option->rules[i].pattern);
+
+        digest += bytes_digest(bytes_of_str(option->rules[i].pattern), 0) << 1;
+        rules[i].since = same == NULL ? UINT64_MAX : same->since;
+    }
+    last_values_lock(store->all, 0);
+    for (uint32_t i = 0; i < option->rule_count; i++) {
+        if (!store->is_reviewed || rules[i].since == UINT64_MAX)
+            rules[i].since = store->is_reviewed ? store->all->number : 0;
+    }
+    if (atomic_load(&store->account->connections) > 0 &&
+        digest != atomic_load(&store->option_digest)) {
+        store->has_new_patterns = true;
+        atomic_store(&store->reloaded_number, ++store->all->number);
+    }
+    store->rules = rules;
+    atomic_store(&store->rule_count, option->rule_count);
+    atomic_store(&store->option_digest, digest);
+    store->is_reviewed = store->by_subject != NULL;
+    store->reviewed.len = 0;
+    last_values_unlock(store->all);
+    free_rules(store->account, former, former_count);
+    return true;
+}
+
+/* Returns NULL when out of memory. */
+static struct last_value_store *new_store(struct account *account)
+{
+    struct last_values *all = account->all_last_values;
+    struct last_value_store *store = calloc(1, sizeof *store);
+
+    if (store == NULL)
+        return NULL;
+    store->all = all;
+    store->account = account;
+    store->merged_ns = store->reloaded_ns = INT64_MIN;
+    last_values_lock(all, 0);
+    store->next = all->first;
+    all->first = store;
+    if (all->largest == NULL)
+        all->largest = store;
+    last_values_unlock(all);
+    atomic_store(&account->last_values, store);
+    return store;
+}
+
+bool last_values_configure(struct account *account, const struct last_value_option *option)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    bool is_done;
+
+    if (store == NULL && option->rule_count == 0)
+        return true;
+    if (store == NULL && (store = new_store(account)) == NULL)
+        return false;
+    last_values_lock(store->all, 0);
+    if (option->rule_count > 0) {
+        store->count_max = (uint64_t)option->max_count; /* -1 becomes the largest number */
+        store->bytes_max = (uint64_t)option->max_bytes;
+    }
+    last_values_unlock(store->all);
+    is_done = has_rules_of(store, option) || replace_rules(store, option);
+    last_values_lock(store->all, 0);
+    atomic_store(&store->all->due_ns, (uint64_t)store->all->now_ns);
+    last_values_unlock(store->all);
+    return is_done;
+}
+
+void last_values_note_reload(struct account *account, uint64_t now_ns)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+
+    if (store == NULL)
+        return;
+    last_values_lock(store->all, now_ns);
+    if (store->has_new_patterns)
+        store->reloaded_ns = (int64_t)now_ns;
+    store->has_new_patterns = false;
+    last_values_unlock(store->all);
+}
+
+void last_values_set_subscribed(struct account *account, bool is_subscribed)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+
+    for (uint32_t i = 0; store != NULL && i < atomic_load(&store->rule_count); i++) {
+        if (is_subscribed)
+            subscribe_rule(account, &store->rules[i]);
+        else
+            unsubscribe_rule(account, &store->rules[i]);
+    }
+}
+
+void last_values_fini(struct account *account)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    void *v;
+
+    if (store == NULL)
+        return;
+    free_rules(account, store->rules, atomic_load(&store->rule_count));
+    for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
+        free(v);
+    table_fini(&store->by_hash);
+    free(store->gone);
+    free(store);
+    atomic_store(&account->last_values, NULL);
+}
