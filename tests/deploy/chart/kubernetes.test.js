@@ -19,7 +19,8 @@ const image = `image.repository=${repository},image.tag=${tag},${small}`;
 const work = mkdtempSync(join(tmpdir(), "natter-kubernetes-"));
 after(() => rmSync(work, { recursive: true }));
 
-const run = (program, ...args) => execFileSync(program, args, { encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
+// The time limit of a test cannot interrupt a synchronous call, so each command has its own.
+const run = (program, ...args) => execFileSync(program, args, { encoding: "utf8", stdio: ["ignore", "pipe", "inherit"], timeout: 420_000 });
 const kubectl = (...args) => run("kubectl", "--namespace", "natter", ...args);
 const helm = (...args) => run("helm", "--namespace", "natter", ...args);
 

@@ -15,15 +15,26 @@ const [repository, tag] = process.env.NATTER_IMAGE.split(":");
 const work = mkdtempSync(join(tmpdir(), "natter-streams-"));
 after(() => rmSync(work, { recursive: true }));
 
-const run = (program, args, input = "") => execFileSync(program, ["--namespace", "natter", ...args], { encoding: "utf8", input, stdio: ["pipe", "pipe", "inherit"] });
+// The time limit of a test cannot interrupt a synchronous call, so each command has its own.
+const run = (program, args, input = "") => execFileSync(program, ["--namespace", "natter", ...args],
+  { encoding: "utf8", input, stdio: ["pipe", "pipe", "inherit"], timeout: 240_000 });
 const kubectl = (...args) => run("kubectl", args);
 const until = (condition) => waitUntil(condition, String(condition), 180_000);
 
 /** The payload of the reply, or why there is none. */
 function request(subject, payload) {
   const { stdout, stderr } = spawnSync(process.env.NATTER_CLI, ["req", subject, payload, "--raw", "--timeout", "2s", "--server", "nats://shop-natter.natter"],
-    { encoding: "utf8" });
+    { encoding: "utf8", timeout: 60_000 });
   return stdout.trim() || stderr;
+}
+
+/** Deletes pods, and waits until they are gone. kubectl 1.33 can wait for ever if a StatefulSet has meanwhile created a
+ * pod with the same name (https://github.com/kubernetes/kubernetes/issues/135562), so this function compares ids. */
+async function deletePods(...which) {
+  const ids = (...args) => JSON.parse(kubectl("get", "pods", "--output", "json", ...args)).items.map(({ metadata }) => metadata.uid);
+  const old = ids(...which);
+  kubectl("delete", "pods", "--wait=false", ...which);
+  await until(() => !ids().some((id) => old.includes(id)));
 }
 
 /** The pods of both kinds, each with the names of the servers that it has routes to. */
@@ -71,7 +82,7 @@ it("clients of natter nodes create streams on nats-servers", { timeout: 600_000 
 
 it("a new pod in the place of a nats-server or a natter node finds all others", { timeout: 600_000 }, async () => {
   const [node] = Object.keys(await routes());
-  kubectl("delete", "pod", "streams-0", node);
+  await deletePods("streams-0", node);
   await until(async () => !(node in await routes()) && await isWhole());
   assert.equal(request("$JS.API.DIRECT.GET.ORDERS", '{"seq":1}'), "two cups of tea");
 });
@@ -85,7 +96,7 @@ it("nats-servers use a changed password once all of them have restarted", { time
   kubectl("annotate", "pods", "--all", `natter/updated=${Date.now()}`); // the pods now see it: see ./kubernetes
   await until(() => servers.every((pod) => kubectl("logs", pod, "--all-containers", "--tail=-1").includes("2 passwords are valid")));
   setPasswords("sesame");
-  kubectl("delete", "pod", "--selector", "app=streams");
+  await deletePods("--selector", "app=streams");
   await until(isWhole);
   await until(() => request("$JS.API.DIRECT.GET.ORDERS", '{"seq":1}') === "two cups of tea");
 });
