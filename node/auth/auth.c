@@ -165,6 +165,7 @@ static void free_unused(struct user_owner *owner)
     }
     for (size_t i = 0; i < auth->user_count; i++)
         free(auth->users[i].rate_limit);
+    tokens_free(auth->issuers);
     slow_rules_free(auth->slow_rule_lists);
     table_fini(&auth->by_name);
     table_fini(&auth->by_nkey);
@@ -269,10 +270,10 @@ static void choose_kind(struct auth_reading *r)
         auth_warn_of_open_user(r, r->place);
     check_not_empty(r, "user", r->user);
     check_not_empty(r, "token", auth->token);
-    auth->kind = has_token              ? AUTH_TOKEN
-                 : has_user             ? AUTH_USER
-                 : auth->user_count > 0 ? AUTH_USERS
-                                        : AUTH_OPEN;
+    auth->kind = has_token                                       ? AUTH_TOKEN
+                 : has_user                                      ? AUTH_USER
+                 : auth->user_count > 0 || auth->issuers != NULL ? AUTH_USERS
+                                                                 : AUTH_OPEN;
     if (has_user) {
         auth->sole.name = r->user == NULL ? "" : r->user;
         auth->sole.password = r->password == NULL ? "" : r->password;
@@ -315,7 +316,7 @@ static void choose_system_account(struct auth_reading *r, const struct auth_sour
 
 static bool has_only_system_users(const struct auth *auth)
 {
-    if (auth->system_account == NULL)
+    if (auth->system_account == NULL || auth->issuers != NULL)
         return false;
     for (size_t i = 0; i < auth->user_count; i++) {
         if (strcmp(auth->users[i].account, auth->system_account) != 0)

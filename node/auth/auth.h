@@ -20,6 +20,7 @@
 #include "node/auth/mappings.h"
 #include "node/auth/permissions.h"
 #include "node/auth/rate_limit.h"
+#include "node/auth/tokens.h"
 #include "node/auth/user.h"
 
 #define AUTH_USERS_MAX 100000
@@ -61,6 +62,7 @@ struct auth {
     struct user sole;   /* the user of every client, unless <kind> is AUTH_USERS */
     struct user *users; /* AUTH_USERS */
     size_t user_count;
+    struct token_issuer *issuers; /* authorization.tokens, linked by <next> */
     struct auth_account *accounts;
     size_t account_count;
     /* NULL: none. If every user is in this account, other clients may still connect without credentials. */

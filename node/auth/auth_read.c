@@ -81,8 +81,7 @@ const char *auth_text(struct auth_reading *r, const struct conf_value *value, co
     return auth_keep(r, value->text);
 }
 
-/* Leaves *out unchanged after reporting an error. */
-static void read_text(struct auth_reading *r, const struct conf_value *value, const char **out)
+void auth_read_text(struct auth_reading *r, const struct conf_value *value, const char **out)
 {
     const char *text = auth_text(r, value, value->key);
 
@@ -155,15 +154,14 @@ static void read_user_limits(struct auth_reading *r, const struct conf_value *bl
     user->rate_limit = rate_limit_read(r, block);
 }
 
-static void read_user_field(struct auth_reading *r, const struct conf_value *value,
-                            struct user *user)
+void auth_read_user_field(struct auth_reading *r, const struct conf_value *value, struct user *user)
 {
     if (auth_is_key(value, "user username"))
-        read_text(r, value, &user->name);
+        auth_read_text(r, value, &user->name);
     else if (auth_is_key(value, "pass password"))
-        read_text(r, value, &user->password);
+        auth_read_text(r, value, &user->password);
     else if (auth_is_key(value, "nkey"))
-        read_text(r, value, &user->nkey);
+        auth_read_text(r, value, &user->nkey);
     else if (auth_is_key(value, "permissions permission authorization"))
         read_permissions(r, value, &user->permissions);
     else if (auth_is_key(value, "allowed_connection_types connection_types clients"))
@@ -239,7 +237,7 @@ static void read_user(struct auth_reading *r, const struct conf_value *map, cons
         return;
     }
     for (const struct conf_value *value = map->first; value != NULL; value = value->next)
-        read_user_field(r, value, &user);
+        auth_read_user_field(r, value, &user);
     check_user(r, &user);
     if (!add_user(r, &user))
         free(user.rate_limit);
@@ -279,11 +277,11 @@ static void read_leaf_user_field(struct auth_reading *r, const struct conf_value
                                  struct user *user)
 {
     if (auth_is_key(value, "account"))
-        read_text(r, value, &user->account);
+        auth_read_text(r, value, &user->account);
     else if (auth_is_key(
                  value,
                  "user username pass password nkey permissions permission proxy_required limits"))
-        read_user_field(r, value, user);
+        auth_read_user_field(r, value, user);
     else
         auth_error_at_key(r, value);
 }
@@ -359,7 +357,7 @@ static void read_secret(struct auth_reading *r, const struct conf_value *value, 
     const char *ignored;
 
     r->place = value->place;
-    read_text(r, value, has_flags ? &ignored : out);
+    auth_read_text(r, value, has_flags ? &ignored : out);
 }
 
 void auth_read_authorization(struct auth_reading *r, const struct conf_value *block, bool has_flags)
@@ -381,6 +379,8 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
             read_timeout(r, value);
         else if (auth_is_key(value, "users"))
             read_users(r, value, AUTH_GLOBAL_ACCOUNT);
+        else if (auth_is_key(value, "tokens"))
+            tokens_read(r, value);
         else if (auth_is_key(value, "default_permissions default_permission permissions"))
             read_permissions(r, value, &defaults);
         else if (auth_is_key(value, "auth_callout auth_hook")) {
@@ -399,7 +399,7 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
 
 /* --- accounts -------------------------------------------------------------------------------- */
 
-static void read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out)
+void auth_read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out)
 {
     if (value->kind != CONF_INTEGER || value->integer < -1)
         auth_error(r, value, value->key, "a number, or -1 for no limit");
@@ -418,17 +418,17 @@ static void read_limits(struct auth_reading *r, const struct conf_value *block,
     }
     for (; value != NULL; value = value->next) {
         if (auth_is_key(value, "max_connections max_conn"))
-            read_limit(r, value, &account->max_connections);
+            auth_read_limit(r, value, &account->max_connections);
         else if (auth_is_key(value, "max_subscriptions max_subs"))
-            read_limit(r, value, &account->max_subscriptions);
+            auth_read_limit(r, value, &account->max_subscriptions);
         else if (auth_is_key(value, "max_payload max_pay"))
-            read_limit(r, value, &account->max_payload);
+            auth_read_limit(r, value, &account->max_payload);
         else if (auth_is_key(value, "max_leafnodes max_leafs"))
-            read_limit(r, value, &account->max_leafnodes);
+            auth_read_limit(r, value, &account->max_leafnodes);
         else if (auth_is_key(value, "max_last_values"))
-            read_limit(r, value, &account->last_value.max_count);
+            auth_read_limit(r, value, &account->last_value.max_count);
         else if (auth_is_key(value, "max_last_value_bytes"))
-            read_limit(r, value, &account->last_value.max_bytes);
+            auth_read_limit(r, value, &account->last_value.max_bytes);
         else if (auth_is_key(value, "max_last_value_age"))
             last_value_read_age(r, value, &account->last_value.max_age_ns);
         else if (!rate_limit_is_key(value))

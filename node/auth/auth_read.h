@@ -55,6 +55,18 @@ const char *auth_keep(struct auth_reading *r, const char *text);
 /* Returns such a copy of the text of a value, or NULL after reporting an error. */
 const char *auth_text(struct auth_reading *r, const struct conf_value *value, const char *what);
 
+/* Read a text, a limit (a number, or -1), and one member of a user. An error leaves the result unchanged. */
+void auth_read_text(struct auth_reading *r, const struct conf_value *value, const char **out);
+void auth_read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out);
+void auth_read_user_field(struct auth_reading *r, const struct conf_value *value,
+                          struct user *user);
+
+/* Adds the entries of authorization.tokens to r->auth, or reports errors. */
+void tokens_read(struct auth_reading *r, const struct conf_value *list);
+
+/* Frees <first> and the issuers that follow it. */
+void tokens_free(struct token_issuer *first);
+
 /* Add the users and accounts of a block to r->auth, or report errors. <has_flags>: ignore the
  * block's own user, password and token, because the command line has some. */
 void auth_read_authorization(struct auth_reading *r, const struct conf_value *block,
