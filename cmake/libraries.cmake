@@ -71,7 +71,7 @@ pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 add_library(natter::sodium ALIAS PkgConfig::SODIUM)
 
 # Of OpenSSL's libcrypto, encryption and signatures are used, which are the fastest, and the check of certificates.
-# lib/net/tls/libcrypto.h loads it when it is needed. Static programs cannot do that.
+# lib/base/libcrypto.h loads it when it is needed. Static programs cannot do that.
 pkg_check_modules(LIBCRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 add_library(natter::libcrypto INTERFACE IMPORTED)
 if(NATTER_STATIC)

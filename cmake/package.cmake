@@ -23,7 +23,7 @@ set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(server_depends "systemd | systemd-standalone-sysusers | systemd-sysusers")
 if(NOT NATTER_BUNDLE)
     set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-    # libssl3 has the libcrypto that lib/net/tls/libcrypto.h loads, so SHLIBDEPS does not find it.
+    # libssl3 has the libcrypto that lib/base/libcrypto.h loads, so SHLIBDEPS does not find it.
     string(APPEND server_depends ", libssl3t64 | libssl3")
 endif()
 

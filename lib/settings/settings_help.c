@@ -1,7 +1,7 @@
 #include "lib/settings/settings_help.h"
 
+#include "lib/base/libcrypto.h"
 #include "lib/base/roff.h"
-#include "lib/net/tls/libcrypto.h"
 #include "lib/settings/option_field.h"
 #include "lib/settings/settings_show.h"
 

@@ -2,12 +2,12 @@
 
 #include "lib/base/bytes.h"
 #include "lib/base/clock.h"
+#include "lib/base/libcrypto.h"
 #include "lib/base/log.h"
 #include "lib/base/system_file.h"
 #include "lib/base/token_bucket.h"
 #include "lib/net/tls/choice.h"
 #include "lib/net/tls/handshake.h"
-#include "lib/net/tls/libcrypto.h"
 #include "lib/net/tls/library.h"
 #include "lib/net/tls/seal.h"
 #include "lib/net/tls/signature.h"

@@ -1,6 +1,6 @@
 #include "lib/net/tls/cost.h"
 
-#include "lib/net/tls/libcrypto.h"
+#include "lib/base/libcrypto.h"
 
 #include <mbedtls/ecp.h>
 #include <mbedtls/pk.h>

@@ -1,6 +1,6 @@
 #include "lib/net/tls/seal.h"
 
-#include "lib/net/tls/libcrypto.h"
+#include "lib/base/libcrypto.h"
 
 #include <assert.h>
 #include <openssl/core_dispatch.h>

@@ -1,6 +1,6 @@
 #include "lib/net/tls/signature.h"
 
-#include "lib/net/tls/libcrypto.h"
+#include "lib/base/libcrypto.h"
 #include "lib/net/tls/library.h"
 
 #include <mbedtls/ecdsa.h>

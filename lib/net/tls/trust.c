@@ -1,8 +1,8 @@
 #include "lib/net/tls/trust.h"
 
+#include "lib/base/libcrypto.h"
 #include "lib/net/tls/choice.h"
 #include "lib/net/tls/context.h"
-#include "lib/net/tls/libcrypto.h"
 #include "lib/net/tls/library.h"
 
 #include <arpa/inet.h>

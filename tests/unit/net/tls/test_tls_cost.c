@@ -1,8 +1,8 @@
 /* Expensive keys and certificates are rejected, and all other results are those of mbedTLS. */
 #include "lib/net/tls/cost.h"
 
+#include "lib/base/libcrypto.h"
 #include "lib/base/random.h"
-#include "lib/net/tls/libcrypto.h"
 #include "lib/net/tls/seal.h"
 #include "lib/net/tls/signature.h"
 #include "tests/unit/net/tls/tls_pair.h"

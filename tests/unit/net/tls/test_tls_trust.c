@@ -2,7 +2,7 @@
  * tests/system/lookupd/tls_trust.test.js gives the same ones to real nodes, and to nats-server. */
 #include "lib/net/tls/trust.h"
 
-#include "lib/net/tls/libcrypto.h"
+#include "lib/base/libcrypto.h"
 #include "tests/unit/net/tls/tls_pair.h"
 
 #include <glob.h>

@@ -1,4 +1,4 @@
-/* libcrypto: functions of OpenSSL's library, which is loaded with the first TLS configuration.
+/* libcrypto: functions of OpenSSL's library, which is loaded with the first certificate or public key.
  *
  * Linked as usual, it would take 1.5 MB of memory, even without TLS. So it is opened at run time, and called by
  * pointers:
@@ -8,8 +8,8 @@
  * Static programs (NATTER_STATIC) cannot open libraries. They contain it.
  *
  * Threads  Any. */
-#ifndef NATTER_LIB_NET_TLS_LIBCRYPTO_H
-#define NATTER_LIB_NET_TLS_LIBCRYPTO_H
+#ifndef NATTER_LIB_BASE_LIBCRYPTO_H
+#define NATTER_LIB_BASE_LIBCRYPTO_H
 
 #include <openssl/crypto.h>
 #include <openssl/ec.h>

@@ -1,4 +1,4 @@
-#include "lib/net/tls/libcrypto.h"
+#include "lib/base/libcrypto.h"
 
 #include <pthread.h>
 #include <stdio.h>
@@ -33,8 +33,8 @@ static void load_once(void)
 #define LOAD(name) has_all = has_all && (*(void **)&libcrypto.name = dlsym(library, #name)) != NULL;
     LIBCRYPTO_FUNCTIONS(LOAD)
     if (!has_all)
-        snprintf(reason, sizeof reason, "TLS needs " LIBRARY " (Debian: package libssl3): %s",
-                 dlerror());
+        snprintf(reason, sizeof reason,
+                 "TLS and public keys need " LIBRARY " (Debian: package libssl3): %s", dlerror());
 }
 
 const char *libcrypto_load(void)
