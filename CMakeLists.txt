@@ -22,6 +22,7 @@ include(cmake/libraries.cmake) # natter::ev, natter::jansson, natter::xxhash ...
 # docs/architecture.md.
 add_subdirectory(lib/base)
 add_subdirectory(lib/json)
+add_subdirectory(lib/jwt)
 add_subdirectory(lib/login)
 add_subdirectory(lib/nats)
 add_subdirectory(lib/net)

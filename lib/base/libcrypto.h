@@ -44,6 +44,10 @@
     X(EVP_PKEY_fromdata)                                                                           \
     X(EVP_PKEY_fromdata_init)                                                                      \
     X(EVP_PKEY_get_base_id)                                                                        \
+    X(EVP_PKEY_get_bits)                                                                           \
+    X(EVP_PKEY_get_group_name)                                                                     \
+    X(EVP_PKEY_get_raw_public_key)                                                                 \
+    X(EVP_PKEY_get_size_t_param)                                                                   \
     X(EVP_PKEY_sign)                                                                               \
     X(EVP_PKEY_sign_init)                                                                          \
     X(EVP_PKEY_verify)                                                                             \
@@ -60,6 +64,7 @@
     X(OSSL_PROVIDER_unquery_operation)                                                             \
     X(OpenSSL_version)                                                                             \
     X(d2i_AutoPrivateKey)                                                                          \
+    X(d2i_PUBKEY)                                                                                  \
     LIBCRYPTO_X509_FUNCTIONS(X)
 
 /* For certificates. */

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/login/password.h"
 #include "node/auth/auth_read.h"
+#include "node/auth/token_keys.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -166,6 +167,7 @@ static void free_unused(struct user_owner *owner)
     for (size_t i = 0; i < auth->user_count; i++)
         free(auth->users[i].rate_limit);
     tokens_free(auth->issuers);
+    token_keys_free(auth->token_keys);
     slow_rules_free(auth->slow_rule_lists);
     table_fini(&auth->by_name);
     table_fini(&auth->by_nkey);

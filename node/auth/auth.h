@@ -76,6 +76,7 @@ struct auth {
     int64_t timeout_ns;              /* for a client to send its credentials */
     struct permissions *permissions; /* all of them, linked by <next> */
     struct slow_rule_list *slow_rule_lists; /* the same */
+    struct token_keys *token_keys;          /* the same */
     const struct permissions *of_nodes; /* for routes: "import" and "export"; NULL: all subjects */
 };
 

@@ -13,8 +13,9 @@
 /* An entry of authorization.tokens. */
 struct token_issuer {
     struct token_issuer *next;
-    const char *issuer;   /* the claim "iss" */
-    const char *audience; /* one of the claim "aud" */
+    const char *issuer;      /* the claim "iss" */
+    const char *audience;    /* one of the claim "aud" */
+    struct token_keys *keys; /* token_keys.h */
     /* The account and limits of each person. Its permissions, which may be NULL, are templates. */
     struct user user;
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */

@@ -1,4 +1,5 @@
 #include "node/auth/auth_read.h"
+#include "node/auth/token_keys.h"
 
 #include <stdlib.h>
 
@@ -34,7 +35,7 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         read_person_limits(r, value, issuer);
     else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers"))
         auth_read_user_field(r, value, &issuer->user);
-    else
+    else if (!token_keys_is_key(value))
         auth_error_at_key(r, value);
 }
 
@@ -58,6 +59,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
     r->auth->issuers = issuer;
     for (const struct conf_value *value = map->first; value != NULL; value = value->next)
         read_issuer_field(r, value, issuer);
+    issuer->keys = token_keys_read(r, map);
 }
 
 void tokens_read(struct auth_reading *r, const struct conf_value *list)

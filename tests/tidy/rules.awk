@@ -96,6 +96,7 @@ BEGIN {
     base = layer("lib/base", "")
     login = layer("lib/login", base)
     nats = layer("lib/json", base)
+    layer("lib/jwt", nats)
     nats = layer("lib/nats", nats)
     net = layer("lib/net", base)
     net = layer("lib/net/tls", net)
@@ -105,7 +106,7 @@ BEGIN {
     settings = layer("lib/process", net " lib/json")
     settings = layer("lib/settings", settings)
 
-    broker = layer("node/auth", nats " lib/login")
+    broker = layer("node/auth", nats " lib/jwt lib/login")
     broker = layer("node/broker", broker) # options.h
     broker = layer("node/broker/output", broker)
     broker = layer("node/broker/account", broker)
@@ -149,7 +150,7 @@ BEGIN {
     layer("cli/commands/bench", cli " lib/load")
     layer("cli/commands/cluster", cli)
     layer("cli/commands/servers", cli)
-    cli = layer("cli/commands/local", cli " lib/login")
+    cli = layer("cli/commands/local", cli " lib/jwt lib/login")
     layer("cli", cli)
 }
 

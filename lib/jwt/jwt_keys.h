@@ -1,0 +1,48 @@
+/* jwt_keys: a set of keys that check the signatures of tokens: HS256, RS256, ES256 (RFC 7518) and EdDSA (RFC 8037).
+ *
+ * The type of a key decides its algorithm, so a token cannot have a public key used as a secret. Keys and addresses in
+ * the header of a token (jwk, jku, x5u, x5c) are ignored.
+ *
+ * Ownership  Counted references.
+ * Threads    Constant once read. Any thread may verify, and take or drop a reference.
+ * Cost       HS256 takes microseconds, the others about 0.1 ms for each key. Only public keys load libcrypto.
+ * Limits     JWT_KEYS_MAX, JWT_KEYS_TRIED_MAX, JWT_KEYS_BYTES_MAX. */
+#ifndef NATTER_LIB_JWT_JWT_KEYS_H
+#define NATTER_LIB_JWT_JWT_KEYS_H
+
+#include "lib/jwt/jwt.h"
+
+#define JWT_KEYS_MAX 100
+#define JWT_KEYS_TRIED_MAX 8 /* for one token; also the most secrets or PEM keys in a set */
+#define JWT_KEYS_BYTES_MAX (256u << 10)
+
+enum jwt_keys_format {
+    JWT_KEYS_SECRETS, /* one on each line, of at least 32 bytes. Lines end with LF or CR LF */
+    JWT_KEYS_PEM,     /* "PUBLIC KEY" blocks: RSA with 2048 to 8192 bits, P-256 or Ed25519 */
+    JWT_KEYS_JWKS /* a set of such keys, or a single one (RFC 7517). It may contain others, too */
+};
+
+struct jwt_keys;
+
+/* Returns a set with one reference and at least one usable key. Otherwise returns NULL, and sets *reason to a constant
+ * text. */
+struct jwt_keys *jwt_keys_parse(enum jwt_keys_format format, struct bytes text,
+                                const char **reason);
+
+/* The same for the content of a file. This is the only function here that does I/O. */
+struct jwt_keys *jwt_keys_read_file(enum jwt_keys_format format, const char *path,
+                                    const char **reason);
+
+/* Both accept NULL. */
+struct jwt_keys *jwt_keys_ref(struct jwt_keys *keys);
+void jwt_keys_unref(struct jwt_keys *keys);
+
+/* The number of usable keys; 0 for NULL. */
+size_t jwt_keys_count(const struct jwt_keys *keys);
+
+/* Checks the header and the signature of a parsed token. Tries the keys with the token's "kid". A key or a token
+ * without one fits all. NULL is a set without keys. Returns JWT_OK, JWT_MALFORMED, or JWT_UNSIGNED to
+ * JWT_BAD_SIGNATURE. */
+enum jwt_result jwt_keys_verify(const struct jwt_keys *keys, const struct jwt *jwt);
+
+#endif
