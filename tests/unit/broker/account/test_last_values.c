@@ -512,7 +512,8 @@ Test(last_values, pattern_that_returns_at_once_does_not_bring_back_old_values)
 
 Test(last_values, reload_without_memory_keeps_the_former_patterns)
 {
-    struct last_value_rule rules[] = {{"q.*", -1}, {"r", -1}};
+    struct last_value_rule rules[] = {{.pattern = "q.*", .max_age_ns = -1},
+                                      {.pattern = "r", .max_age_ns = -1}};
     struct last_value_option option = {
         .rules = rules, .rule_count = 2, .max_count = -1, .max_bytes = -1, .max_age_ns = -1};
     bool is_done = false;
