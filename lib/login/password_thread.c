@@ -85,9 +85,11 @@ static void *check_passwords(void *arg)
 
     while ((check = wait_for_check(thread)) != NULL) {
         uint64_t before_ns = clock_thread_ns();
-        bool is_right = password_fits_hash(check->hash, check->given);
+        bool is_right = check->verify != NULL ? check->verify(check)
+                                              : password_fits_hash(check->hash, check->given);
         uint64_t spent_ns = clock_thread_ns() - before_ns;
-        struct fair_item *same = is_right ? remember(thread, &check->digest) : NULL;
+        struct fair_item *same =
+            is_right && check->verify == NULL ? remember(thread, &check->digest) : NULL;
 
         finish(check, is_right ? PASSWORD_RIGHT : PASSWORD_WRONG);
         finish_all(same, PASSWORD_RIGHT);
@@ -106,12 +108,14 @@ bool password_thread_add(struct password_thread *thread, struct password_check *
     bool is_running;
     bool is_known;
 
-    known_passwords_digest(&thread->known, check->hash, check->given, &check->digest);
+    if (check->verify == NULL)
+        known_passwords_digest(&thread->known, check->hash, check->given, &check->digest);
     pthread_mutex_lock(&thread->lock);
     if (!thread->has_thread && !thread->is_stopping)
         thread->has_thread = pthread_create(&thread->thread, NULL, check_passwords, thread) == 0;
     is_running = thread->has_thread && !thread->is_stopping;
-    is_known = is_running && known_passwords_has(&thread->known, &check->digest);
+    is_known =
+        is_running && check->verify == NULL && known_passwords_has(&thread->known, &check->digest);
     if (is_running && !is_known) {
         fair_queue_add(&thread->queue, &check->item, network,
                        bytes_hash(bytes_of_str(check->hash)));

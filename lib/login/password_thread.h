@@ -36,6 +36,8 @@ struct password_check {
     struct password_digest digest; /* set by password_thread_add() */
     const char *hash;
     const char *given;
+    /* If set, the thread calls it in place of bcrypt, and remembers nothing. Returns whether <given> is right. */
+    bool (*verify)(struct password_check *check);
     enum password_result result;
     /* Called on the thread, or within another function if the password is known or refused. */
     void (*done)(struct password_check *check);

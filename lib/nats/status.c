@@ -43,7 +43,7 @@ const char *status_name(enum status st)
 
 bool status_reason_is_cut_off(const char *reason, bool has_connected)
 {
-    /* Beginnings. The last two are reasons of nats-server. */
+    /* Beginnings. The last one is a reason of nats-server. It is normal that tokens expire. */
     static const struct {
         const char *reason;
         bool needs_connect;
@@ -51,7 +51,7 @@ bool status_reason_is_cut_off(const char *reason, bool has_connected)
                     {"Out Of Memory", false},           {"Unfinished Message", false},
                     {"Maximum Message Payload", true},  {"Maximum Control Line", true},
                     {"Message Header Violation", true}, {"Parse Error", true},
-                    {"Authentication Expired", false},  {"Credentials Revoked", false}};
+                    {"Credentials Revoked", false}};
 
     for (size_t i = 0; i < sizeof cut_offs / sizeof cut_offs[0]; i++) {
         if (bytes_start_with(bytes_of_str(reason), bytes_of_str(cut_offs[i].reason)))

@@ -48,6 +48,7 @@ enum status_fate {
     X(STATUS_ACCOUNT_FULL, "maximum account active connections exceeded", CLOSES_AND_LOGS,         \
       "Maximum Account Connections Exceeded")                                                      \
     X(STATUS_AUTH_TIMEOUT, "Authentication Timeout", CLOSES_AND_LOGS, "Authentication Timeout")    \
+    X(STATUS_AUTH_EXPIRED, "User Authentication Expired", CLOSES, "Authentication Expired")        \
     X(STATUS_TLS_HANDSHAKE, NULL, CLOSES, "TLS Handshake Failure")                                 \
     X(STATUS_TLS_VIOLATION, NULL, CLOSES_AND_LOGS,                                                 \
       "Protocol Violation") /* bad data after handshake */                                         \

@@ -376,6 +376,23 @@ static void read_slow_rules(struct auth_reading *r, const struct conf_value *val
             strcmp(auth->users[i].account, auth->system_account) != 0)
             auth->users[i].slow_rules.of[SLOW_OF_NODE] = list;
     }
+    for (struct token_issuer *issuer = auth->issuers; issuer != NULL; issuer = issuer->next)
+        issuer->user.slow_rules.of[SLOW_OF_NODE] = list;
+}
+
+/* The system account is left out: its users can see and close all connections. */
+static void check_accounts_of_issuers(struct auth_reading *r)
+{
+    const struct auth *auth = r->auth;
+
+    for (const struct token_issuer *issuer = auth->issuers; issuer != NULL; issuer = issuer->next) {
+        const char *name = issuer->user.account;
+
+        if ((strcmp(name, AUTH_GLOBAL_ACCOUNT) != 0 && auth_find_account(auth, name) == NULL) ||
+            (auth->system_account != NULL && strcmp(name, auth->system_account) == 0))
+            auth_report(r, issuer->user.place,
+                        "tokens: account: expected one of accounts, other than the system account");
+    }
 }
 
 static void read_sources(struct auth_reading *r, const struct auth_sources *sources)
@@ -403,6 +420,7 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     warn_if_open(r, sources);
     choose_decoy(r->auth);
     choose_system_account(r, sources);
+    check_accounts_of_issuers(r);
     auth_read_jetstream(r, sources);
     read_slow_rules(r, sources->slow_subscribers);
     choose_no_auth_user(r, sources);

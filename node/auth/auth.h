@@ -153,7 +153,7 @@ const struct user *auth_find_nkey(const struct auth *auth, const char *nkey);
 const struct user *auth_find_dn(const struct auth *auth, const struct distinguished_name *dn);
 
 /* After a reload: finds <user>, who belongs to an earlier configuration, in <auth>. Returns NULL if its credentials
- * have changed. An issued user stays as it is. */
+ * have changed. An issued user stays as it is; for one from a token, call tokens_renew(). */
 const struct user *auth_find_again(const struct auth *auth, const struct user *user);
 
 #endif

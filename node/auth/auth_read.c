@@ -576,6 +576,10 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
     apply_default_permissions(r, first, defaults);
     for (size_t i = first; i < r->auth->user_count; i++)
         r->auth->users[i].slow_rules.of[SLOW_OF_ACCOUNT] = slow_rules;
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next) {
+        if (strcmp(issuer->user.account, block->key) == 0)
+            issuer->user.slow_rules.of[SLOW_OF_ACCOUNT] = slow_rules;
+    }
     add_account(r, &account, block->key_place);
 }
 

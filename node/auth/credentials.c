@@ -159,6 +159,7 @@ static enum credentials_verdict check_by_kind(const struct auth *auth, const str
     case AUTH_USER:
         return check_user(auth, &auth->sole, c, out);
     case AUTH_USERS:
+    case AUTH_JWT:
         return check_users(auth, c, out);
     }
     return CREDENTIALS_WRONG;

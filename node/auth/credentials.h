@@ -34,6 +34,8 @@ struct credentials_result {
     const struct user *user; /* NULL: reject the client even if the hash matches */
     const char *hash;        /* belongs to the auth configuration */
     const char *given;       /* belongs to the caller's credentials */
+    const struct token_login
+        *token; /* for verify_callbacks: check this in place of a hash; or NULL */
 };
 
 enum credentials_verdict credentials_check(const struct auth *auth,

@@ -4,6 +4,23 @@
 
 #include <stdlib.h>
 
+static bool is_inbox(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str("_INBOX."));
+}
+
+static bool is_special(struct bytes subject)
+{
+    return subject.len > 0 && (subject.data[0] == '$' || subject.data[0] == '_');
+}
+
+/* Whether an entry of "allow" counts for <subject>. */
+static bool may_apply(const struct permissions *p, const struct permission_entry *entry,
+                      struct bytes subject)
+{
+    return !p->is_personal || !is_special(subject) || is_special(entry->subject);
+}
+
 static const struct permission_entry *find_match(const struct permission_list *list,
                                                  struct bytes subject)
 {
@@ -26,7 +43,13 @@ bool permissions_may_publish(const struct permissions *p, struct bytes subject)
         return false;
     if (p->answers_only)
         return false;
-    return p->publish_allow.count == 0 || find_match(&p->publish_allow, subject) != NULL;
+    for (size_t i = 0; i < p->publish_allow.count; i++) {
+        const struct permission_entry *entry = &p->publish_allow.entries[i];
+
+        if (subject_matches(entry->subject, subject) && may_apply(p, entry, subject))
+            return true;
+    }
+    return p->publish_allow.count == 0;
 }
 
 bool permissions_deny_by_name(const struct permissions *p, struct bytes subject)
@@ -69,15 +92,16 @@ static bool matches_queue(const struct permission_entry *entry, struct bytes que
 }
 
 /* Entries with a queue group take precedence: if any of them covers the pattern, one of them must match this group. */
-static bool is_allowed(const struct permission_list *list, struct bytes pattern, struct bytes queue)
+static bool is_allowed(const struct permissions *p, struct bytes pattern, struct bytes queue)
 {
+    const struct permission_list *list = &p->subscribe_allow;
     bool has_plain = false;
     bool has_queue = false;
 
     for (size_t i = 0; i < list->count; i++) {
         const struct permission_entry *entry = &list->entries[i];
 
-        if (!subject_covers(entry->subject, pattern))
+        if (!subject_covers(entry->subject, pattern) || !may_apply(p, entry, pattern))
             continue;
         if (matches_queue(entry, queue))
             return true;
@@ -113,10 +137,31 @@ static enum subscribe_verdict check_denied(const struct permission_list *list, s
     return verdict;
 }
 
+static bool is_allowed_for_person(const struct permissions *p, struct bytes pattern,
+                                  struct bytes queue)
+{
+    struct bytes rest = pattern;
+
+    if (!bytes_skip(&rest, "_INBOX."))
+        return is_allowed(p, pattern, queue);
+    return !subject_has_wildcard(bytes_take_until(&rest, '.')) &&
+           (p->has_any_inbox || is_allowed(p, pattern, queue));
+}
+
+bool permissions_list_inboxes(const struct permissions *p)
+{
+    for (size_t i = 0; p != NULL && i < p->subscribe_allow.count; i++) {
+        if (is_inbox(p->subscribe_allow.entries[i].subject))
+            return true;
+    }
+    return false;
+}
+
 enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, struct bytes pattern,
                                                  struct bytes queue)
 {
-    if (p->subscribe_allow.count > 0 && !is_allowed(&p->subscribe_allow, pattern, queue))
+    if (p->is_personal ? !is_allowed_for_person(p, pattern, queue)
+                       : p->subscribe_allow.count > 0 && !is_allowed(p, pattern, queue))
         return SUBSCRIBE_DENIED;
     return check_denied(&p->subscribe_deny, pattern, queue);
 }
@@ -136,7 +181,15 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
 
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
 {
-    return permissions_find_receive_denial(p, subject, queue) == NULL;
+    return permissions_find_receive_denial(p, subject, queue) == NULL &&
+           (!p->is_personal || !is_special(subject) || is_allowed_for_person(p, subject, queue));
+}
+
+bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
+                             struct bytes subject, struct bytes queue)
+{
+    return permissions_may_receive(p, subject, queue) &&
+           (!p->is_personal || !is_inbox(subject) || is_inbox(pattern));
 }
 
 static bool is_same_list(const struct permission_list *a, const struct permission_list *b)
@@ -155,7 +208,9 @@ bool permissions_have_same_lists(const struct permissions *a, const struct permi
 
     a = a == NULL ? &none : a;
     b = b == NULL ? &none : b;
-    return a->answers_only == b->answers_only &&
+    return a->answers_only == b->answers_only && a->is_personal == b->is_personal &&
+           a->has_any_inbox == b->has_any_inbox &&
+           permissions_hide_replies(a) == permissions_hide_replies(b) &&
            is_same_list(&a->publish_allow, &b->publish_allow) &&
            is_same_list(&a->publish_deny, &b->publish_deny) &&
            is_same_list(&a->subscribe_allow, &b->subscribe_allow) &&

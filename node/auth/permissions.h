@@ -7,6 +7,12 @@
  * A subscription is allowed if one entry covers every subject that it matches. If only some of these subjects
  * are denied, the subscription is accepted, and the denied messages are not delivered to it.
  *
+ * A person with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
+ *   - An empty "allow" list allows nothing.
+ *   - Subjects that begin with '$' or '_' need an entry that begins so, too. A wildcard does not stand for their start.
+ *   - An inbox needs a subscription with a literal second token, which clients choose at random. That token is a
+ *     secret, so only a person with allow_responses sees reply subjects.
+ *
  * Ownership  Owns its lists. Strings belong to struct auth.
  * Threads    Constant once read. Any thread may read.
  * Cost       One comparison for each entry, so callers cache the answers (permission_cache.h). */
@@ -38,7 +44,9 @@ struct permissions {
     struct permission_list publish_deny;
     struct permission_list subscribe_allow;
     struct permission_list subscribe_deny;
-    bool answers_only; /* may only publish responses: <publish_allow> is ignored */
+    bool answers_only;  /* may only publish responses: <publish_allow> is ignored */
+    bool is_personal;   /* the stricter rules apply */
+    bool has_any_inbox; /* inboxes need no entry of "allow" */
 
     /* allow_responses: the user may publish to the reply subject of a message it has received, unless
      * permissions_deny_by_name() is true for it. */
@@ -71,6 +79,19 @@ enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, st
 
 /* Whether a message to <subject> may be delivered to an allowed subscription in <queue>. */
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue);
+
+/* The same for a subscription to <pattern>, which decides about a person's inboxes. */
+bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
+                             struct bytes subject, struct bytes queue);
+
+/* Whether messages arrive without their reply subjects. <p> may be NULL. */
+static inline bool permissions_hide_replies(const struct permissions *p)
+{
+    return p != NULL && p->is_personal && !p->has_responses;
+}
+
+/* Whether an entry allows subscriptions below "_INBOX." by name. <p> may be NULL. */
+bool permissions_list_inboxes(const struct permissions *p);
 
 /* Return the entry of "deny" that forbids publishing or receiving the message, or NULL. */
 const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,

@@ -1,4 +1,5 @@
 #include "node/auth/auth_read.h"
+#include "node/auth/templates.h"
 #include "node/auth/token_keys.h"
 
 #include <stdlib.h>
@@ -39,27 +40,58 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         auth_error_at_key(r, value);
 }
 
+static void check_issuer(struct auth_reading *r, const struct token_issuer *issuer)
+{
+    const struct permissions *templates = issuer->user.permissions;
+    const struct permission_entry *invalid =
+        templates == NULL ? NULL : templates_find_invalid(templates);
+    struct conf_place place = issuer->user.place;
+
+    if (templates == NULL && issuer->permissions_claim == NULL)
+        auth_report(r, place, "tokens: expected permissions or permissions_claim");
+    if (invalid != NULL) {
+        auth_report(
+            r, place,
+            "tokens: \"%.200s\": expected at most one {{claim}} between two dots, without blanks",
+            invalid->subject.data);
+    }
+    /* A provider signs tokens for other applications with the same keys. */
+    if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
+        (issuer->issuer == NULL || issuer->audience == NULL))
+        auth_report(r, place, "tokens: keys of a provider need an issuer and an audience");
+}
+
 static void read_issuer(struct auth_reading *r, const struct conf_value *map)
 {
+    struct token_issuer **end = &r->auth->issuers;
     struct token_issuer *issuer = malloc(sizeof *issuer);
 
     if (issuer == NULL) {
         auth_report(r, map->place, "out of memory");
         return;
     }
-    *issuer = (struct token_issuer){.next = r->auth->issuers,
-                                    .issuer = "",
-                                    .audience = "",
-                                    .max_connections = -1,
-                                    .user = {.name = "",
+    *issuer = (struct token_issuer){.max_connections = -1,
+                                    .user = {.owner = &r->auth->owner,
+                                             .kind = AUTH_JWT,
+                                             .is_issued = true,
+                                             .name = "",
                                              .password = "",
                                              .nkey = "",
                                              .account = AUTH_GLOBAL_ACCOUNT,
                                              .place = map->place}};
-    r->auth->issuers = issuer;
+    pthread_mutex_init(&issuer->people.lock, NULL);
     for (const struct conf_value *value = map->first; value != NULL; value = value->next)
         read_issuer_field(r, value, issuer);
     issuer->keys = token_keys_read(r, map);
+    check_issuer(r, issuer);
+    if (issuer->user.connection_types == 0)
+        issuer->user.connection_types =
+            ~(unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET);
+    for (; *end != NULL; end = &(*end)->next) {
+        if (tokens_is_same_issuer(*end, issuer))
+            auth_report(r, map->place, "tokens: another entry has this issuer and audience");
+    }
+    *end = issuer;
 }
 
 void tokens_read(struct auth_reading *r, const struct conf_value *list)
@@ -80,7 +112,12 @@ void tokens_free(struct token_issuer *first)
 {
     while (first != NULL) {
         struct token_issuer *next = first->next;
+        void *person;
 
+        for (uint32_t at = 0; (person = table_next(&first->people.by_name, &at)) != NULL;)
+            free(person);
+        table_fini(&first->people.by_name);
+        pthread_mutex_destroy(&first->people.lock);
         free(first->user.rate_limit);
         free(first);
         first = next;

@@ -30,7 +30,8 @@ enum auth_kind {
     AUTH_OPEN,  /* anyone may connect */
     AUTH_TOKEN, /* one token for everyone */
     AUTH_USER,  /* one user name and password for everyone */
-    AUTH_USERS  /* a list of users */
+    AUTH_USERS, /* a list of users */
+    AUTH_JWT    /* only of a user: it comes from a token (tokens.h) */
 };
 
 /* The memory of one or more users, with everything that they point to. */
@@ -52,6 +53,7 @@ struct user {
     const struct permissions *permissions; /* NULL: no restrictions */
     struct rate_limit *rate_limit;         /* shared by all clients of this user; NULL: none */
     struct slow_rules slow_rules;
+    uint64_t expires_wall_ns;  /* its connections end then; 0: never */
     unsigned connection_types; /* 0: any */
     struct conf_place place;   /* for error messages while the configuration is read */
 };

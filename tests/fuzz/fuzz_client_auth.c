@@ -109,7 +109,7 @@ static void finish_checks(enum status verdict)
         struct verification v = pending[i];
 
         if (v.cid != 0)
-            login_answer(v.shard, v.cid, verdict, v.user);
+            login_answer(v.shard, v.cid, verdict, v.user, NULL);
     }
 }
 

@@ -329,7 +329,8 @@ bool client_may_receive(const struct subscription *sub, struct bytes subject)
     const struct client *c = client_of(sub->peer);
 
     return c->login.permissions == NULL ||
-           permissions_may_receive(c->login.permissions, subject, subscription_queue(sub));
+           permissions_may_deliver(c->login.permissions, subscription_pattern(sub), subject,
+                                   subscription_queue(sub));
 }
 
 void client_touch_subscription(struct client *c, const struct subscription *sub)
@@ -369,10 +370,11 @@ void client_regroup(struct peer *p)
 void client_set_checked(struct client *c)
 {
     login_rate_limit_reset(&c->peer);
-    c->is_checked =
-        c->pedantic || c->login.has_dropping_limit || atomic_load(&c->account->mappings) != NULL ||
-        (c->permission_cache != NULL &&
-         (!permission_cache_is_steady(c->permission_cache) || last_values_are_kept(c->account)));
+    c->is_checked = c->pedantic || c->login.has_dropping_limit ||
+                    atomic_load(&c->account->mappings) != NULL ||
+                    (c->permission_cache != NULL &&
+                     (!permission_cache_is_steady(c->permission_cache) ||
+                      c->login.permissions->is_personal || last_values_are_kept(c->account)));
 }
 
 void client_options_changed(struct peer *p)

@@ -64,6 +64,7 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
 
     login_set_user(&c->peer, user);
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;
+    c->peer.hides_replies = permissions_hide_replies(c->login.permissions);
     c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));
     if (c->waiting != NULL)
         waiting_rules_changed(c);
@@ -177,6 +178,7 @@ void client_auth_options_changed(struct client *c)
     st = login_find_again(p, &user);
     if (st == STATUS_OK)
         st = apply_user(c, user, true);
+    user_unref(user);
     if (st != STATUS_OK)
         peer_close(p, st);
 }

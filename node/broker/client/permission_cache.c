@@ -13,6 +13,11 @@ struct verdict {
     char subject[PERMISSION_CACHE_SUBJECT_MAX];
 };
 
+struct verdicts {
+    uint32_t hashes[PERMISSION_CACHE_VERDICTS]; /* hashes of the subjects in <verdicts> */
+    struct verdict verdicts[PERMISSION_CACHE_VERDICTS];
+};
+
 /* A reply subject that the client may publish to. */
 struct allowed_reply {
     struct allowed_reply *older;
@@ -31,9 +36,8 @@ struct permission_cache {
     struct allowed_reply *oldest;
     struct allowed_reply *newest;
     uint32_t verdict_count;
-    uint32_t last;                              /* the one used last */
-    uint32_t hashes[PERMISSION_CACHE_VERDICTS]; /* hashes of the subjects in <verdicts> */
-    struct verdict verdicts[PERMISSION_CACHE_VERDICTS];
+    uint32_t last;          /* the one used last */
+    struct verdicts *known; /* NULL until the client publishes: most readers never do */
 };
 
 struct permission_cache *permission_cache_new(const struct permissions *permissions)
@@ -47,7 +51,7 @@ struct permission_cache *permission_cache_new(const struct permissions *permissi
 
 size_t permission_cache_bytes(const struct permission_cache *cache)
 {
-    return sizeof *cache + cache->reply_bytes +
+    return sizeof *cache + (cache->known == NULL ? 0 : sizeof *cache->known) + cache->reply_bytes +
            table_count(&cache->replies) * (sizeof *cache->oldest + 2 * sizeof(void *));
 }
 
@@ -180,7 +184,7 @@ static uint32_t index_after_last(const struct permission_cache *cache)
 static bool find_verdict(struct permission_cache *cache, struct bytes subject, uint32_t hash)
 {
     for (uint32_t i = 0; i < cache->verdict_count; i++) {
-        if (cache->hashes[i] == hash && is_verdict_on(&cache->verdicts[i], subject)) {
+        if (cache->known->hashes[i] == hash && is_verdict_on(&cache->known->verdicts[i], subject)) {
             cache->last = i;
             return true;
         }
@@ -193,10 +197,10 @@ static void add_verdict(struct permission_cache *cache, struct bytes subject, ui
 {
     bool has_room = cache->verdict_count < PERMISSION_CACHE_VERDICTS;
     uint32_t at = has_room ? cache->verdict_count++ : index_after_last(cache);
-    struct verdict *v = &cache->verdicts[at];
+    struct verdict *v = &cache->known->verdicts[at];
 
     cache->last = at;
-    cache->hashes[at] = hash;
+    cache->known->hashes[at] = hash;
     v->len = (uint16_t)subject.len;
     v->is_allowed = permissions_may_publish(cache->permissions, subject);
     memcpy(v->subject, subject.data, subject.len);
@@ -209,16 +213,17 @@ static bool check_publish(struct permission_cache *cache, struct bytes subject)
     uint32_t next = index_after_last(cache);
     uint32_t hash;
 
-    if (subject.len == 0 || subject.len > PERMISSION_CACHE_SUBJECT_MAX)
+    if (subject.len == 0 || subject.len > PERMISSION_CACHE_SUBJECT_MAX ||
+        (cache->known == NULL && (cache->known = calloc(1, sizeof *cache->known)) == NULL))
         return permissions_may_publish(cache->permissions, subject);
-    if (is_verdict_on(&cache->verdicts[next], subject)) {
+    if (is_verdict_on(&cache->known->verdicts[next], subject)) {
         cache->last = next;
     } else {
         hash = bytes_hash(subject);
         if (!find_verdict(cache, subject, hash))
             add_verdict(cache, subject, hash);
     }
-    return cache->verdicts[cache->last].is_allowed;
+    return cache->known->verdicts[cache->last].is_allowed;
 }
 
 bool permission_cache_may_publish(struct permission_cache *cache, struct bytes subject,
@@ -251,6 +256,7 @@ void permission_cache_free(struct permission_cache *cache)
     while (cache->oldest != NULL)
         remove_reply(cache, cache->oldest);
     table_fini(&cache->replies);
+    free(cache->known);
     free(cache);
 }
 

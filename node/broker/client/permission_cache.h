@@ -8,7 +8,8 @@
  * Threads    The client's shard.
  * Limits     PERMISSION_CACHE_VERDICTS, PERMISSION_CACHE_REPLIES_MAX, PERMISSION_CACHE_REPLY_BYTES_MAX. Beyond
  *            them, the oldest reply subjects are forgotten.
- * Memory     Allocates for each allowed reply. If memory runs out, that reply is not allowed. */
+ * Memory     Allocates for the first result, and for each allowed reply. If memory runs out, the result is not kept,
+ *            or the reply is not allowed. */
 #ifndef NATTER_NODE_BROKER_CLIENT_PERMISSION_CACHE_H
 #define NATTER_NODE_BROKER_CLIENT_PERMISSION_CACHE_H
 

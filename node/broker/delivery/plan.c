@@ -146,6 +146,7 @@ static struct plan_match *add_match(const struct builder *builder, struct subscr
     match = &cache->matches[cache->match_count++];
     *match = (struct plan_match){.sub = sub, .shard = sub->peer->shard->index};
     match->headers = match->shard == cache->own_shard && sub->peer->headers;
+    match->hides_replies = match->shard == cache->own_shard && sub->peer->hides_replies;
     return match;
 }
 
@@ -387,7 +388,7 @@ static int compare_matches(const void *left, const void *right)
         order = compare_numbers(a->shard, b->shard);
     if (order != 0 || !subscription_is_plain(a->sub))
         return order;
-    order = compare_numbers(a->headers, b->headers);
+    order = compare_numbers(2U * a->hides_replies + a->headers, 2U * b->hides_replies + b->headers);
     if (order == 0)
         order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
     if (order == 0)
@@ -443,7 +444,8 @@ static void note_client(struct plan *p, struct plan_cache *cache, const struct s
 
 static bool same_group(const struct plan_match *a, const struct plan_match *b)
 {
-    return a->headers == b->headers && a->name.end == b->name.end && rule_id(a) == rule_id(b) &&
+    return a->headers == b->headers && a->hides_replies == b->hides_replies &&
+           a->name.end == b->name.end && rule_id(a) == rule_id(b) &&
            bytes_equal(subscription_sid(a->sub), subscription_sid(b->sub));
 }
 
@@ -457,6 +459,7 @@ static bool add_group(struct plan *p, const struct plan_match *match)
     *g = (struct plan_group){.name = match->name,
                              .member_at = p->member_count,
                              .headers = match->headers,
+                             .hides_replies = match->hides_replies,
                              .rule = match->rule};
     return true;
 }

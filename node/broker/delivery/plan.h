@@ -61,6 +61,7 @@ struct plan_group {
     uint32_t member_at; /* into <members> */
     uint32_t member_count;
     bool headers;
+    bool hides_replies;
     const struct slow_rule *rule; /* NULL: none */
 };
 
@@ -171,6 +172,7 @@ struct plan_match {
     unsigned tier;                /* distance: see queue_affinity */
     uint64_t origin;              /* the cluster of leaf nodes that it belongs to; 0: none */
     bool headers;                 /* a client on this shard that accepts headers */
+    bool hides_replies;           /* such a client gets no reply subjects */
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;
 };

@@ -49,9 +49,11 @@ void deliver_pieces(struct shard *shard, struct peer *to, struct outbox *outbox,
 }
 
 /* The end of each reply that clients do not receive. */
-static size_t reply_cut(const struct delivery *d)
+static size_t reply_cut(const struct delivery *d, bool hides_replies)
 {
-    return d->source.stored_subject.len == 0 ? 0 : d->source.stored_subject.len + 1;
+    if (d->source.stored_subject.len > 0)
+        return d->source.stored_subject.len + 1;
+    return hides_replies ? BATCH_WHOLE_REPLY : 0;
 }
 
 /* Allows a client to publish to the reply subjects of the messages that it receives. Messages of
@@ -59,7 +61,7 @@ static size_t reply_cut(const struct delivery *d)
 static void allow_responses(struct shard *shard, struct client *to, const struct selection *what)
 {
     const struct batch *batch = &shard->delivery->batch;
-    size_t cut = reply_cut(shard->delivery);
+    size_t cut = reply_cut(shard->delivery, false);
     uint32_t at = what->next == NULL ? 0 : what->at;
 
     for (uint32_t i = 0; i < what->count; i++) {
@@ -136,7 +138,7 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
 {
     struct delivery *d = shard->delivery;
     struct plan *p = d->current.plan;
-    struct form form = {.headers = g->headers, .reply_cut = reply_cut(d)};
+    struct form form = {.headers = g->headers, .reply_cut = reply_cut(d, g->hides_replies)};
     struct selection all = batch_select_all(&d->batch, &form);
     uint32_t i = next_accepting_member(d, g, 0);
     uint32_t reached = 0;
@@ -231,7 +233,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
                                       struct block **payloads)
 {
     struct delivery *d = shard->delivery;
-    struct form form = {.headers = g->headers, .reply_cut = reply_cut(d)};
+    struct form form = {.headers = g->headers, .reply_cut = reply_cut(d, g->hides_replies)};
     struct selection passing = batch_select_all(&d->batch, &form);
     struct waiting_messages what = {.rule = g->rule,
                                     .subject = d->source.stored_subject.len > 0
@@ -336,7 +338,8 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
                                     uint16_t first)
 {
     struct delivery *d = shard->delivery;
-    struct form form = {.headers = member->sub->peer->headers, .reply_cut = reply_cut(d)};
+    struct form form = {.headers = member->sub->peer->headers,
+                        .reply_cut = reply_cut(d, member->sub->peer->hides_replies)};
     struct selection chain = batch_select_chain(&d->batch, &form, d->scratch.next, first);
 
     if (!write_prefix(d, member->sub, member->name, &form) ||

@@ -48,6 +48,8 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
     const struct mappings *mappings = atomic_load(&account->mappings);
     char out[TRANSFORM_RESULT_MAX];
 
+    if (p->is_personal && is_inbox(reply))
+        return permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED;
     if (reply.len == 0 || is_inbox(reply) || jetstream_is_ack(reply) ||
         (p->publish_allow.count == 0 && p->publish_deny.count == 0 && !p->answers_only))
         return true;
@@ -57,7 +59,8 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
         if (mapped.outcome != MAPPING_UNCHANGED || !mapped.is_steady)
             return false;
     }
-    return permissions_may_publish(p, reply) || !last_values_overlap(account, reply);
+    return permissions_may_publish(p, reply) ||
+           (!p->is_personal && !last_values_overlap(account, reply));
 }
 
 /* --- headers ---------------------------------------------------------------------------------- */

@@ -30,7 +30,8 @@ struct last_value;
 struct permissions;
 
 /* False if a response to <reply> could change a value, and the requester with <permissions> may not. A subject that the
- * account maps could lead to any value. Call it only if the account keeps values. */
+ * account maps could lead to any value. Call it only if the account keeps values, or for a person with a
+ * token. A person cannot make a service publish anywhere else than to its inbox, or to where it may publish itself. */
 bool storable_allows_reply(struct shard *shard, const struct account *account,
                            const struct permissions *permissions, struct bytes reply);
 

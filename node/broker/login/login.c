@@ -25,14 +25,19 @@ static const struct user *if_allowed(const struct login *login, const struct use
     return user != NULL && user_allows_connection(user, login->type) ? user : NULL;
 }
 
-/* Returns <user> as the current configuration has it, or NULL. */
+/* Returns <user> as the current configuration has it, with a reference for the caller; or NULL. */
 static const struct user *find_current(struct peer *p, const struct user *user)
 {
     const struct auth *auth = auth_of(p);
 
     if (user == NULL || auth == NULL)
         return NULL;
-    return if_allowed(login_of(p), auth_find_again(auth, user));
+    user = user->kind == AUTH_JWT ? tokens_renew(auth, user, p->shard->now_ns)
+                                  : user_ref(auth_find_again(auth, user));
+    if (if_allowed(login_of(p), user) != NULL)
+        return user;
+    user_unref(user);
+    return NULL;
 }
 
 /* --- before CONNECT --------------------------------------------------------------------------- */
@@ -92,7 +97,8 @@ bool login_find_default_user(struct peer *p, const struct user **user)
 
 /* --- CONNECT ---------------------------------------------------------------------------------- */
 
-enum status login_refuse(struct peer *p)
+/* <reason> says what is wrong with its token. NULL: it has none. */
+static enum status refuse_login(struct peer *p, const char *reason)
 {
     const struct login_rules *rules = p->kind->login;
     const struct connect_options *connect = rules->connect_of(p);
@@ -106,13 +112,31 @@ enum status login_refuse(struct peer *p)
     if (login->certificate != NULL)
         certificate_show(login->certificate, certified, sizeof certified);
     log_window_event(rules->refusal_window, rules->refusal_level, rules->refusal_event,
-                     "cid=%llu ip=%s port=%u user=\"%.100s\" certificate=\"%s\"",
+                     "cid=%llu ip=%s port=%u user=\"%.100s\" certificate=\"%s\" reason=\"%s\"",
                      (unsigned long long)p->cid, p->ip, p->port, user == NULL ? "" : user,
-                     certified);
+                     certified, reason == NULL ? "wrong credentials" : reason);
     login->has_failed = true;
     address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
                                 shard->now_ns);
     return STATUS_NOT_AUTHORIZED;
+}
+
+enum status login_refuse(struct peer *p)
+{
+    return refuse_login(p, NULL);
+}
+
+/* Accepts <user>, and drops the caller's reference to it. NULL is refused for the <reason>. */
+static enum status admit_user(struct peer *p, const struct user *user, const char *reason)
+{
+    enum status st = STATUS_TOO_MANY_CONNECTIONS;
+
+    if (user == NULL)
+        return refuse_login(p, reason);
+    if (!tokens_exceed_connections(user, login_of(p)->user))
+        st = p->kind->login->accept(p, user);
+    user_unref(user);
+    return st;
 }
 
 /* True if its address has too many failed logins. Then nobody learns whether the password is right. */
@@ -139,6 +163,24 @@ static enum status start_verification(struct peer *p, const struct credentials_r
     peer_suspend(p);
     keepalive_expect(p, 0);
     return STATUS_OK;
+}
+
+static enum status check_token(struct peer *p, struct token_issuer *issuer, const char *text)
+{
+    struct token_login token = {.issuer = issuer,
+                                .token = text,
+                                .type = login_of(p)->type,
+                                .wall_ns = broker_wall_ns(p->shard),
+                                .now_ns = p->shard->now_ns};
+    const char *reason = NULL;
+    const struct user *user;
+
+    if (tokens_are_slow(issuer))
+        return start_verification(
+            p, &(struct credentials_result){
+                   .user = &issuer->user, .hash = "", .given = text, .token = &token});
+    user = tokens_log_in(&token, &reason);
+    return admit_user(p, user, reason);
 }
 
 static bool is_same_or_missing(const char *named, const char *stored)
@@ -172,6 +214,9 @@ enum status login_check(struct peer *p)
                                       .nonce = login->nonce,
                                       .type = login->type};
     struct credentials_result result;
+    enum credentials_verdict verdict;
+    struct token_issuer *issuer = NULL;
+    const char *reason = NULL;
 
     if (keeps_user(login->user, connect))
         return rules->accept(p, login->user);
@@ -180,28 +225,28 @@ enum status login_check(struct peer *p)
         return rules->accept(p, result.user);
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
-    switch (credentials_check(auth_of(p), &credentials, &result)) {
-    case CREDENTIALS_RIGHT:
+    verdict = credentials_check(auth_of(p), &credentials, &result);
+    if (verdict == CREDENTIALS_RIGHT)
         return rules->accept(p, result.user);
-    case CREDENTIALS_HASHED:
-        return start_verification(p, &result);
-    case CREDENTIALS_WRONG:
-        break;
-    }
-    return login_refuse(p);
+    if (verdict == CREDENTIALS_WRONG || result.given == credentials.token)
+        issuer = tokens_find_issuer(auth_of(p), credentials.token, &reason);
+    if (issuer != NULL)
+        return check_token(p, issuer, credentials.token);
+    return verdict == CREDENTIALS_HASHED ? start_verification(p, &result) : refuse_login(p, reason);
 }
 
-static enum status apply_answer(struct peer *p, enum status result, const struct user *user)
+static enum status apply_answer(struct peer *p, enum status result, const struct user *user,
+                                const char *reason)
 {
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
     if (result == STATUS_VERIFIER_FULL)
         return result;
-    user = result == STATUS_OK ? find_current(p, user) : NULL;
-    return user == NULL ? login_refuse(p) : p->kind->login->accept(p, user);
+    return admit_user(p, result == STATUS_OK ? find_current(p, user) : NULL, reason);
 }
 
-void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user)
+void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
+                  const char *reason)
 {
     struct peer *p = shard_find(shard, cid);
     struct login *login = p == NULL ? NULL : login_of(p);
@@ -211,9 +256,24 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
         return;
     login->verification = NULL;
     peer_resume(p);
-    st = p->is_closing ? STATUS_OK : apply_answer(p, result, user);
+    st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
     if (st != STATUS_OK)
         peer_refuse(p, st);
+}
+
+/* The wall clock is read once, so setting it later does not move the end. */
+static void set_expiry(struct peer *p, uint64_t expires_wall_ns)
+{
+    uint64_t wall_ns;
+
+    if (expires_wall_ns == 0 && p->expires_ns == 0)
+        return;
+    wall_ns = broker_wall_ns(p->shard);
+    p->expires_ns =
+        expires_wall_ns == 0
+            ? 0
+            : p->shard->now_ns + (expires_wall_ns > wall_ns ? expires_wall_ns - wall_ns : 1);
+    keepalive_set_timer(p);
 }
 
 void login_set_user(struct peer *p, const struct user *user)
@@ -233,6 +293,7 @@ void login_set_user(struct peer *p, const struct user *user)
     login->is_admitted = true;
     free_certificate(login);
     keepalive_expect(p, 0);
+    set_expiry(p, user == NULL ? 0 : user->expires_wall_ns);
 }
 
 /* --- limits ----------------------------------------------------------------------------------- */
@@ -268,6 +329,7 @@ bool login_is_at_subscription_limit(const struct peer *p, uint32_t count)
 enum status login_find_again(struct peer *p, const struct user **user)
 {
     const struct login *login = login_of(p);
+    bool is_token_user = login->user != NULL && login->user->kind == AUTH_JWT;
     bool is_found;
 
     if (login_is_required(p) && login->has_credentials && login->verification == NULL) {
@@ -275,9 +337,10 @@ enum status login_find_again(struct peer *p, const struct user **user)
         is_found = *user != NULL;
     } else {
         is_found = login_find_default_user(p, user);
+        user_ref(*user);
     }
-    if (!is_found)
-        return STATUS_NOT_AUTHORIZED;
+    if (!is_found) /* clients give up after repeated errors, so a token gets none: it may still be valid */
+        return is_token_user ? STATUS_ACCOUNT_CHANGED : STATUS_NOT_AUTHORIZED;
     if (*user != NULL && login->user != NULL && strcmp((*user)->account, login->user->account) != 0)
         return STATUS_ACCOUNT_CHANGED;
     return STATUS_OK;

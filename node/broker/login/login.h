@@ -8,8 +8,8 @@
  *          |                 |  +--takes long--> login_answer() --user--^
  *          +-- timeout       +--wrong--> login_refuse()
  *
- * A check that takes long, such as that of a bcrypt hash, runs elsewhere (struct verify_callbacks). Its answer is a
- * user. Meanwhile the peer is suspended.
+ * A check that takes long, such as that of a bcrypt hash or of a token's public key, runs elsewhere (struct
+ * verify_callbacks). Its answer is a user. Meanwhile the peer is suspended.
  *
  * A hub that this node has dialled does not log in. Its login stays without a user, and serves the account's rate
  * limit.
@@ -102,22 +102,24 @@ bool login_find_default_user(struct peer *p, const struct user **user);
 /* Checks the credentials in its CONNECT, and returns the result of rules->accept() if they are right. If the peer has a
  * <verification> afterwards, login_answer() follows.
  *   STATUS_NOT_AUTHORIZED
- *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins: see address_limits.h
+ *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins (address_limits.h), or its person too many
+ *                                connections (tokens.h)
  *   STATUS_VERIFIER_FULL         too many checks are running */
 enum status login_check(struct peer *p);
 
 /* Ends the check of the peer <cid>, and accepts or closes the peer. Ignored if the peer is gone.
  *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
  *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
- *   STATUS_NOT_AUTHORIZED
+ *   STATUS_NOT_AUTHORIZED  the log shows the <reason>, which may be NULL
  *   STATUS_VERIFIER_FULL  the check was not completed */
-void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user);
+void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
+                  const char *reason);
 
 /* Logs and counts a failed login. Returns STATUS_NOT_AUTHORIZED. */
 enum status login_refuse(struct peer *p);
 
-/* Replaces the user, takes a reference to the new one, and stops the timeout. Call login_rate_limit_reset() once the
- * peer is in the user's account. */
+/* Replaces the user, takes a reference to the new one, stops the timeout, and closes the peer when the user expires.
+ * Call login_rate_limit_reset() once the peer is in the user's account. */
 void login_set_user(struct peer *p, const struct user *user);
 
 /* --- limits --- */
@@ -134,9 +136,10 @@ bool login_is_at_subscription_limit(const struct peer *p, uint32_t count);
 
 /* --- reload and end --- */
 
-/* After a reload: finds the user of an admitted peer in the new configuration. The caller then sets it.
+/* After a reload: finds the user of an admitted peer in the new configuration. The caller then sets it, and drops
+ * its reference to *user, also after an error.
  *   STATUS_NOT_AUTHORIZED   the user is gone, has other credentials, or may not use this type of connection
- *   STATUS_ACCOUNT_CHANGED  the user has another account */
+ *   STATUS_ACCOUNT_CHANGED  the user has another account, or has to show its token again */
 enum status login_find_again(struct peer *p, const struct user **user);
 
 /* Call it before the peer is freed, when it has no subscriptions. It cancels a running check. */

@@ -173,6 +173,8 @@ static char *put_stored_prefix(char *at, const struct form *form, const struct m
                                bool has_headers)
 {
     at = put_prefix(at, form, m, has_headers);
+    if (form->reply_cut == BATCH_WHOLE_REPLY)
+        return at;
     at = put_bytes(at, m->tail, m->reply_len - form->reply_cut);
     *at++ = ' ';
     return at;

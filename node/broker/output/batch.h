@@ -25,7 +25,8 @@
 
 #define BATCH_MAX 1024
 #define BATCH_SHARE_BYTES 4096
-#define BATCH_END UINT16_MAX /* marks the end of a chain of messages */
+#define BATCH_WHOLE_REPLY SIZE_MAX /* see <reply_cut> */
+#define BATCH_END UINT16_MAX       /* marks the end of a chain of messages */
 
 struct message {
     const char *tail;
@@ -72,7 +73,7 @@ struct form {
     struct bytes prefix;
     size_t sid_len; /* for messages with another subject than the one in <prefix> */
     /* Bytes at the end of each reply that clients do not receive: "@" and the stored subject (jetstream.h). Then
-     * <prefix> has that subject. 0: none. */
+     * <prefix> has that subject. 0: none. BATCH_WHOLE_REPLY: they receive no reply. */
     size_t reply_cut;
     /* Queue groups that the other node must serve, each followed by a space. Empty: none. */
     struct bytes queues;

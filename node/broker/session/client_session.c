@@ -211,7 +211,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         return false;
     }
     if ((may_be_reserved(e->reply) && is_reserved_reply(e->reply)) ||
-        (e->reply.len > 0 && c->login.permissions != NULL && last_values_are_kept(c->account) &&
+        (e->reply.len > 0 && c->login.permissions != NULL &&
+         (c->login.permissions->is_personal || last_values_are_kept(c->account)) &&
          !storable_allows_reply(c->peer.shard, c->account, c->login.permissions, e->reply)) ||
         (bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX)) &&
          !service_import_may_respond(c, e->reply))) {

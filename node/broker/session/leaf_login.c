@@ -85,6 +85,7 @@ enum status leaf_login_options_changed(struct leaf *leaf)
             st = STATUS_ACCOUNT_CHANGED;
         if (st == STATUS_OK)
             login_set_user(p, user);
+        user_unref(user);
     }
     login_rate_limit_reset(p);
     return st;

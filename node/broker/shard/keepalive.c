@@ -41,6 +41,8 @@ void keepalive_set_timer(struct peer *p)
         due = next_socket_check_ns(p);
     if (p->admit_due_ns != 0 && p->admit_due_ns < due)
         due = p->admit_due_ns;
+    if (p->expires_ns != 0 && p->expires_ns < due)
+        due = p->expires_ns;
     if (p->probed_ns != 0 && probe_end_ns(p) < due)
         due = probe_end_ns(p);
     if (p->resume_due_ns != 0 && p->resume_due_ns < due)
@@ -182,6 +184,10 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
 
     if (p->is_closing)
         return;
+    if (p->expires_ns != 0 && now_ns >= p->expires_ns) {
+        peer_close(p, STATUS_AUTH_EXPIRED);
+        return;
+    }
     if (p->resume_due_ns != 0 && now_ns >= p->resume_due_ns) {
         end_wait(p, now_ns);
         return;

@@ -140,6 +140,7 @@ struct peer {
     bool has_slow_rule : 1;   /* may be slow, by a rule: see waiting.h */
     bool needs_rtt : 1;       /* the next PING is sent even if there is traffic */
     bool is_timing_rtt : 1;   /* the PING of <ping_sent_ns> is unanswered */
+    bool hides_replies : 1;   /* see permissions_hide_replies() */
     bool is_held : 1;         /* the runtime does not write its outbox for now: see leaf_move.h */
     uint64_t in_msgs;
     uint64_t in_bytes;
@@ -169,6 +170,7 @@ struct peer {
     uint64_t ping_sent_ns;      /* when the last regular PING was sent */
     uint64_t rtt_ns;            /* round trip time; 0: not measured yet */
     uint64_t admit_due_ns;      /* deadline for authentication; 0: none, or done */
+    uint64_t expires_ns;        /* when its token expires; 0: never */
     uint64_t blocked_ns;        /* since when its socket accepts nothing; 0: it does */
     uint64_t write_checked_ns;  /* when it was last checked whether its socket accepts data */
     uint64_t write_progress_ns; /* when that was last the case */

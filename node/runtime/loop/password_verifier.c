@@ -23,6 +23,9 @@ struct verification {
     const struct user *user; /* the answer, if the password is right */
     char *hash;
     char *given;
+    struct token_login
+        token;          /* if it is a token: <user> keeps its issuer until the check replaces it */
+    const char *reason; /* why the token is wrong */
 };
 
 static struct verification *verification_of(struct password_check *check)
@@ -71,7 +74,7 @@ static void report_verdict(struct worker *worker, struct command *command)
 
     if (!v->is_abandoned) {
         worker->shard.now_ns = clock_now_ns();
-        login_answer(&worker->shard, v->cid, status_of(v->check.result), v->user);
+        login_answer(&worker->shard, v->cid, status_of(v->check.result), v->user, v->reason);
         refuse_others_if_blocked(v);
     }
     verification_free(v);
@@ -82,6 +85,21 @@ static void post_verdict(struct password_check *check)
     struct verification *v = verification_of(check);
 
     worker_post(v->worker, &v->command);
+}
+
+/* On the thread for tokens. */
+static bool verify_token(struct password_check *check)
+{
+    struct verification *v = verification_of(check);
+    const struct user *user;
+
+    v->token.token = v->given;
+    user = tokens_log_in(&v->token, &v->reason);
+    if (user != NULL) {
+        user_unref(v->user);
+        v->user = user;
+    }
+    return user != NULL;
 }
 
 /* --- new passwords, on the worker's thread ---------------------------------------------------- */
@@ -103,6 +121,10 @@ static struct verification *verification_new(struct password_thread *thread, str
     v->check.hash = v->hash;
     v->check.given = v->given;
     v->check.done = post_verdict;
+    if (claim->token != NULL) {
+        v->token = *claim->token;
+        v->check.verify = verify_token;
+    }
     if (v->hash != NULL && v->given != NULL)
         return v;
     verification_free(v);
@@ -112,7 +134,9 @@ static struct verification *verification_new(struct password_thread *thread, str
 static struct verification *begin_verification(void *arg, struct shard *shard, uint64_t cid,
                                                const struct credentials_result *claim)
 {
-    struct password_thread *thread = &((struct password_verifier *)arg)->thread;
+    struct password_verifier *verifier = arg;
+    struct password_thread *thread =
+        claim->token != NULL ? &verifier->token_thread : &verifier->thread;
     struct worker *worker = (struct worker *)shard; /* its first member */
     struct verification *v = verification_new(thread, worker, cid, claim);
 
@@ -142,6 +166,7 @@ struct verify_callbacks password_verifier_callbacks(struct password_verifier *pa
 void password_verifier_init(struct password_verifier *password_verifier)
 {
     password_thread_init(&password_verifier->thread, PASSWORD_VERIFIER_QUEUE_MAX, 0);
+    password_thread_init(&password_verifier->token_thread, PASSWORD_VERIFIER_TOKENS_MAX, 0);
 }
 
 void password_verifier_forget(struct password_verifier *password_verifier)
@@ -152,13 +177,16 @@ void password_verifier_forget(struct password_verifier *password_verifier)
 void password_verifier_stop(struct password_verifier *password_verifier)
 {
     password_thread_stop(&password_verifier->thread);
+    password_thread_stop(&password_verifier->token_thread);
 }
 
 void password_verifier_fini(struct password_verifier *password_verifier)
 {
     struct password_check *check;
 
-    while ((check = password_thread_take(&password_verifier->thread)) != NULL)
+    while ((check = password_thread_take(&password_verifier->thread)) != NULL ||
+           (check = password_thread_take(&password_verifier->token_thread)) != NULL)
         verification_free(verification_of(check));
     password_thread_fini(&password_verifier->thread);
+    password_thread_fini(&password_verifier->token_thread);
 }

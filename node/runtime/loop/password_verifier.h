@@ -4,11 +4,14 @@
  * the worker that asked. If the client disconnects while its check waits, the check is cancelled. A password that has
  * fitted its hash before is accepted without a new check.
  *
- * Ownership  It owns its thread, which starts with the first password, and the queue.
+ * Tokens with public keys (node/auth/tokens.h) have a second thread and queue of the same kind. One bcrypt check takes as
+ * long as a thousand signatures, so in one queue each would hold up the other.
+ *
+ * Ownership  It owns the threads, which start with their first check, and the queues.
  * Threads    Call password_verifier_init(), _stop() and _fini() on the main thread. Any worker may use the
  *            password_verifier.
  * Limits     The queue holds PASSWORD_VERIFIER_QUEUE_MAX passwords. Beyond that, the network with the most waiting
- *            passwords has one refused. */
+ *            passwords has one refused. The same holds for PASSWORD_VERIFIER_TOKENS_MAX tokens. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_PASSWORD_VERIFIER_H
 #define NATTER_NODE_RUNTIME_LOOP_PASSWORD_VERIFIER_H
 
@@ -16,9 +19,11 @@
 #include "node/broker/shard/shard.h"
 
 #define PASSWORD_VERIFIER_QUEUE_MAX 4096
+#define PASSWORD_VERIFIER_TOKENS_MAX 20000
 
 struct password_verifier {
     struct password_thread thread;
+    struct password_thread token_thread;
 };
 
 void password_verifier_init(struct password_verifier *password_verifier);

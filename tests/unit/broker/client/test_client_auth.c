@@ -96,7 +96,7 @@ static void finish_checks(void)
     for (unsigned i = 0; i < check_count; i++) {
         if (checks[i].is_abandoned)
             continue;
-        login_answer(checks[i].shard, checks[i].cid, checks[i].verdict, checks[i].user);
+        login_answer(checks[i].shard, checks[i].cid, checks[i].verdict, checks[i].user, NULL);
         user_unref(checks[i].user);
     }
     check_count = 0;

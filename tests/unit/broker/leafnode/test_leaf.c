@@ -224,11 +224,11 @@ Test(leaf_session, interest_waits_for_the_password_check)
 {
     struct leaf *leaf = leaf_with_hashed_password();
 
-    login_answer(fixture.shards[0], leaf->peer.cid, STATUS_OK, check.user);
+    login_answer(fixture.shards[0], leaf->peer.cid, STATUS_OK, check.user, NULL);
     fake_leaf_say(leaf, "");
     cr_expect_eq(link_interest_count(&leaf->link), 1);
     leaf = leaf_with_hashed_password();
-    login_answer(fixture.shards[0], leaf->peer.cid, STATUS_NOT_AUTHORIZED, check.user);
+    login_answer(fixture.shards[0], leaf->peer.cid, STATUS_NOT_AUTHORIZED, check.user, NULL);
     cr_expect_eq(leaf->peer.status, STATUS_NOT_AUTHORIZED);
     leaf = leaf_with_hashed_password();
     fixture_part(&leaf->peer);

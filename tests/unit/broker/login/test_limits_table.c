@@ -207,7 +207,7 @@ static struct verification *begin_check(void *arg, struct shard *shard, uint64_t
 
 static void end_check(void)
 {
-    login_answer(fixture.shards[0], check.cid, STATUS_OK, check.user);
+    login_answer(fixture.shards[0], check.cid, STATUS_OK, check.user, NULL);
     user_unref(check.user);
 }
 

@@ -55,7 +55,7 @@ static void use_issued_user(struct peer *p, const char *message)
 
     say(eve, "SUB news 1\r\n");
     peer_says(p, bytes_of_str(CONNECT));
-    login_answer(p->shard, check.cid, STATUS_OK, &issued);
+    login_answer(p->shard, check.cid, STATUS_OK, &issued, NULL);
     user_unref(&issued);
     configure(USERS);
     peer_says(p, bytes_of_str(message));

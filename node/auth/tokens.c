@@ -1,0 +1,305 @@
+#include "node/auth/tokens.h"
+
+#include "lib/base/clock.h"
+#include "node/auth/auth.h"
+#include "node/auth/templates.h"
+#include "node/auth/token_keys.h"
+
+#include <stdlib.h>
+
+#define SWEEP_PEOPLE_MIN 64
+
+struct person {
+    _Atomic uint32_t users; /* grows only under the lock of struct people */
+    struct rate_limit rate_limit;
+    char name[];
+};
+
+struct token_user {
+    struct user_owner owner; /* first */
+    struct user user;
+    struct permissions permissions;
+    struct token_issuer *issuer;
+    struct person *person; /* NULL: the issuer has no limits */
+    uint32_t rank;         /* 1 for the person's first user */
+    enum connection_type type;
+    const char *claims;                /* JSON: those that the templates have used */
+    struct permission_entry entries[]; /* followed by their texts, the name and the claims */
+};
+
+static const struct token_user *token_user_of(const struct user *user)
+{
+    return user != NULL && user->kind == AUTH_JWT ? (const struct token_user *)user->owner : NULL;
+}
+
+/* --- people ---------------------------------------------------------------------------------- */
+
+static bool has_name(const void *item, const void *name)
+{
+    return strcmp(((const struct person *)item)->name, name) == 0;
+}
+
+/* A person without connections stays until its rate limit has recovered, or connecting again would reset that. */
+static void sweep_people(struct people *people, uint64_t now_ns)
+{
+    uint32_t slots = table_slots(&people->by_name);
+    struct person *person;
+
+    for (uint32_t at = 0; (person = table_next(&people->by_name, &at)) != NULL;) {
+        if (atomic_load(&person->users) > 0 ||
+            atomic_load(&person->rate_limit.messages.full_at_ns) > now_ns ||
+            atomic_load(&person->rate_limit.bytes.full_at_ns) > now_ns)
+            continue;
+        table_remove(&people->by_name, bytes_hash(bytes_of_str(person->name)), person);
+        free(person);
+        if (table_slots(&people->by_name) != slots)
+            at = 0;
+        slots = table_slots(&people->by_name);
+    }
+    people->swept_count = table_count(&people->by_name);
+}
+
+static struct person *add_person(struct token_issuer *issuer, struct bytes name, uint64_t now_ns)
+{
+    struct people *people = &issuer->people;
+    struct person *person = calloc(1, sizeof *person + name.len + 1);
+
+    if (table_count(&people->by_name) >= 2 * people->swept_count + SWEEP_PEOPLE_MIN)
+        sweep_people(people, now_ns);
+    if (person == NULL || !table_add(&people->by_name, bytes_hash(name), person)) {
+        free(person);
+        return NULL;
+    }
+    memcpy(person->name, name.data, name.len);
+    if (issuer->user.rate_limit != NULL)
+        person->rate_limit = *issuer->user.rate_limit; /* which is never used itself */
+    return person;
+}
+
+/* False when out of memory. */
+static bool join_person(struct token_user *t, uint64_t now_ns)
+{
+    struct people *people = &t->issuer->people;
+    struct bytes name = bytes_of_str(t->user.name);
+
+    if (t->issuer->max_connections < 0 && t->user.rate_limit == NULL)
+        return true;
+    pthread_mutex_lock(&people->lock);
+    t->person = table_find(&people->by_name, bytes_hash(name), has_name, name.data);
+    if (t->person == NULL)
+        t->person = add_person(t->issuer, name, now_ns);
+    if (t->person != NULL)
+        t->rank = atomic_fetch_add(&t->person->users, 1) + 1;
+    pthread_mutex_unlock(&people->lock);
+    if (t->person != NULL && t->user.rate_limit != NULL)
+        t->user.rate_limit = &t->person->rate_limit;
+    return t->person != NULL;
+}
+
+bool tokens_exceed_connections(const struct user *user, const struct user *replaced)
+{
+    const struct token_user *t = token_user_of(user);
+    const struct token_user *before = token_user_of(replaced);
+
+    return t != NULL && t->issuer->max_connections >= 0 && t->rank > t->issuer->max_connections &&
+           (before == NULL || before->person != t->person);
+}
+
+/* --- users ----------------------------------------------------------------------------------- */
+
+static void free_user(struct user_owner *owner)
+{
+    struct token_user *t = (struct token_user *)owner;
+
+    if (t->person != NULL)
+        atomic_fetch_sub(&t->person->users, 1);
+    user_unref(&t->issuer->user);
+    free(t);
+}
+
+/* Points the lists to the entries in <text>. */
+static void fill_lists(struct token_user *t, const struct expansion *e, const char *text)
+{
+    struct permissions *p = &t->permissions;
+    struct permission_list *lists[] = {&p->publish_allow, &p->publish_deny, &p->subscribe_allow,
+                                       &p->subscribe_deny};
+    struct permission_entry *entry = t->entries;
+
+    for (int index = 0; index < TEMPLATES_LISTS; index++) {
+        *lists[index] = (struct permission_list){.entries = entry, .count = e->counts[index]};
+        for (uint32_t i = 0; i < e->counts[index]; i++, entry++, text += strlen(text) + 1) {
+            struct bytes rest = bytes_of_str(text);
+
+            bytes_take_word(&rest, &entry->subject);
+            bytes_take_word(&rest, &entry->queue);
+        }
+    }
+}
+
+/* An empty list must allow nothing. A leaf node serves many clients, so it has no rules for a person's inboxes. */
+static void restrict_permissions(struct token_user *t)
+{
+    static struct permission_entry everything = {.subject = {">", 1}, .queue = {"", 0}};
+    struct permissions *p = &t->permissions;
+
+    p->answers_only = p->publish_allow.count == 0;
+    p->is_personal = (t->type & (CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) == 0;
+    p->has_any_inbox = p->is_personal && !p->has_responses && !permissions_list_inboxes(p) &&
+                       !permissions_list_inboxes(t->issuer->user.permissions);
+    if (!p->is_personal && p->subscribe_allow.count == 0)
+        p->subscribe_deny = (struct permission_list){.entries = &everything, .count = 1};
+}
+
+/* NULL when out of memory. */
+static struct token_user *new_user(const struct token_login *login, struct expansion *e,
+                                   const char *name)
+{
+    size_t count = (size_t)e->counts[0] + e->counts[1] + e->counts[2] + e->counts[3];
+    size_t name_size = strlen(name) + 1;
+    size_t claims_len = json_dumpb(e->used, NULL, 0, JSON_COMPACT);
+    struct token_user *t = calloc(1, sizeof *t + count * sizeof *t->entries + e->text.len +
+                                         name_size + claims_len + 1);
+    char *text;
+
+    if (t == NULL)
+        return NULL;
+    text = memcpy(t->entries + count, buffer_bytes(&e->text).data, e->text.len);
+    *t = (struct token_user){.owner = {.references = 1, .free = free_user},
+                             .user = *user_ref(&login->issuer->user),
+                             .issuer = login->issuer,
+                             .type = login->type,
+                             .claims = text + e->text.len + name_size};
+    json_dumpb(e->used, text + e->text.len + name_size, claims_len, JSON_COMPACT);
+    if (t->user.permissions != NULL)
+        t->permissions = *t->user.permissions;
+    fill_lists(t, e, text);
+    restrict_permissions(t);
+    t->user.owner = &t->owner;
+    t->user.name = memcpy(text + e->text.len, name, name_size);
+    t->user.permissions = &t->permissions;
+    if (join_person(t, login->now_ns))
+        return t;
+    free_user(&t->owner);
+    return NULL;
+}
+
+/* Without a token, <claims> are those that a user has kept. Nobody knows the others. */
+static struct token_user *issue_user(const struct token_login *login, const json_t *claims,
+                                     const char *name, const char **reason)
+{
+    struct expansion e = {.claims = claims, .used = json_object()};
+    struct token_user *t = NULL;
+    const char *key;
+    const json_t *value;
+
+    buffer_init(&e.text, TEMPLATES_BYTES_MAX);
+    templates_expand(login->issuer, &e);
+    json_object_foreach(e.used, key, value)
+    {
+        if (login->token == NULL && json_object_get(claims, key) == NULL)
+            e.error = "a claim was not kept";
+    }
+    json_object_del(e.used, "sub"); /* it is the name */
+    if (e.error == NULL)
+        t = new_user(login, &e, name);
+    if (t == NULL)
+        *reason = e.error != NULL ? e.error : "out of memory";
+    json_decref(e.used);
+    buffer_fini(&e.text);
+    return t;
+}
+
+static bool is_same_text(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b)
+{
+    return is_same_text(a->issuer, b->issuer) && is_same_text(a->audience, b->audience);
+}
+
+const struct user *tokens_renew(const struct auth *auth, const struct user *user, uint64_t now_ns)
+{
+    const struct token_user *before = token_user_of(user);
+    struct token_login login = {.issuer = auth->issuers, .type = before->type, .now_ns = now_ns};
+    struct token_user *t;
+    const char *reason;
+    json_t *claims;
+
+    while (login.issuer != NULL && !tokens_is_same_issuer(login.issuer, before->issuer))
+        login.issuer = login.issuer->next;
+    if (login.issuer == NULL || login.issuer == before->issuer)
+        return login.issuer == NULL ? NULL : user_ref(user);
+    claims = json_read(bytes_of_str(before->claims));
+    t = json_object_set_new(claims, "sub", json_string(user->name)) != 0
+            ? NULL
+            : issue_user(&login, claims, user->name, &reason);
+    json_decref(claims);
+    if (t == NULL)
+        return NULL;
+    t->user.expires_wall_ns = user->expires_wall_ns;
+    return &t->user;
+}
+
+/* --- tokens ---------------------------------------------------------------------------------- */
+
+struct token_issuer *tokens_find_issuer(const struct auth *auth, const char *token,
+                                        const char **reason)
+{
+    struct token_issuer *issuer = auth->issuers;
+    enum jwt_result result;
+    struct jwt jwt;
+
+    if (issuer == NULL || token == NULL)
+        return NULL;
+    result = jwt_parse(&jwt, bytes_of_str(token));
+    if (result != JWT_OK)
+        issuer = NULL;
+    else
+        result = JWT_WRONG_ISSUER;
+    for (; issuer != NULL; issuer = issuer->next) {
+        if (!jwt_has_issuer(&jwt, issuer->issuer))
+            continue;
+        if (jwt_has_audience(&jwt, issuer->audience))
+            break;
+        result = JWT_WRONG_AUDIENCE;
+    }
+    jwt_fini(&jwt);
+    if (issuer == NULL)
+        *reason = jwt_result_text(result);
+    return issuer;
+}
+
+bool tokens_are_slow(const struct token_issuer *issuer)
+{
+    return issuer->keys->format != JWT_KEYS_SECRETS;
+}
+
+const struct user *tokens_log_in(const struct token_login *login, const char **reason)
+{
+    const struct token_issuer *issuer = login->issuer;
+    struct jwt jwt;
+    enum jwt_result result = jwt_parse(&jwt, bytes_of_str(login->token));
+    struct token_user *t = NULL;
+    const char *name = result == JWT_OK ? json_read_text(jwt.claims, "sub") : "";
+
+    if (result == JWT_OK) {
+        result = jwt_check_claims(&jwt, issuer->issuer, issuer->audience,
+                                  (int64_t)(login->wall_ns / CLOCK_NS_A_SECOND));
+    }
+    if (result == JWT_OK)
+        result = token_keys_verify(issuer->keys, &jwt);
+    if (result != JWT_OK)
+        *reason = jwt_result_text(result);
+    else if (name[0] == '\0' || strlen(name) > AUTH_USER_NAME_MAX)
+        *reason = "the claim sub is missing, too long, or no text";
+    else if (!user_allows_connection(&issuer->user, login->type))
+        *reason = "connection type is not allowed";
+    else
+        t = issue_user(login, jwt.claims, name, reason);
+    if (t != NULL)
+        t->user.expires_wall_ns = (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_A_SECOND;
+    jwt_fini(&jwt);
+    return t == NULL ? NULL : &t->user;
+}

@@ -1,0 +1,491 @@
+/* People who log in with a token: what they may do, and what they cannot learn of each other. */
+#include "node/auth/auth.h"
+#include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
+
+#include <criterion/criterion.h>
+#include <sodium.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define SECRET "0123456789abcdef0123456789abcdef"
+#define HS256 "{\"alg\":\"HS256\"}"
+#define VALID "\"iss\":\"app\",\"aud\":\"natter\",\"exp\":4000000000"
+#define REFUSED "-ERR 'Authorization Violation'\r\n"
+#define OWN "permissions { subscribe: [\"user.{{sub}}.>\", chat], publish: [chat, ask] }"
+
+static int secret_fd;
+
+static void begin(void)
+{
+    secret_fd = memfd_create("secret", 0);
+    cr_assert_eq(write(secret_fd, SECRET, strlen(SECRET)), (ssize_t)strlen(SECRET));
+    fixture_open(2);
+    fake_leafs_begin();
+}
+
+TestSuite(tokens, .init = begin, .fini = fixture_close);
+
+static const char *issuer_with(const char *members)
+{
+    return text_of("{ issuer: app, audience: natter, secret_file: \"/proc/self/fd/%d\"\n%s }",
+                   secret_fd, members);
+}
+
+/* The user "backend" may do everything in the account of the people. */
+static void trust(const char *members)
+{
+    configure(text_of("accounts { WEB { users: [ {user: backend, password: x} ]\n"
+                      "last_value: [ {subject: \"*.kept\"} ] } }\n"
+                      "authorization { tokens: [ %s ] }",
+                      issuer_with(text_of("account: WEB\n%s", members))));
+}
+
+static const char *base64(const void *data, size_t len)
+{
+    char text[4000];
+
+    return text_of("%s", sodium_bin2base64(text, sizeof text, data, len,
+                                           sodium_base64_VARIANT_URLSAFE_NO_PADDING));
+}
+
+static const char *sign(const char *header, const char *members, const char *secret)
+{
+    const char *claims = text_of("{%s}", members);
+    const char *text =
+        text_of("%s.%s", base64(header, strlen(header)), base64(claims, strlen(claims)));
+    uint8_t mac[crypto_auth_hmacsha256_BYTES];
+
+    crypto_auth_hmacsha256(mac, (const uint8_t *)text, strlen(text), (const uint8_t *)secret);
+    return text_of("%s.%s", text, base64(mac, sizeof mac));
+}
+
+static const char *connect_with(const char *token)
+{
+    return text_of(
+        "CONNECT {\"verbose\":false,\"headers\":true,\"name\":\"n\",\"auth_token\":\"%s\"}\r\n",
+        token);
+}
+
+static struct client *show(const char *token)
+{
+    static unsigned count;
+    struct client *c = join_saying(count++ % 2, NULL);
+
+    heard(c);
+    say(c, connect_with(token));
+    return c;
+}
+
+static const char *token_of(const char *name, const char *more)
+{
+    return sign(HS256, text_of(VALID ",\"sub\":\"%s\"%s", name, more), SECRET);
+}
+
+static struct client *person(const char *name, const char *more)
+{
+    struct client *c = show(token_of(name, more));
+
+    cr_assert_str_eq(heard(c), "");
+    return c;
+}
+
+static bool is_accepted(struct client *c, const char *line)
+{
+    heard(c);
+    say(c, line);
+    cr_assert_not(c->peer.is_closing);
+    return strstr(heard(c), "Permissions Violation") == NULL;
+}
+
+static bool may_subscribe(struct client *c, const char *pattern)
+{
+    return is_accepted(c, text_of("SUB %s 99\r\nUNSUB 99\r\n", pattern));
+}
+
+static bool may_publish(struct client *c, const char *subject_and_reply)
+{
+    return is_accepted(c, text_of("PUB %s 0\r\n\r\n", subject_and_reply));
+}
+
+static void expect_refusal(const char *token, const char *reason)
+{
+    int fd = memfd_create("log", 0);
+    char log[4000] = "";
+
+    cr_assert(log_open(
+        &(struct log_options){.level = LOG_TRACE, .path = text_of("/proc/self/fd/%d", fd)}));
+    cr_expect_str_eq(heard(show(token)), REFUSED, "%s", reason);
+    cr_assert_gt(pread(fd, log, sizeof log - 1, 0), 0);
+    cr_expect_not_null(strstr(log, reason), "%s: %s", reason, log);
+    cr_expect_null(strstr(log, token));
+    close(fd);
+}
+
+/* --- logging in ------------------------------------------------------------------------------ */
+
+Test(tokens, person_receives_only_its_own_subjects)
+{
+    struct client *ann, *bob;
+
+    trust(OWN);
+    ann = person("ann", "");
+    bob = person("bob", "");
+    cr_expect_not(may_subscribe(bob, "user.ann.>"));
+    cr_expect_not(may_subscribe(bob, "user.*.mail"));
+    cr_expect_not(may_subscribe(bob, "user.ann.mail workers"));
+    cr_expect_not(may_subscribe(bob, ">"));
+    cr_expect_not(may_publish(bob, "user.ann.mail"));
+    say(ann, "SUB user.ann.> 1\r\n");
+    say(bob, "SUB user.bob.> 1\r\n");
+    say(join_as(0, "backend"), "PUB user.ann.mail 2\r\nhi\r\n");
+    cr_expect_str_eq(heard(ann), "MSG user.ann.mail 1 2\r\nhi\r\n");
+    cr_expect_str_eq(heard(bob), "");
+}
+
+Test(tokens, forged_tokens_are_refused_with_their_reason)
+{
+    const char *ann = token_of("ann", "");
+    const char *bob = token_of("bob", "");
+
+    trust(OWN);
+    expect_refusal(text_of("%.*s%s", (int)(strrchr(bob, '.') - bob), bob, strrchr(ann, '.')),
+                   "signature");
+    expect_refusal(sign(HS256, VALID ",\"sub\":\"a\"", "x123456789abcdef0123456789abcdef"),
+                   "signature");
+    expect_refusal(sign("{\"alg\":\"none\"}", VALID ",\"sub\":\"a\"", SECRET), "none");
+    expect_refusal(sign("{\"alg\":\"RS256\"}", VALID ",\"sub\":\"a\"", SECRET), "algorithm");
+    expect_refusal("not-a-token", "malformed");
+}
+
+Test(tokens, wrong_claims_are_refused_with_their_reason)
+{
+    trust(OWN);
+    expect_refusal(sign(HS256, "\"iss\":\"x\",\"aud\":\"natter\",\"exp\":4e9", SECRET), "issuer");
+    expect_refusal(sign(HS256, "\"iss\":\"app\",\"aud\":\"x\",\"exp\":4e9", SECRET), "audience");
+    expect_refusal(sign(HS256, "\"iss\":\"app\",\"aud\":\"natter\"", SECRET), "exp");
+    expect_refusal(sign(HS256, "\"iss\":\"app\",\"aud\":\"natter\",\"exp\":0", SECRET), "expired");
+    expect_refusal(sign(HS256, VALID, SECRET), "claim sub");
+}
+
+Test(tokens, issuer_closes_the_node_to_clients_without_credentials)
+{
+    configure(text_of("accounts { $SYS { users: [ {user: admin, password: x} ] } }\n"
+                      "authorization { tokens: [ %s ] }",
+                      issuer_with(OWN)));
+    cr_expect(join_saying(0, "{}")->peer.is_closing);
+    cr_expect_not(join_as(0, "admin")->peer.is_closing);
+    configure(text_of("authorization { tokens: [ %s ] }", issuer_with(OWN)));
+    cr_expect(join_saying(0, "{}")->peer.is_closing);
+    cr_expect(join_saying(0, "{\"user\":\"ann\"}")->peer.is_closing);
+}
+
+Test(tokens, static_token_works_beside_them)
+{
+    configure(text_of("authorization { token: sesame, tokens: [ %s ] }", issuer_with(OWN)));
+    cr_expect(may_subscribe(show("sesame"), ">"));
+    cr_expect_not(may_subscribe(person("ann", ""), ">"));
+}
+
+Test(tokens, leaf_node_needs_its_connection_type_and_gets_no_inboxes)
+{
+    const char *connect = connect_with(token_of("shop", ""));
+    struct leaf *leaf;
+
+    trust(OWN);
+    fake_leaf_say(leaf = fake_leaf_connects(), connect);
+    cr_expect(leaf->peer.is_closing);
+    trust("permissions { subscribe: \"{{none}}\" }, allowed_connection_types: [LEAFNODE]");
+    fake_leaf_say(leaf = fake_leaf_connects(), connect);
+    cr_assert_not(leaf->peer.is_closing);
+    fake_leaf_say(leaf, "LS+ _INBOX.a\r\nLS+ news\r\n");
+    fake_leaf_heard(leaf);
+    say(join_as(0, "backend"), "PUB _INBOX.a 0\r\n\r\nPUB news 0\r\n\r\n");
+    cr_expect_null(strstr(fake_leaf_heard(leaf), "LMSG"));
+    expect_refusal(token_of("shop", ""), "connection type");
+}
+
+static const char *token_until(unsigned long long s)
+{
+    return sign(HS256,
+                text_of("\"iss\":\"app\",\"aud\":\"natter\",\"sub\":\"ann\",\"exp\":%llu", s),
+                SECRET);
+}
+
+Test(tokens, connection_ends_when_its_latest_token_expires)
+{
+    unsigned long long now_s = fixture.now_ns / 1000000000;
+    struct client *ann;
+
+    trust(OWN);
+    ann = show(token_until(now_s + 10));
+    pass(8);
+    say(ann, connect_with(token_until(now_s + 20)));
+    trust(OWN);
+    pass(10);
+    cr_expect_not(ann->peer.is_closing);
+    heard(ann);
+    pass(2.5);
+    cr_expect_str_eq(heard(ann), "-ERR 'User Authentication Expired'\r\n");
+    cr_expect(ann->peer.is_closing);
+}
+
+/* --- templates ------------------------------------------------------------------------------- */
+
+Test(tokens, claims_cannot_bring_dots_wildcards_or_blanks)
+{
+    struct client *c;
+
+    trust("permissions { subscribe: [\"user.{{sub}}\", \"{{x}}.a\"] }");
+    c = person("a.b@c d%", ",\"x\":[\"*\",\">\",\"$SYS\",\"_INBOX\",\"b_$\",\"\\r\\n\",\"\"]");
+    cr_expect(may_subscribe(c, "user.a%2Eb@c%20d%25"));
+    cr_expect(may_subscribe(c, "%2A.a") && may_subscribe(c, "%3E.a"));
+    cr_expect(may_subscribe(c, "%24SYS.a") && may_subscribe(c, "%5FINBOX.a"));
+    cr_expect(may_subscribe(c, "b_$.a") && may_subscribe(c, "%0D%0A.a"));
+    cr_expect_not(may_subscribe(c, "z.a") || may_subscribe(c, "$SYS.a"));
+}
+
+Test(tokens, lists_numbers_and_nested_claims_give_entries)
+{
+    struct client *c;
+
+    trust("permissions { subscribe: [\"{{org.ids}}.t-{{https://a.b/teams}}\", \"jobs {{sub}}\"] }");
+    c = person("ann", ",\"org\":{\"ids\":[1,2]},\"https://a.b/teams\":[\"red\",\"blue\",null]");
+    cr_expect(may_subscribe(c, "1.t-red") && may_subscribe(c, "2.t-blue"));
+    cr_expect_not(may_subscribe(c, "3.t-red") || may_subscribe(c, "1.t-"));
+    cr_expect(may_subscribe(c, "jobs ann"));
+    cr_expect_not(may_subscribe(c, "jobs bob") || may_subscribe(c, "jobs"));
+}
+
+Test(tokens, missing_claim_allows_nothing)
+{
+    const char *claims[] = {"",          ",\"t\":[]",  ",\"t\":\"\"", ",\"t\":null",
+                            ",\"t\":{}", ",\"t\":true"};
+
+    trust("permissions { subscribe: \"t.{{t}}\", publish: \"t.{{t}}\" }");
+    for (size_t i = 0; i < sizeof claims / sizeof claims[0]; i++) {
+        struct client *c = person("ann", claims[i]);
+
+        cr_expect_not(may_subscribe(c, "t.a") || may_subscribe(c, ">") || may_publish(c, "t.a"));
+    }
+}
+
+Test(tokens, missing_claim_of_a_deny_entry_refuses_the_token)
+{
+    trust("permissions { subscribe { allow: \"t.*\", deny: \"t.{{banned}}\" } }");
+    expect_refusal(token_of("ann", ""), "deny");
+    expect_refusal(token_of("ann", ",\"banned\":\"\""), "deny");
+    cr_expect_not(may_subscribe(person("ann", ",\"banned\":[\"a\"]"), "t.a"));
+    cr_expect(may_subscribe(person("ann", ",\"banned\":[]"), "t.a"));
+}
+
+Test(tokens, products_of_lists_are_bounded)
+{
+    const char *token = token_of("ann", ",\"n\":[0,1,2,3,4,5,6,7,8,9]");
+
+    trust("permissions { subscribe: \"{{n}}.{{n}}.{{n}}.{{n}}\" }");
+    expect_refusal(token, "too many");
+    trust("permissions { subscribe: \"{{n}}.{{n}}.{{n}}.{{n}}.{{n}}.{{n}}.{{n}}.{{n}}.{{no}}\" }");
+    expect_refusal(token, "too many");
+}
+
+Test(tokens, claim_brings_permissions_only_if_configured)
+{
+    const char *claim =
+        ",\"nats\":{\"publish\":[\"a.>\"],\"subscribe\":{\"allow\":[\"b.*\"],\"deny\":\"b.x\"}}";
+    struct client *c;
+
+    trust(OWN);
+    cr_expect_not(may_publish(person("ann", claim), "a.a"));
+    trust("permissions_claim: nats, permissions { publish { deny: a.x } }");
+    c = person("ann", claim);
+    cr_expect(may_publish(c, "a.a") && may_subscribe(c, "b.a"));
+    cr_expect_not(may_publish(c, "a.x") || may_subscribe(c, "b.x") || may_subscribe(c, "c"));
+    cr_expect_not(may_publish(person("bob", ""), "a.a"));
+    expect_refusal(token_of("bob", ",\"nats\":{\"publish\":[\"a b\"]}"), "invalid subject");
+}
+
+/* --- inboxes --------------------------------------------------------------------------------- */
+
+Test(tokens, nobody_else_reads_a_reply_even_with_the_widest_permissions)
+{
+    struct client *ann, *bob, *backend;
+
+    trust("permissions { subscribe: [\">\", \"*.>\"], publish: \">\" }");
+    ann = person("ann", "");
+    bob = person("bob", "");
+    backend = join_as(0, "backend");
+    cr_expect_not(may_subscribe(bob, "_INBOX.>") || may_subscribe(bob, "_INBOX.*.1"));
+    cr_expect_not(may_subscribe(bob, "_INBOX.*.* workers") || may_subscribe(bob, "_R_.>"));
+    cr_expect_not(may_publish(bob, "$SYS.REQ.ACCOUNT.PING.CONNZ"));
+    cr_expect_not(may_publish(bob, "_INBOX.secret.1"));
+    say(bob, "SUB > 1\r\nSUB *.*.1 2\r\nSUB *.> workers 3\r\nSUB ask workers 4\r\n");
+    say(backend, "SUB ask 1\r\n");
+    say(ann, "SUB _INBOX.secret.* 1\r\nPUB ask _INBOX.secret.1 1\r\n?\r\n");
+    cr_expect_str_eq(heard(backend), "MSG ask 1 _INBOX.secret.1 1\r\n?\r\n");
+    cr_expect_str_eq(heard(bob), "MSG ask 1 1\r\n?\r\nMSG ask 4 1\r\n?\r\n");
+    say(backend, "PUB _INBOX.secret.1 1\r\n!\r\n");
+    cr_expect_str_eq(heard(ann), "MSG _INBOX.secret.1 1 1\r\n!\r\n");
+    cr_expect_str_eq(heard(bob), "");
+}
+
+Test(tokens, reply_is_hidden_with_headers_large_payloads_and_waiting_messages)
+{
+    struct client *bob, *backend;
+
+    trust(OWN ", slow_subscribers: [ {subject: \"user.>\", keep: latest, every: 1s} ]");
+    bob = person("bob", "");
+    backend = join_as(0, "backend");
+    say(bob, "SUB chat 1\r\nSUB user.bob.a 2\r\n");
+    say(backend, "SUB chat 1\r\nHPUB chat _INBOX.a 12 13\r\nNATS/1.0\r\n\r\n?\r\n");
+    cr_expect_str_eq(heard(bob), "HMSG chat 1 12 13\r\nNATS/1.0\r\n\r\n?\r\n");
+    cr_expect_not_null(strstr(heard(backend), "_INBOX.a"));
+    say_large(backend, "chat _INBOX.a", 'x', 5000);
+    cr_expect(strncmp(heard(bob), "MSG chat 1 5000\r\nx", 18) == 0);
+    say(backend, "PUB user.bob.a _INBOX.a 1\r\n1\r\n");
+    say(backend, "PUB user.bob.a _INBOX.a 1\r\n2\r\n");
+    pass(1.5);
+    cr_expect_str_eq(heard(bob), "MSG user.bob.a 2 1\r\n1\r\nMSG user.bob.a 2 1\r\n2\r\n");
+    say(bob, "CONNECT {\"verbose\":false,\"headers\":false}\r\n");
+    say(backend, "HPUB chat _INBOX.a 12 13\r\nNATS/1.0\r\n\r\n?\r\n");
+    cr_expect_str_eq(heard(bob), "MSG chat 1 1\r\n?\r\n");
+}
+
+Test(tokens, person_who_answers_cannot_subscribe_to_the_inbox_that_it_sees)
+{
+    struct client *bob, *backend;
+
+    trust("permissions { subscribe: \">\", allow_responses: true }");
+    bob = person("bob", "");
+    backend = join_as(0, "backend");
+    say(bob, "SUB bob 1\r\n");
+    say(backend, "SUB _INBOX.secret.* 1\r\nPUB bob _INBOX.secret.1 0\r\n\r\n");
+    cr_expect_str_eq(heard(bob), "MSG bob 1 _INBOX.secret.1 0\r\n\r\n");
+    cr_expect_not(may_subscribe(bob, "_INBOX.secret.*"));
+    cr_expect(may_publish(bob, "_INBOX.secret.1"));
+    cr_expect_str_eq(heard(backend), "MSG _INBOX.secret.1 1 0\r\n\r\n");
+}
+
+Test(tokens, listed_inboxes_are_the_only_ones)
+{
+    struct client *bob;
+
+    trust("permissions { subscribe: \"_INBOX.{{box}}.>\", publish: ask }");
+    bob = person("bob", ",\"box\":\"bob\"");
+    cr_expect(may_subscribe(bob, "_INBOX.bob.x.*") && may_publish(bob, "ask _INBOX.bob.x.1"));
+    cr_expect_not(may_subscribe(bob, "_INBOX.ann.>") || may_publish(bob, "ask _INBOX.ann.1"));
+    cr_expect_not(may_subscribe(person("eve", ""), "_INBOX.ann.>"));
+}
+
+Test(tokens, reply_subject_cannot_make_a_service_publish_elsewhere)
+{
+    struct client *bob;
+
+    trust(OWN);
+    bob = person("bob", "");
+    cr_expect(may_publish(bob, "ask _INBOX.a.1") && may_publish(bob, "ask chat"));
+    cr_expect_not(may_publish(bob, "ask user.ann.mail") || may_publish(bob, "ask $SYS.x"));
+}
+
+Test(tokens, request_for_last_values_keeps_to_the_permissions)
+{
+    struct client *bob;
+
+    trust("permissions { subscribe: \"{{sub}}.>\", publish: \"$SYS.REQ.LAST_VALUE\" }");
+    bob = person("bob", "");
+    say(join_as(0, "backend"), "PUB ann.kept 6\r\nsecret\r\nPUB bob.kept 4\r\nmine\r\n");
+    say(bob, "SUB _INBOX.a 1\r\nPUB $SYS.REQ.LAST_VALUE _INBOX.a 8\r\nbob.kept\r\n");
+    cr_expect_not_null(strstr(heard(bob), "mine"));
+    say(bob, "PUB $SYS.REQ.LAST_VALUE _INBOX.a 8\r\nann.kept\r\n");
+    say(bob, "PUB $SYS.REQ.LAST_VALUE _INBOX.a 6\r\n*.kept\r\n");
+    cr_expect_null(strstr(heard(bob), "secret"));
+}
+
+/* --- limits and reloads ---------------------------------------------------------------------- */
+
+Test(tokens, connections_are_limited_for_each_person_also_after_a_reload)
+{
+    struct client *first;
+
+    trust(OWN ", limits { max_connections: 2 }");
+    first = person("ann", "");
+    person("ann", ",\"another\":1");
+    trust(OWN ", limits { max_connections: 2 }");
+    cr_expect_str_eq(heard(show(token_of("ann", ""))), "-ERR 'maximum connections exceeded'\r\n");
+    person("bob", "");
+    say(first, connect_with(token_of("ann", "")));
+    cr_expect_not(first->peer.is_closing);
+    leave(first);
+    person("ann", "");
+}
+
+Test(tokens, rate_limit_is_shared_by_a_person_and_outlasts_its_connections)
+{
+    struct client *backend, *ann;
+
+    trust(OWN ", limits { max_messages_per_second: 1, over_limit: drop }");
+    backend = join_as(0, "backend");
+    say(backend, "SUB chat 1\r\n");
+    say(ann = person("ann", ""), "PUB chat 1\r\n1\r\n");
+    leave(ann);
+    for (int i = 0; i < 200; i++)
+        leave(person(text_of("passer%d", i), ""));
+    say(person("ann", ""), "PUB chat 1\r\n2\r\n");
+    say(person("bob", ""), "PUB chat 1\r\n3\r\n");
+    cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\n1\r\nMSG chat 1 1\r\n3\r\n");
+    cr_expect_leq(table_count(&fixture.options.auth->issuers->people.by_name), 100);
+}
+
+Test(tokens, reload_applies_new_templates)
+{
+    struct client *ann;
+
+    trust("permissions { subscribe: [\"old.{{org.team}}\", \"x.{{none}}\"] }");
+    ann = person("ann", ",\"org\":{\"team\":\"red\"}");
+    say(ann, "SUB old.red 1\r\n");
+    trust("permissions { subscribe: [\"new.{{org.team}}.{{sub}}\", \"x.{{none}}\"] }");
+    cr_expect_not_null(strstr(heard(ann), "Permissions Violation for Subscription to \"old.red\""));
+    cr_expect(may_subscribe(ann, "new.red.ann"));
+}
+
+Test(tokens, reload_closes_those_who_must_show_their_token_again)
+{
+    struct client *ann;
+
+    trust(OWN);
+    ann = person("ann", ",\"banned\":\"chat\"");
+    trust("permissions { subscribe { allow: chat, deny: \"{{banned}}\" } }");
+    cr_expect(ann->peer.is_closing);
+    cr_expect_str_eq(heard(ann), "");
+    ann = person("ann", ",\"banned\":[]");
+    configure("accounts { WEB { users: [ {user: backend, password: x} ] } }");
+    cr_expect(ann->peer.is_closing);
+}
+
+static void note_error(void *arg, struct conf_place place, const char *text)
+{
+    (void)place;
+    *(const char **)arg = text_of("%s", text);
+}
+
+static void expect_error(const char *entries, const char *expected)
+{
+    struct conf_error error;
+    struct conf *conf =
+        conf_read_text(bytes_of_str(text_of("tokens: [ %s ]", entries)), NULL, &error);
+    const char *text = "";
+
+    cr_expect_null(auth_build(&(struct auth_sources){.authorization = conf_root(conf)},
+                              &(struct auth_listener){.complain = note_error, .arg = &text}));
+    cr_expect_not_null(strstr(text, expected), "%s", text);
+    conf_free(conf);
+}
+
+Test(tokens, unsafe_configurations_are_errors)
+{
+    expect_error(issuer_with(""), "expected permissions");
+    expect_error(issuer_with("permissions { publish: \"{{org}}-{{sub}}\" }"), "at most one");
+    expect_error(issuer_with("permissions { subscribe: \"a.{{ sub}}\" }"), "at most one");
+    expect_error(issuer_with(OWN ", account: NONE"), "account");
+    expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(OWN)), "another entry");
+}
