@@ -42,6 +42,25 @@ static size_t put_special(struct buffer *out, struct bytes text)
     return len;
 }
 
+/* Returns how many bytes at the front of <text> are plain. Looks at eight at a time. */
+static size_t plain_len(struct bytes text)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101);
+    size_t len = 0;
+
+    for (uint64_t w; len + sizeof w <= text.len; len += sizeof w) {
+        memcpy(&w, text.data + len, sizeof w);
+        /* Sets a high bit for a byte from 0x7f on, below the blank, or equal to a quote or a backslash. */
+        if ((w | (w + ones) | (w - ones * ' ') | ((w ^ ones * '"') - ones) |
+             ((w ^ ones * '\\') - ones)) &
+            ones * 0x80)
+            break;
+    }
+    while (len < text.len && is_plain(text.data[len]))
+        len++;
+    return len;
+}
+
 /* Returns whether <text> is UTF-8. */
 static bool put_string(struct buffer *out, struct bytes text)
 {
@@ -49,10 +68,8 @@ static bool put_string(struct buffer *out, struct bytes text)
 
     put_char(out, '"');
     while (text.len > 0) {
-        size_t len = 0;
+        size_t len = plain_len(text);
 
-        while (len < text.len && is_plain(text.data[len]))
-            len++;
         if (len > 0)
             buffer_put(out, bytes_of(text.data, len));
         else
@@ -96,6 +113,17 @@ void json_put_text(struct buffer *out, const char *name, struct bytes text)
 {
     json_put_name(out, name);
     put_string(out, text);
+}
+
+bool json_put_if_utf8(struct buffer *out, const char *name, struct bytes text)
+{
+    size_t len = out->len;
+
+    json_put_name(out, name);
+    if (put_string(out, text))
+        return true;
+    out->len = len;
+    return false;
 }
 
 void json_put_str(struct buffer *out, const char *name, const char *text)

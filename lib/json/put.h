@@ -30,6 +30,9 @@ void json_put_name(struct buffer *out, const char *name);
 void json_put_text(struct buffer *out, const char *name, struct bytes text);
 void json_put_str(struct buffer *out, const char *name, const char *text); /* NULL is "" */
 
+/* Writes nothing and returns false if <text> is not UTF-8. */
+bool json_put_if_utf8(struct buffer *out, const char *name, struct bytes text);
+
 /* For identities and secrets, which must not change: the buffer fails if <text> is not UTF-8. Skips NULL. */
 void json_put_exact(struct buffer *out, const char *name, const char *text);
 

@@ -22,6 +22,11 @@ void tcp_socket_limit_unsent(int fd, uint32_t bytes)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
 }
 
+void tcp_socket_limit_unacknowledged(int fd, uint32_t ms)
+{
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
+}
+
 /* SO_RCVBUF accepts no more than rmem_max, usually 208 KiB, and turns off the automatic size, which has higher limits.
  * SO_BUF_LOCK turns it on again (Linux 5.14). */
 void tcp_socket_limit_buffers(int fd, uint32_t bytes)

@@ -22,6 +22,9 @@ void tcp_socket_limit_buffers(int fd, uint32_t bytes);
  * This costs no speed on long lines, since data that is on its way does not count. */
 void tcp_socket_limit_unsent(int fd, uint32_t bytes);
 
+/* Breaks the connection if the peer acknowledges nothing for so long, while data waits for it. */
+void tcp_socket_limit_unacknowledged(int fd, uint32_t ms);
+
 /* Bytes that the peer has not acknowledged, and that the kernel still holds. 0 if the system does not say. */
 uint32_t tcp_socket_unsent_bytes(int fd);
 

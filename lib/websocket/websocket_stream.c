@@ -68,6 +68,17 @@ static size_t mask_if_client(const struct websocket_state *state, char *frame, s
 
 /* --- upgrade ----------------------------------------------------------------------------------- */
 
+static void take_request(struct websocket_state *state, struct bytes text)
+{
+    state->result = websocket_upgrade_input(&state->upgrade, text, &state->answer);
+    state->refusal = state->upgrade.refusal;
+}
+
+void websocket_stream_take_request(struct stream *stream, struct bytes received)
+{
+    take_request(websocket_state_of(stream), received);
+}
+
 /* Reads once. Returns 0 when the request is complete. */
 static ssize_t read_request(struct websocket_state *state)
 {
@@ -80,9 +91,7 @@ static ssize_t read_request(struct websocket_state *state)
     n = stream_read(&state->below, &piece, 1);
     if (n < 0)
         return n;
-    state->result =
-        websocket_upgrade_input(&state->upgrade, bytes_of(text, (size_t)n), &state->answer);
-    state->refusal = state->upgrade.refusal;
+    take_request(state, bytes_of(text, (size_t)n));
     return state->result == WEBSOCKET_UPGRADE_MORE ? STREAM_AGAIN : 0;
 }
 

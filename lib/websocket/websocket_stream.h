@@ -29,6 +29,9 @@
  * NULL: any. False if memory runs out; the stream is unchanged then. */
 bool websocket_stream_begin(struct stream *stream, const struct origin_policy *policy);
 
+/* Passes the bytes of the request that the caller has read already. Call it at most once, before the next function. */
+void websocket_stream_take_request(struct stream *stream, struct bytes received);
+
 /* Reads the request and writes the response. Returns 0 when the upgrade is done, or a negative result of stream.h.
  * STREAM_FAILED with EPROTO: the request was refused, and the response says why. */
 ssize_t websocket_stream_accept(struct stream *stream);

@@ -113,7 +113,7 @@ static void read_connection_type(struct auth_reading *r, const struct conf_value
     } types[] = {{"STANDARD", CONNECTION_STANDARD}, {"WEBSOCKET", CONNECTION_WEBSOCKET},
                  {"LEAFNODE", CONNECTION_LEAFNODE}, {"LEAFNODE_WS", CONNECTION_LEAFNODE_WEBSOCKET},
                  {"MQTT", CONNECTION_OTHER},        {"MQTT_WS", CONNECTION_OTHER},
-                 {"IN_PROCESS", CONNECTION_OTHER}};
+                 {"IN_PROCESS", CONNECTION_OTHER},  {"HTTP", CONNECTION_HTTP}};
     const char *text = auth_text(r, value, "allowed_connection_types");
 
     if (text == NULL)
@@ -204,7 +204,7 @@ static void check_user(struct auth_reading *r, struct user *user)
     if (user->connection_types == CONNECTION_OTHER) {
         auth_warn(r, user->place,
                   "this user cannot log in: natter-node has only the connection types STANDARD, "
-                  "WEBSOCKET, LEAFNODE and LEAFNODE_WS");
+                  "WEBSOCKET, HTTP, LEAFNODE and LEAFNODE_WS");
     }
     if (strlen(user->name) > AUTH_USER_NAME_MAX)
         auth_report(r, user->place, "expected a user's name of up to %d bytes", AUTH_USER_NAME_MAX);

@@ -23,7 +23,8 @@ enum connection_type {
     CONNECTION_WEBSOCKET = 2,
     CONNECTION_OTHER = 4, /* a type that natter does not support */
     CONNECTION_LEAFNODE = 8,
-    CONNECTION_LEAFNODE_WEBSOCKET = 16
+    CONNECTION_LEAFNODE_WEBSOCKET = 16,
+    CONNECTION_HTTP = 32
 };
 
 enum auth_kind {

@@ -26,7 +26,7 @@
 #define LOOKUPD_PORT 4160
 
 /* The ports that clients connect to. Each has a row in client/client_protocol.c. */
-enum port_kind { PORT_NATS, PORT_WEBSOCKET, PORT_KINDS };
+enum port_kind { PORT_NATS, PORT_WEBSOCKET, PORT_HTTP, PORT_KINDS };
 
 /* The layer that carries the text of NATS on a connection. TLS may lie below each of them. */
 enum transport { TRANSPORT_TCP, TRANSPORT_WEBSOCKET };
@@ -97,6 +97,10 @@ struct options {
     bool websocket_no_tls;
     bool websocket_same_origin; /* this and the next: see lib/net/http/origin.h */
     char *websocket_origins;
+    bool websocket_http;          /* the port also serves PORT_HTTP */
+    char *websocket_token_cookie; /* this and the next two: see lib/http_nats/http_login.h */
+    char *websocket_user_cookie;
+    char *websocket_pass_cookie;
     int64_t websocket_timeout_ns;       /* for a client to send its WebSocket request */
     int64_t websocket_ping_interval_ns; /* 0: ping_interval_ns */
 

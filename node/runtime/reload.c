@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/service_notify.h"
+#include "lib/http_nats/http_stream.h"
 #include "lib/net/tls/stream.h"
 #include "lib/process/files.h"
 #include "lib/settings/settings_main.h"
@@ -28,7 +29,7 @@ struct options_command {
 static bool is_still_pinned(struct connection *conn, const struct tls_settings *before,
                             const struct tls_settings *now)
 {
-    const struct stream *stream = websocket_stream_below(&conn->stream);
+    const struct stream *stream = websocket_stream_below(http_stream_below(&conn->stream));
 
     if (now->pinned_certs[0] == '\0' || strcmp(before->pinned_certs, now->pinned_certs) == 0)
         return true;
@@ -38,9 +39,9 @@ static bool is_still_pinned(struct connection *conn, const struct tls_settings *
 
 static const struct tls_settings *tls_settings_of(struct peer *p, const struct options *options)
 {
-    if (p->type == PEER_CLIENT)
+    if (p->type == PEER_CLIENT && client_of(p)->port_kind != PORT_HTTP)
         return client_protocols[client_of(p)->port_kind].options(options).tls;
-    if (p->type == PEER_LEAF && leaf_of(p)->by_websocket)
+    if (p->type == PEER_CLIENT || (p->type == PEER_LEAF && leaf_of(p)->by_websocket))
         return client_protocols[PORT_WEBSOCKET].options(options).tls;
     return p->type == PEER_LEAF ? &options->leafnode_tls : &options->cluster_tls;
 }

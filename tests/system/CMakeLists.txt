@@ -220,7 +220,7 @@ else()
     message(STATUS "libnats is missing: the tests that need it are not built")
 endif()
 
-foreach(name auth clients hub_update system_account system_account_cluster tls websocket)
+foreach(name auth clients http hub_update system_account system_account_cluster tls websocket)
     natter_system_test(js/${name} LABELS clients COMMAND ${CMAKE_COMMAND} -E env
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_CURRENT_SOURCE_DIR}/js/run ${name}.test.js)
 endforeach()

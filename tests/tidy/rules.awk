@@ -103,6 +103,7 @@ BEGIN {
     net = layer("lib/net/channel", net)
     net = layer("lib/net/http", net)
     layer("lib/websocket", nats " " net)
+    layer("lib/http_nats", nats " " net)
     settings = layer("lib/process", net " lib/json")
     settings = layer("lib/settings", settings)
 
@@ -122,7 +123,7 @@ BEGIN {
     node = layer("node/monitor", broker " " settings)
     node = layer("node/runtime/settings", node)
     node = layer("node/runtime/system", node)
-    node = layer("node/runtime/loop", node " lib/websocket")
+    node = layer("node/runtime/loop", node " lib/http_nats lib/websocket")
     node = layer("node/runtime", node)
     layer("node", node)
 

@@ -1,7 +1,5 @@
 #include "lib/net/http/parse.h"
 
-#include "lib/base/buffer.h"
-
 #include <assert.h>
 #include <stdlib.h>
 
@@ -68,6 +66,8 @@ struct http_parse {
     struct http_response_format manner;
     struct span target;
     struct span body;
+    bool is_in_steps;    /* by http_parse_head() and http_parse_body() */
+    struct buffer *sink; /* takes the body then */
     struct field fields[HTTP_HEADERS_MAX];
     size_t field_count;
     bool is_value_begun; /* the value of the last field has started */
@@ -173,6 +173,13 @@ static int on_body(struct http_parser *library, const char *at, size_t len)
 {
     struct http_parse *parse = library->data;
 
+    if (parse->is_in_steps) {
+        parse->phase_bytes = 0; /* limits only the framing between two parts */
+        buffer_put(parse->sink, bytes_of(at, len));
+        if (parse->sink->has_failed)
+            reject_request(parse, 503);
+        return parse->status;
+    }
     if (len > HTTP_BODY_BYTES_MAX - parse->body.len) {
         reject_request(parse, 413);
         return parse->status;
@@ -248,7 +255,7 @@ static void scan_head(struct http_parse *parse, struct bytes head)
         reject_request(parse, 400);
 }
 
-static bool is_header_name(struct bytes name)
+bool http_is_header_name(struct bytes name)
 {
     for (size_t i = 0; i < name.len; i++) {
         char c = name.data[i];
@@ -289,7 +296,7 @@ static int check_head(const struct http_parse *parse)
     if (library->http_major != 1)
         return 505;
     for (size_t i = 0; i < parse->field_count; i++) {
-        if (!is_header_name(span_text(parse, parse->fields[i].name)))
+        if (!http_is_header_name(span_text(parse, parse->fields[i].name)))
             return 400;
     }
     if (hosts > 1 || (hosts == 0 && !is_old) || library->method == HTTP_CONNECT /* for proxies */)
@@ -298,12 +305,12 @@ static int check_head(const struct http_parse *parse)
         return 400;
     if (codings == 1 && !bytes_equal_nocase(coding, "chunked"))
         return 400;
-    if (lengths == 1 && library->content_length > HTTP_BODY_BYTES_MAX)
+    if (lengths == 1 && library->content_length > HTTP_BODY_BYTES_MAX && !parse->is_in_steps)
         return 413;
     return 0;
 }
 
-static bool expects_continue(const struct http_parse *parse)
+bool http_parse_expects_continue(const struct http_parse *parse)
 {
     struct bytes value;
 
@@ -419,7 +426,7 @@ static enum http_parse_result parse_head(struct http_parse *parse, struct bytes 
     if (!is_whole || parse->status != 0)
         return HTTP_PARSE_MORE;
     end_head(parse, in);
-    return parse->phase == PHASE_BODY && in->len == 0 && expects_continue(parse)
+    return parse->phase == PHASE_BODY && in->len == 0 && http_parse_expects_continue(parse)
                ? HTTP_PARSE_EXPECTS
                : HTTP_PARSE_MORE;
 }
@@ -449,11 +456,8 @@ static void skip_line_ends(struct bytes *in)
         *in = bytes_after(*in, 1);
 }
 
-enum http_parse_result http_parse_next(struct http_parse *parse, struct bytes *in,
-                                       struct http_request *request)
+static enum http_parse_result continue_head(struct http_parse *parse, struct bytes *in)
 {
-    enum http_parse_result result = HTTP_PARSE_MORE;
-
     assert(parse->phase != PHASE_REFUSED);
     if (parse->phase == PHASE_WHOLE)
         reset_parser(parse);
@@ -461,16 +465,49 @@ enum http_parse_result http_parse_next(struct http_parse *parse, struct bytes *i
         skip_line_ends(in);
         parse->phase = in->len > 0 ? PHASE_HEAD : PHASE_BETWEEN;
     }
-    if (parse->phase == PHASE_HEAD && in->len > 0)
-        result = parse_head(parse, in);
-    parse_body(parse, in);
-    if (parse->phase == PHASE_WHOLE && parse->status == 0 && !set_request(parse, request))
-        reject_request(parse, 400);
+    return parse->phase == PHASE_HEAD && in->len > 0 ? parse_head(parse, in) : HTTP_PARSE_MORE;
+}
+
+/* Returns <result>, unless the request is complete or rejected. */
+static enum http_parse_result conclude(struct http_parse *parse, enum http_parse_result result)
+{
     if (parse->status != 0) {
         parse->phase = PHASE_REFUSED;
         return HTTP_PARSE_REFUSED;
     }
     return parse->phase == PHASE_WHOLE ? HTTP_PARSE_WHOLE : result;
+}
+
+enum http_parse_result http_parse_next(struct http_parse *parse, struct bytes *in,
+                                       struct http_request *request)
+{
+    enum http_parse_result result = continue_head(parse, in);
+
+    parse_body(parse, in);
+    if (parse->phase == PHASE_WHOLE && parse->status == 0 && !set_request(parse, request))
+        reject_request(parse, 400);
+    return conclude(parse, result);
+}
+
+enum http_parse_result http_parse_head(struct http_parse *parse, struct bytes *in,
+                                       struct http_request *request)
+{
+    bool is_whole;
+
+    parse->is_in_steps = true;
+    continue_head(parse, in);
+    is_whole = parse->phase == PHASE_BODY || parse->phase == PHASE_WHOLE;
+    if (is_whole && parse->status == 0 && !set_request(parse, request))
+        reject_request(parse, 400);
+    return conclude(parse, is_whole ? HTTP_PARSE_WHOLE : HTTP_PARSE_MORE);
+}
+
+enum http_parse_result http_parse_body(struct http_parse *parse, struct bytes *in,
+                                       struct buffer *body)
+{
+    parse->sink = body;
+    parse_body(parse, in);
+    return conclude(parse, HTTP_PARSE_MORE);
 }
 
 int http_parse_status(const struct http_parse *parse)

@@ -14,6 +14,7 @@
 #ifndef NATTER_LIB_NET_HTTP_PARSE_H
 #define NATTER_LIB_NET_HTTP_PARSE_H
 
+#include "lib/base/buffer.h"
 #include "lib/net/http/message.h"
 
 #define HTTP_HEAD_BYTES_MAX ((size_t)16 << 10) /* or 431 */
@@ -35,6 +36,19 @@ enum http_parse_result {
 /* Parses up to the end of one request, and removes the bytes it used from the front of *in. */
 enum http_parse_result http_parse_next(struct http_parse *parse, struct bytes *in,
                                        struct http_request *request);
+
+/* Instead of http_parse_next(), for bodies of any size. Call http_parse_head() until it returns HTTP_PARSE_WHOLE, and
+ * sets *request without a body. Then call http_parse_body() until it returns the same, also if there is no body. It
+ * appends to <body>, which the caller limits. Neither returns HTTP_PARSE_EXPECTS. */
+enum http_parse_result http_parse_head(struct http_parse *parse, struct bytes *in,
+                                       struct http_request *request);
+enum http_parse_result http_parse_body(struct http_parse *parse, struct bytes *in,
+                                       struct buffer *body);
+
+/* Whether the complete head asks for "100 Continue". */
+bool http_parse_expects_continue(const struct http_parse *parse);
+
+bool http_is_header_name(struct bytes name);
 
 /* Sets *request again. The last call of http_parse_next() must have returned HTTP_PARSE_WHOLE. */
 void http_parse_repeat(const struct http_parse *parse, struct http_request *request);

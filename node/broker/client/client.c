@@ -484,6 +484,12 @@ struct client *client_new(const struct peer_setup *setup)
     return c;
 }
 
+void client_set_port(struct client *c, enum port_kind kind)
+{
+    c->port_kind = (uint8_t)kind;
+    c->login.type = (uint8_t)client_protocols[kind].connection_type;
+}
+
 void client_count_login(struct client *c)
 {
     c->is_logged_in = true;

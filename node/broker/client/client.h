@@ -36,6 +36,7 @@ struct client {
     bool must_move : 1;          /* INFO asks it to use another server */
     bool is_logged_in : 1;       /* its CONNECT was accepted */
     bool has_new_login : 1;      /* it has sent CONNECT: see system_account/client_events.h */
+    bool has_rate_excess : 1;    /* a rate limit has dropped a message; HTTP reports it */
     bool is_recorded : 1;        /* among the closed clients, for monitoring */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
@@ -74,6 +75,9 @@ struct client *client_new(const struct peer_setup *setup);
  * messages gathered for delivery. Only admitted clients count towards an account's connections.
  *   STATUS_ACCOUNT_FULL  it stays in its account */
 enum status client_join(struct client *c, struct account *account);
+
+/* The client turns out to use another protocol of its port. Its next operation must be CONNECT. */
+void client_set_port(struct client *c, enum port_kind kind);
 
 /* Its first CONNECT was accepted. Other connections may be anybody's, and are not counted among the clients of a
  * node. */

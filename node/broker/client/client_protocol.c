@@ -1,5 +1,8 @@
 #include "node/broker/client/client_protocol.h"
 
+#define HTTP_PING_INTERVAL_NS_MAX                                                                  \
+    INT64_C(30000000000) /* proxies close a silent stream after 60 s */
+
 static const struct tls_settings without_tls = {.pinned_certs = ""};
 
 static struct port_options nats_options(const struct options *o)
@@ -32,6 +35,18 @@ static struct port_options websocket_options(const struct options *o)
     return port;
 }
 
+/* These clients come through the WebSocket port, so there is nothing to open. */
+static struct port_options http_options(const struct options *o)
+{
+    struct port_options port = websocket_options(o);
+
+    port.port = 0;
+    port.tls = &without_tls;
+    if (port.ping_interval_ns > HTTP_PING_INTERVAL_NS_MAX)
+        port.ping_interval_ns = HTTP_PING_INTERVAL_NS_MAX;
+    return port;
+}
+
 #define URLS(member) .urls_name = #member, .urls_offset = offsetof(struct server_info, member)
 
 const struct client_protocol client_protocols[PORT_KINDS] = {
@@ -51,6 +66,13 @@ const struct client_protocol client_protocols[PORT_KINDS] = {
                         .tls_scheme = "wss",
                         URLS(ws_connect_urls),
                         .options = websocket_options},
+    [PORT_HTTP] = {.name = "http",
+                   .label = "http",
+                   .connection_type = CONNECTION_HTTP,
+                   .transport = TRANSPORT_WEBSOCKET, /* until its first request has arrived */
+                   .scheme = "http",
+                   .tls_scheme = "https",
+                   .options = http_options},
 };
 
 struct server_urls client_protocol_urls(enum port_kind kind, const struct server_info *info)

@@ -218,7 +218,7 @@ enum status login_check(struct peer *p)
     struct token_issuer *issuer = NULL;
     const char *reason = NULL;
 
-    if (keeps_user(login->user, connect))
+    if (keeps_user(if_allowed(login, login->user), connect))
         return rules->accept(p, login->user);
     login->has_credentials |= !credentials_are_empty(&credentials) || login->certificate != NULL;
     if (!login_is_required(p) && login_find_default_user(p, &result.user))

@@ -194,6 +194,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     const struct mappings *mappings = atomic_load(&c->account->mappings);
 
     if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
+        c->has_rate_excess = true;
         drop_publish(c, e);
         lost_count_one(&c->peer, LOSS_RATE_LIMIT, c->account, e->subject);
         return false;

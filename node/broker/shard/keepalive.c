@@ -245,6 +245,13 @@ void keepalive_begin_pings(struct peer *p, uint64_t now_ns)
     set_first_ping(p, now_ns, is_short ? ping_interval_ns(p) : FIRST_PING_DELAY_NS);
 }
 
+void keepalive_ping_at(struct peer *p, uint64_t due_ns)
+{
+    p->ping_due_ns = due_ns;
+    p->needs_rtt = true;
+    keepalive_set_timer(p);
+}
+
 void keepalive_expect(struct peer *p, uint64_t due_ns)
 {
     bool is_other = p->admit_due_ns != due_ns;

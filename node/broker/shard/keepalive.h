@@ -46,6 +46,9 @@ void keepalive_set_timer(struct peer *p);
 /* Sends a PING now. It does not count towards ping_max. */
 void keepalive_ping(struct peer *p);
 
+/* Sends the next regular PING at <due_ns>, even if there is traffic. */
+void keepalive_ping_at(struct peer *p, uint64_t due_ns);
+
 /* Call this when PONG arrives. */
 void keepalive_pong(struct peer *p, uint64_t now_ns);
 

@@ -57,7 +57,7 @@ static bool is_password_checked(const struct connection *conn)
 /* While a peer's password is being checked, its input is kept. Read a little of it, to notice when the peer leaves. */
 static bool accepts_input(const struct connection *conn)
 {
-    if (conn->peer->is_paused || peer_is_ending(conn->peer))
+    if (conn->peer->is_paused || peer_is_ending(conn->peer) || stream_is_busy(&conn->stream))
         return false;
     return !conn->was_suspended || (is_password_checked(conn) && !conn->is_input_over &&
                                     conn->cut_len < INPUT_UNAUTHENTICATED_BYTES);

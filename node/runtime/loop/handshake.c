@@ -14,6 +14,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/runtime/loop/connection.h"
+#include "node/runtime/loop/http_port.h"
 #include "node/runtime/loop/worker.h"
 
 #include <errno.h>
@@ -38,6 +39,7 @@ struct handshake {
     bool is_upgrading;    /* and has started */
     char *url;            /* by_websocket: that was dialled; NULL: the other side dialled */
     int64_t upgrade_ns;   /* with <url> */
+    struct http_opening opening; /* without <url> */
 };
 
 struct tls_offer handshake_offer(const struct handshake_terms *terms)
@@ -95,12 +97,9 @@ static void restart_timeout(struct connection *conn)
 /* --- WebSocket upgrade -------------------------------------------------------------------------- */
 
 /* Uses the current options: a reload may have changed them since the client connected. False if memory runs out. */
-static bool await_upgrade(struct connection *conn)
+static bool await_upgrade(struct connection *conn, struct bytes received)
 {
     const struct options *options = conn->worker->shard.options;
-    struct origin_policy policy = {.is_same = options->websocket_same_origin,
-                                   .allowed = options->websocket_origins,
-                                   .is_encrypted = conn->stream.transport != NULL};
 
     conn->handshake->is_upgrading = true;
     if (conn->handshake->url != NULL) {
@@ -109,7 +108,11 @@ static bool await_upgrade(struct connection *conn)
         return websocket_stream_connect(&conn->stream, conn->handshake->url);
     }
     set_timeout(conn, (double)options->websocket_timeout_ns / 1e9);
-    return websocket_stream_begin(&conn->stream, &policy);
+    if (received.len > 0) {
+        conn->events |= EV_READ; /* the socket will not report these bytes */
+        peer_mark_ready(conn->peer);
+    }
+    return http_opening_begin(&conn->handshake->opening, received);
 }
 
 /* Hands the connection over to the NATS protocol. Returns false, like handshake_event() when a handshake has ended. */
@@ -139,15 +142,19 @@ static bool hand_over_leafnode(struct connection *conn)
 
 static bool continue_upgrade(struct connection *conn)
 {
-    ssize_t result = websocket_stream_accept(&conn->stream);
+    struct http_opening *opening = &conn->handshake->opening;
+    ssize_t result = opening->parse == NULL ? 0 : http_opening_read(opening, conn);
 
+    if (result == 0 && websocket_stream_is(&conn->stream))
+        result = websocket_stream_accept(&conn->stream);
     if (result == STREAM_AGAIN)
         return true;
     if (result == 0 && websocket_stream_is_leafnode(&conn->stream))
         return hand_over_leafnode(conn);
     if (result == 0)
         return finish_handshake(conn);
-    if (result == STREAM_FAILED && conn->stream.error == EPROTO)
+    if (result == STREAM_FAILED && conn->stream.error == EPROTO &&
+        websocket_stream_is(&conn->stream))
         return fail_handshake(conn, websocket_stream_refusal(&conn->stream));
     peer_close(conn->peer, result == STREAM_CLOSED ? STATUS_PEER_CLOSED : STATUS_READ_ERROR);
     return false;
@@ -158,7 +165,7 @@ static bool finish_tls(struct connection *conn)
 {
     if (!conn->handshake->by_websocket)
         return finish_handshake(conn);
-    if (await_upgrade(conn))
+    if (await_upgrade(conn, bytes_of("", 0)))
         return continue_upgrade(conn);
     peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
     return false;
@@ -438,7 +445,7 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
     conn->handshake = handshake;
     conn->peer->is_in_handshake = true;
     if (!is_encrypted)
-        return await_upgrade(conn);
+        return await_upgrade(conn, terms->received);
     set_timeout(conn, info_after_wait ? (double)terms->first_ns / 1e9
                                       : tls_context_seconds(terms->context));
     return terms->server_name == NULL || start_as_tls_client(conn, terms);
@@ -451,6 +458,7 @@ void handshake_end(struct connection *conn)
     if (handshake == NULL)
         return;
     tls_queue_leave(&handshake->due);
+    http_opening_end(&handshake->opening);
     ev_timer_stop(conn->worker->loop, &handshake->timer);
     tls_context_unref(handshake->context);
     free(handshake->url);

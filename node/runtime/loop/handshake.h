@@ -34,6 +34,8 @@ struct handshake_terms {
     bool is_optional;            /* the other side need not use TLS */
     int64_t first_ns; /* time to wait for TLS before INFO goes out in plaintext; TLS_FIRST_ALWAYS */
     enum transport transport; /* starts after TLS */
+    struct bytes
+        received; /* without <context>: the beginning of the request, if it was read already */
     /* only for dialled connections; <context> is a client context then, and with WebSocket, this node requests the
      * upgrade */
     const char *server_name;       /* name expected in the server certificate */

@@ -402,6 +402,8 @@ void worker_fini(struct worker *worker)
     if (worker->input != NULL)
         block_unref(worker->input);
     free(worker->scratch);
+    buffer_fini(&worker->http_scratch.text);
+    buffer_fini(&worker->http_scratch.events);
     ev_loop_destroy(worker->loop);
     pthread_mutex_destroy(&worker->commands_lock);
     delivery_fini(&worker->shard);

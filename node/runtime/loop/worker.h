@@ -9,6 +9,7 @@
 #ifndef NATTER_NODE_RUNTIME_LOOP_WORKER_H
 #define NATTER_NODE_RUNTIME_LOOP_WORKER_H
 
+#include "lib/http_nats/http_stream.h"
 #include "lib/net/tls/queue.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/runtime/loop/pressure.h"
@@ -44,6 +45,7 @@ struct worker {
 
     struct block *input; /* sockets are read into it; replaced while a message still refers to it */
     char *scratch;       /* WORKER_SCRATCH_BYTES, for small pieces of output */
+    struct http_scratch http_scratch;
     struct connection *connections;
     uint32_t lingering; /* unauthenticated peers that are being closed: see LINGERING_MAX */
     _Atomic uint32_t connection_count; /* written by this worker, read by any thread */

@@ -16,7 +16,16 @@
 
 /* --- the columns ------------------------------------------------------------------------------ */
 
-enum column_index { CLIENT, WEBSOCKET_CLIENT, LEAF, WEBSOCKET_LEAF, HUB, ROUTE, COLUMNS };
+enum column_index {
+    CLIENT,
+    WEBSOCKET_CLIENT,
+    HTTP_CLIENT,
+    LEAF,
+    WEBSOCKET_LEAF,
+    HUB,
+    ROUTE,
+    COLUMNS
+};
 
 struct column {
     const char *name;
@@ -31,6 +40,7 @@ static const struct column columns[COLUMNS] = {
     [CLIENT] = {"client", PEER_CLIENT, PORT_NATS, "STANDARD", "PUB", "SUB"},
     [WEBSOCKET_CLIENT] = {"WebSocket client", PEER_CLIENT, PORT_WEBSOCKET, "WEBSOCKET", "PUB",
                           "SUB"},
+    [HTTP_CLIENT] = {"HTTP client", PEER_CLIENT, PORT_HTTP, "HTTP", "PUB", "SUB"},
     [LEAF] = {"leaf node", PEER_LEAF, PORT_NATS, "LEAFNODE", "LMSG", "LS+"},
     [WEBSOCKET_LEAF] = {"WebSocket leaf node", PEER_LEAF, PORT_WEBSOCKET, "LEAFNODE_WS", "LMSG",
                         "LS+"},
@@ -664,9 +674,9 @@ static bool service_export(void)
 #define MANY_CLIENTS "the connection carries the messages of many clients"
 #define TOLD_AT_LOGIN "a leaf node filters by the permissions that it learns at login"
 
-#define FOR_ALL {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS}
-#define FOR_LOGINS {HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, CLUSTER_LOGIN}
-#define FOR_ONE_ACCOUNT {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE}
+#define FOR_ALL {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS}
+#define FOR_LOGINS {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, CLUSTER_LOGIN}
+#define FOR_ONE_ACCOUNT {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE}
 #define ROW(experiment) #experiment, experiment
 
 static const struct row {
@@ -685,24 +695,26 @@ static const struct row {
     {ROW(max_connections), FOR_LOGINS},
     {ROW(max_connections_per_ip), FOR_LOGINS},
     {ROW(account_max_connections), FOR_LOGINS},
-    {ROW(max_leafnodes), {ONLY_LEAFS, ONLY_LEAFS, HOLDS, HOLDS, DIALLED, ONLY_LEAFS}},
+    {ROW(max_leafnodes), {ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS, HOLDS, HOLDS, DIALLED, ONLY_LEAFS}},
     {ROW(unanswered_pings), FOR_ALL},
-    {ROW(user_rate_delays), {HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE}},
-    {ROW(user_rate_drops), {HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE}},
+    {ROW(user_rate_delays), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE}},
+    {ROW(user_rate_drops), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE}},
     {ROW(account_rate_delays), FOR_ONE_ACCOUNT},
     {ROW(account_rate_drops), FOR_ONE_ACCOUNT},
     {ROW(reload_changes_rate), FOR_ONE_ACCOUNT},
     {ROW(max_subscriptions), FOR_ONE_ACCOUNT},
     {ROW(account_max_subscriptions), FOR_ONE_ACCOUNT},
     {ROW(max_sub_tokens),
-     {HOLDS, HOLDS, AS_NATS_SERVER, AS_NATS_SERVER, AS_NATS_SERVER, AT_ITS_NODE}},
+     {HOLDS, HOLDS, HOLDS, AS_NATS_SERVER, AS_NATS_SERVER, AS_NATS_SERVER, AT_ITS_NODE}},
     {ROW(max_payload), FOR_ONE_ACCOUNT},
-    {ROW(account_max_payload), {HOLDS, HOLDS, HOLDS, HOLDS, AT_THE_HUB, AT_ITS_NODE}},
+    {ROW(account_max_payload), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_THE_HUB, AT_ITS_NODE}},
     {ROW(max_pending), FOR_ALL},
-    {ROW(slow_subscribers), {HOLDS, HOLDS, MANY_CLIENTS, MANY_CLIENTS, MANY_CLIENTS, AT_ITS_NODE}},
+    {ROW(slow_subscribers),
+     {HOLDS, HOLDS, HOLDS, MANY_CLIENTS, MANY_CLIENTS, MANY_CLIENTS, AT_ITS_NODE}},
     {ROW(publish_permission), FOR_ALL},
     {ROW(subscribe_permission), FOR_ALL},
-    {ROW(allow_responses), {HOLDS, HOLDS, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE}},
+    {ROW(allow_responses),
+     {HOLDS, HOLDS, HOLDS, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE}},
     {ROW(accounts_are_separate), FOR_ALL},
     {ROW(mapping), FOR_ONE_ACCOUNT},
     {ROW(stream_import), FOR_ONE_ACCOUNT},
@@ -760,6 +772,8 @@ static enum column_index column_of_connection_type(enum connection_type type)
         return CLIENT;
     case CONNECTION_WEBSOCKET:
         return WEBSOCKET_CLIENT;
+    case CONNECTION_HTTP:
+        return HTTP_CLIENT;
     case CONNECTION_LEAFNODE:
         return LEAF;
     case CONNECTION_LEAFNODE_WEBSOCKET:

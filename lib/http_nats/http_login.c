@@ -1,0 +1,73 @@
+#include "lib/http_nats/http_login.h"
+
+#include "lib/json/put.h"
+#include "lib/net/http/authorization.h"
+
+bool http_login_trusts_page(const struct origin_policy *origins, const struct http_request *request)
+{
+    bool has_policy = origins->is_same || (origins->allowed != NULL && origins->allowed[0] != '\0');
+    struct bytes origin;
+
+    return has_policy && origin_of(request, &origin) ? origin_is_allowed(origins, request)
+                                                     : origin_is_own(request);
+}
+
+/* The value of the first cookie with this name, or nothing (RFC 6265, 4.2). */
+static struct bytes find_cookie(const struct http_request *request, const char *name)
+{
+    for (size_t i = 0; name != NULL && name[0] != '\0' && i < request->header_count; i++) {
+        struct bytes rest = request->headers[i].value;
+
+        while (rest.len > 0 && bytes_equal_nocase(request->headers[i].name, "Cookie")) {
+            struct bytes value = bytes_take_until(&rest, ';');
+
+            bytes_skip(&value, " ");
+            if (!bytes_equal_str(bytes_take_until(&value, '='), name))
+                continue;
+            if (value.len >= 2 && value.data[value.len - 1] == '"' && bytes_skip(&value, "\""))
+                value.len--;
+            return value;
+        }
+    }
+    return bytes_of("", 0);
+}
+
+static enum http_login put_authorization(const struct http_request *request, struct bytes header,
+                                         struct buffer *out)
+{
+    struct http_credentials found;
+    struct bytes word;
+
+    /* Signed tokens are often longer than HTTP_CREDENTIAL_MAX. */
+    if (bytes_take_word(&header, &word) && bytes_equal_nocase(word, "Bearer") &&
+        bytes_take_word(&header, &word) && header.len == 0) {
+        json_put_text(out, "auth_token", word);
+        return HTTP_LOGIN_READ;
+    }
+    http_authorization_read(request, &found);
+    if (found.kind == HTTP_CREDENTIALS_PASSWORD)
+        json_put_str(out, "user", found.user);
+    if (found.kind != HTTP_CREDENTIALS_BAD)
+        json_put_str(out, found.kind == HTTP_CREDENTIALS_TOKEN ? "auth_token" : "pass",
+                     found.secret);
+    explicit_bzero(found.secret, sizeof found.secret);
+    return found.kind == HTTP_CREDENTIALS_BAD ? HTTP_LOGIN_BAD : HTTP_LOGIN_READ;
+}
+
+enum http_login http_login_put(const struct http_login_rules *rules,
+                               const struct http_request *request, struct buffer *out)
+{
+    struct bytes token = find_cookie(request, rules->token_cookie);
+    struct bytes user = find_cookie(request, rules->user_cookie);
+    struct bytes pass = find_cookie(request, rules->pass_cookie);
+    struct bytes header;
+
+    if (http_request_header(request, "Authorization", &header))
+        return put_authorization(request, header, out);
+    if (token.len + user.len + pass.len > 0 && !http_login_trusts_page(&rules->origins, request))
+        return HTTP_LOGIN_FOREIGN;
+    json_put_text_if(out, "auth_token", token);
+    json_put_text_if(out, "user", user);
+    json_put_text_if(out, "pass", pass);
+    return HTTP_LOGIN_READ;
+}

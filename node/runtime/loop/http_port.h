@@ -1,0 +1,36 @@
+/* http_port: the first request on a connection to the WebSocket port, and what lib/http_nats needs from the node.
+ *
+ * The head of that request decides: with websocket.http, a request that asks for no WebSocket makes the client an HTTP
+ * client. All others go to the WebSocket transport, which also refuses the invalid ones.
+ *
+ * Threads  The connection's worker. */
+#ifndef NATTER_NODE_RUNTIME_LOOP_HTTP_PORT_H
+#define NATTER_NODE_RUNTIME_LOOP_HTTP_PORT_H
+
+#include "lib/http_nats/http_login.h"
+#include "lib/net/http/parse.h"
+
+#include <sys/types.h>
+
+struct connection;
+
+/* The first request, while it arrives. */
+struct http_opening {
+    struct http_parse *parse; /* NULL: none is expected */
+    struct buffer received;
+    size_t parsed_len;
+};
+
+/* <received> was read from the socket already. False if memory runs out. Call http_opening_end() in any case. */
+bool http_opening_begin(struct http_opening *opening, struct bytes received);
+void http_opening_end(struct http_opening *opening);
+
+/* Reads more. Returns 0 when the connection's stream has its transport, or a negative result of stream.h. A WebSocket
+ * then needs websocket_stream_accept(), and its client has the credentials of the request as defaults for CONNECT. */
+ssize_t http_opening_read(struct http_opening *opening, struct connection *connection);
+
+/* Call this when the peer of an HTTP connection is closing. If the next request needs a client of its own, frees
+ * <connection>, opens another on the same socket, and returns true. */
+bool http_port_reopen(struct connection *connection);
+
+#endif

@@ -1,0 +1,178 @@
+'use strict';
+// HTTP at the WebSocket port: docs/reference/http.md.
+
+const { describe, it, before, after } = require('node:test');
+const assert = require('node:assert/strict');
+const { execFileSync } = require('node:child_process');
+const fs = require('node:fs');
+const net = require('node:net');
+const os = require('node:os');
+const path = require('node:path');
+const tls = require('node:tls');
+const WebSocket = require('ws');
+const { connect, headers } = require('@nats-io/transport-node');
+const { freePort, tcpResponse, until, webSocketConversation } = require('../support.js');
+const { Server, onFreePorts } = require('./server.js');
+
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-http-'));
+const file = (name) => path.join(folder, name);
+after(() => fs.rmSync(folder, { recursive: true }));
+
+// Starts a node with <more> in its "websocket" block.
+function start(more, others = '') {
+    return onFreePorts(async () => {
+        const [port, monitoring] = [await freePort(), await freePort()];
+        fs.writeFileSync(file(`${port}.conf`),
+            `websocket { listen: "127.0.0.1:${port}", http: true\n ${more} }\nhttp: "127.0.0.1:${monitoring}"\n${others}\n`);
+        const server = await Server.startAt(await freePort(), ['-c', file(`${port}.conf`)]);
+        server.httpPort = port;
+        server.url = `http://127.0.0.1:${port}`;
+        server.page = async (name) => (await fetch(`http://127.0.0.1:${monitoring}/${name}`)).json();
+        server.post = (target, body, fields) => fetch(server.url + target, { method: 'POST', body, headers: fields });
+        return server;
+    });
+}
+
+const basic = (user) => `Basic ${btoa(`${user}:x`)}`;
+const as = (user) => ({ Authorization: basic(user) });
+const head = (line, ...fields) => [`${line} HTTP/1.1`, 'Host: x', ...fields, '', ''].join('\r\n');
+const post = (target, body, ...fields) => head(`POST ${target}`, `Content-Length: ${body.length}`, ...fields) + body;
+const statuses = (text) => [...text.matchAll(/HTTP\/1\.1 (\d+)/g)].map((match) => Number(match[1]));
+
+// Sends <text>, and collects the answer in socket.text.
+function open(server, text, socket = net.connect(server.httpPort, '127.0.0.1')) {
+    socket.text = '';
+    socket.setEncoding('utf8').on('data', (data) => { socket.text += data; }).on('error', () => {});
+    socket.has = (part) => until(() => socket.text.includes(part), part);
+    socket.events = () => socket.text.split('\r\n\r\n')[1].split('\n').slice(0, -1).map((line) => JSON.parse(line));
+    socket.write(text);
+    return socket;
+}
+
+async function subscribe(server, query, ...fields) {
+    const reader = open(server, head(`GET /subscribe?${query}`, ...fields));
+    await reader.has('live');
+    return reader;
+}
+
+describe('HTTP without a login', () => {
+    let server;
+    let nc;
+    before(async () => {
+        server = await start('no_tls: true, ping_interval: "200ms"');
+        nc = await connect({ servers: server.address });
+    });
+    after(async () => { await nc.close(); await server.stop(); });
+
+    it('delivers what curl publishes as a server-sent event, and sends comments when idle', async () => {
+        const reader = await subscribe(server, 'subject=a.*&subject=b', 'Accept: text/event-stream');
+        execFileSync('curl', ['-sSf', '--noproxy', '*', '-d', 'one\n"two"', '-H', 'Nats-Header-Lang: en', `${server.url}/publish/a.1`]);
+        await reader.has('data: {"subject":"a.1","data":"one\\n\\"two\\"","headers":{"Lang":"en"}}\n\n');
+        assert.match(reader.text, /^HTTP\/1.1 200 .*X-Accel-Buffering: no.*\r\n\r\nretry: \d+\n\n/s);
+        await until(() => reader.text.split(':\n\n').length > 5);
+        assert.ok((await server.page('connz')).connections.some((c) => c.type === 'http' && c.subscriptions === 2));
+        reader.destroy();
+    });
+
+    it('publishes lines of JSON in the form that readers get, also large and binary ones', async () => {
+        const reader = await subscribe(server, 'subject=lines.>');
+        const lines = [{ subject: 'lines.a', data: 'ä\0'.repeat(200_000) }, { subject: 'lines.b', base64: '/w==', reply: 'r' },
+            ...Array.from({ length: 5000 }, (_, i) => ({ subject: 'lines.c', data: `${i}`, headers: { N: 'v' } }))];
+        assert.equal((await server.post('/publish', lines.map((line) => JSON.stringify(line)).join('\n'))).status, 204);
+        await reader.has('"4999","headers":{"N":"v"}}\n');
+        assert.deepEqual(reader.events().filter((event) => !event.event), lines);
+        reader.destroy();
+    });
+
+    it('returns a reply, 503 without responders, and 504 without a reply', async () => {
+        nc.subscribe('silent');
+        nc.subscribe('echo', { callback: (_, m) => {
+            const fields = headers();
+            fields.set('Set-Cookie', 'a=b');
+            m.respond(m.data, { headers: fields });
+        } });
+        await nc.flush();
+        const body = 'x'.repeat(900_000);
+        const reply = await server.post('/request/echo?timeout_ms=45000', body);
+        assert.equal(await reply.text(), body);
+        assert.deepEqual(['set-cookie', 'nats-header-set-cookie'].map((name) => reply.headers.get(name)), [null, 'a=b']);
+        const text = await tcpResponse(server.httpPort, post('/request/nobody?timeout_ms=45000', '') +
+            post('/request/silent?timeout_ms=20', '') + post('/request/echo?timeout_ms=45000', 'hi', 'Connection: close'));
+        assert.deepEqual(statuses(text), [503, 504, 200]);
+    });
+
+    it('answers 413 although the client goes on sending', async () => {
+        assert.deepEqual(statuses(await tcpResponse(server.httpPort, post('/publish/a', 'x'.repeat(1_200_000)))), [413]);
+    });
+
+    it('upgrades a connection that has served a request', async () => {
+        const socket = open(server, post('/publish/a', '') + head('GET /', 'Upgrade: websocket', 'Connection: Upgrade',
+            'Sec-WebSocket-Key: a', 'Sec-WebSocket-Version: 13'));
+        await socket.has('INFO {');
+        assert.deepEqual(statuses(socket.text), [204, 101]);
+        socket.destroy();
+    });
+});
+
+const USERS = `no_auth_user: guest
+    authorization { users: [ { user: all, password: x }
+        { user: reader, password: x, permissions { publish { deny: ">" }, subscribe: "news" } }
+        { user: slow, password: x, limits { max_messages_per_second: 1, over_limit: drop } }
+        { user: guest, password: x, allowed_connection_types: [ STANDARD, WEBSOCKET ], permissions { publish { deny: ">" } } } ] }`;
+
+describe('HTTP with users', () => {
+    let server;
+    before(async () => { server = await start('no_tls: true, user_cookie: u, pass_cookie: p', USERS); });
+    after(() => server.stop());
+
+    it('never runs a request under the login of the one before', async () => {
+        const text = await tcpResponse(server.httpPort, ['all', 'all', 'reader', 'reader', 'all']
+            .map((user) => post('/publish/a', 'x', `Authorization: ${basic(user)}`)).join('') + post('/publish/a', 'x'));
+        assert.deepEqual(statuses(text), [204, 204, 403, 403, 204, 401]);
+    });
+
+    it('tells why it refuses', async () => {
+        assert.equal((await server.post('/publish/a', '')).status, 401);
+        assert.equal((await server.post('/publish/a', '', as('nobody'))).status, 401);
+        assert.equal((await fetch(`${server.url}/subscribe?subject=news&subject=a`, { headers: as('reader') })).status, 403);
+        assert.equal((await server.post('/publish', '{"subject":"a","data":""}\n'.repeat(500), as('slow'))).status, 429);
+    });
+
+    it('accepts cookies only from its own pages, also for WebSocket', async () => {
+        const Cookie = 'other=1; u=all; p=x';
+        const answerTo = async (Origin) => (await webSocketConversation(
+            new WebSocket(`ws://127.0.0.1:${server.httpPort}`, { headers: { Cookie, Origin } }),
+            (socket) => socket.send('CONNECT {"verbose":false}\r\nPUB a 0\r\n\r\nEND\r\n'))).messages.join('');
+        assert.equal((await server.post('/publish/a', '', { Cookie, Origin: server.url })).status, 204);
+        assert.equal((await server.post('/publish/a', '', { Cookie, Origin: 'http://evil.example' })).status, 403);
+        assert.doesNotMatch(await answerTo(server.url), /Permissions Violation/);
+        assert.match(await answerTo('http://evil.example'), /Permissions Violation/);
+    });
+});
+
+describe('the end of a stream', () => {
+    it('tells a slow reader why, after whole events', async (t) => {
+        const server = await start('no_tls: true', 'max_payload: 100KB, max_pending: 200KB');
+        t.after(() => server.stop());
+        const reader = (await subscribe(server, 'subject=a')).pause();
+        await until(async () => {
+            await server.post('/publish', `{"subject":"a","data":"${'x'.repeat(50_000)}"}\n`.repeat(20));
+            return (await server.page('varz')).slow_consumers > 0;
+        });
+        await until(() => reader.resume().closed);
+        assert.deepEqual(reader.events().at(-1), { event: 'closed', reason: 'Slow Consumer (Pending Bytes)' });
+    });
+
+    it('sends readers elsewhere in lame duck mode, also with TLS', async (t) => {
+        execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]);
+        const server = await start(`tls { cert_file: "${file('server.pem')}", key_file: "${file('server.key')}" }`, USERS);
+        t.after(() => server.kill());
+        const reader = open(server, post('/publish/a', '', `Authorization: ${basic('all')}`) +
+            head('GET /subscribe?subject=news', `Authorization: ${basic('reader')}`, 'Accept: text/event-stream'),
+        tls.connect(server.httpPort, '127.0.0.1', { rejectUnauthorized: false }));
+        await reader.has('event: live');
+        server.signal('ldm');
+        await reader.has('event: closed\ndata: {"reason":"Lame Duck Mode"}\n\n');
+        await until(() => reader.closed);
+    });
+});
