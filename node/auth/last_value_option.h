@@ -1,6 +1,6 @@
 /* last_value_option: the subjects of which an account keeps the newest message, and the limits for that.
  *
- *     last_value: [ "prices.>", { subject: "presence.*", max_age: 1m } ]
+ *     last_value: [ "prices.>", { subject: "presence.*", ends_with_client: true, grace: 5s } ]
  *     limits { max_last_values: 1000, max_last_value_bytes: 1mb, max_last_value_age: 24h }
  *
  * The store is node/broker/account/last_values.h.

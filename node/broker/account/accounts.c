@@ -12,7 +12,8 @@ static_assert(AUTH_ACCOUNTS_MAX + ACCOUNTS_REMOTE_MAX <= ACCOUNTS_MAX,
 
 void accounts_init(struct accounts *accounts, struct account_lock *lock)
 {
-    *accounts = (struct accounts){.lock = lock, .last_values.due_ns = UINT64_MAX};
+    *accounts = (struct accounts){
+        .lock = lock, .last_values = {.due_ns = UINT64_MAX, .presence_due_ns = UINT64_MAX}};
 }
 
 void accounts_fini(struct accounts *accounts)

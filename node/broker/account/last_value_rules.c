@@ -128,6 +128,11 @@ static int64_t max_age_in(const struct last_value_option *option, uint32_t rule)
     return option->max_age_ns >= 0 && option->max_age_ns < own_ns ? option->max_age_ns : own_ns;
 }
 
+static int64_t grace_of(const struct last_value_rule *rule)
+{
+    return rule->ends_with_client ? rule->grace_ns : 0;
+}
+
 /* Returns NULL when out of memory. */
 static struct store_rule *new_rules(struct account *account, const struct last_value_option *option)
 {
@@ -138,6 +143,7 @@ static struct store_rule *new_rules(struct account *account, const struct last_v
         struct store_rule *rule = &rules[i];
 
         rule->max_age_ns = max_age_in(option, i);
+        rule->grace_ns = grace_of(&option->rules[i]);
         rule->swept = AGE_KEY_FIRST;
         rule->sweeps = rule->max_age_ns != INT64_MAX;
         for (uint32_t before = 0; before < i; before++)
@@ -162,6 +168,7 @@ static bool has_rules_of(const struct last_value_store *store,
         const struct store_rule *rule = &store->rules[i];
 
         is_same = rule->is_subscribed && rule->max_age_ns == max_age_in(option, i) &&
+                  rule->grace_ns == grace_of(&option->rules[i]) &&
                   bytes_equal_str(subscription_pattern(rule->sub), option->rules[i].pattern);
     }
     return is_same;
@@ -293,6 +300,7 @@ void last_values_fini(struct account *account)
     for (uint32_t at = 0; (v = table_next(&store->by_hash, &at)) != NULL;)
         free(v);
     table_fini(&store->by_hash);
+    stored_free_presence(store);
     free(store->gone);
     free(store);
     atomic_store(&account->last_values, NULL);

@@ -16,6 +16,7 @@
 #include "node/auth/last_value_option.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/last_values.h"
+#include "node/broker/account/presence.h"
 
 /* A place in the order of age. */
 struct age_key {
@@ -54,6 +55,7 @@ struct store_rule {
     struct subscription *sub; /* has the pattern */
     bool is_subscribed;
     int64_t max_age_ns;   /* INT64_MAX: no limit */
+    int64_t grace_ns;     /* 0: its values do not end with their clients */
     bool sweeps;          /* it is the first rule with this limit */
     struct age_key swept; /* no value up to here has this limit */
     /* If a pattern returns before its former entries have been freed, these have missed messages. They are those up to
@@ -76,8 +78,9 @@ struct last_value_store {
     struct tree_node *by_subject;
     struct tree_node *values;
     struct tree_node *deletions;
-    struct gone_value *gone; /* see stored_note_gone(); NULL until there is one */
-    int64_t merged_ns;       /* the latest time of a merged entry */
+    struct gone_value *gone;   /* see stored_note_gone(); NULL until there is one */
+    struct presence *presence; /* NULL until a subject is held */
+    int64_t merged_ns;         /* the latest time of a merged entry */
     struct last_value_stats stats;
     uint32_t digests[LAST_VALUE_BUCKETS];
     bool has_new_patterns; /* since last_values_note_reload() */
@@ -141,5 +144,24 @@ void stored_note_gone(struct last_value_store *store, const struct stored_value 
 /* See last_values_have_overtaken(). <v> is the entry of the message's subject, or NULL. */
 bool stored_has_overtaken(const struct last_value_store *store, const struct stored_value *v,
                           const struct last_value *message, uint64_t wall_ns);
+
+/* Removes <v>. If it is a value, subscribers get a notice. */
+void stored_end(struct last_value_store *store, struct stored_value *v, enum value_end why);
+
+/* The grace time of the subject's rule; 0: it has none with ends_with_client. */
+int64_t stored_grace_ns(const struct last_value_store *store, struct bytes subject);
+
+/* --- presence.c ------------------------------------------------------------------------------ */
+
+bool stored_is_held(const struct last_value_store *store, struct bytes subject);
+
+/* Call it after a message under a rule with ends_with_client. Client <cid> then holds the subject, or releases it if
+ * there is no value. With 0, a value without a holder begins its grace time. May remove the entry. */
+void stored_note_publisher(struct last_value_store *store, struct bytes subject, uint64_t cid);
+
+void stored_add_notice(struct last_value_store *store, struct bytes subject, enum value_end why);
+
+/* Also frees the notices of all accounts. */
+void stored_free_presence(struct last_value_store *store);
 
 #endif

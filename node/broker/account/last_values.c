@@ -103,6 +103,13 @@ static int find_rule(const struct last_value_store *store, struct bytes subject)
     return NO_RULE;
 }
 
+int64_t stored_grace_ns(const struct last_value_store *store, struct bytes subject)
+{
+    int rule = find_rule(store, subject);
+
+    return rule == NO_RULE ? 0 : store->rules[rule].grace_ns;
+}
+
 static int rule_of(const struct last_value_store *store, const struct stored_value *v)
 {
     int rule;
@@ -198,6 +205,13 @@ static void remove_entry(struct last_value_store *store, struct stored_value *v)
     free_entry(store, v);
 }
 
+void stored_end(struct last_value_store *store, struct stored_value *v, enum value_end why)
+{
+    if (v->payload_len > 0 && rule_of(store, v) != NO_RULE)
+        stored_add_notice(store, stored_subject(v), why);
+    remove_entry(store, v);
+}
+
 /* --- limits ---------------------------------------------------------------------------------- */
 
 static uint64_t memory_share(const struct last_values *all, uint64_t share)
@@ -242,7 +256,7 @@ static bool evict_one(struct last_value_store *store)
     log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
                     store->account->name, (int)v->subject_len, v->text, limit);
     store->stats.evicted++;
-    remove_entry(store, v);
+    stored_end(store, v, VALUE_EVICTED);
     return true;
 }
 
@@ -339,8 +353,10 @@ static void refuse_change(struct last_value_store *store, const struct change *c
 {
     struct bytes subject = c->value->subject;
 
-    if (c->old != NULL)
+    if (c->old != NULL && last_value_is_deletion(c->value))
         remove_entry(store, c->old);
+    else if (c->old != NULL)
+        stored_end(store, c->old, VALUE_EVICTED);
     store->stats.refused++;
     log_ratelimited(LOG_WARN, "last_value.refused",
                     "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->account->name,
@@ -431,10 +447,15 @@ bool last_values_put(struct account *account, const struct last_value *value,
     change->version = value->version;
     change->was_overtaken = false;
     c.key = (struct age_key){all->now_ns, all->number};
-    if (store != NULL && begin_change(store, &c))
+    change->ends_with_client = false;
+    if (store != NULL && begin_change(store, &c)) {
         is_stored = put(store, &c, change);
-    else if (c.old != NULL)
+        change->ends_with_client = store->rules[c.rule].grace_ns > 0;
+    } else if (c.old != NULL) {
         remove_entry(store, c.old);
+    }
+    if (change->ends_with_client)
+        stored_note_publisher(store, value->subject, change->cid);
     last_values_unlock(all);
     return is_stored;
 }
@@ -471,10 +492,14 @@ static enum last_value_merge merge(struct last_value_store *store, const struct 
     struct change c = {.value = value, .version = value->version, .is_merged = true};
     bool is_guessed = value_version_is_guessed(value->version);
     struct stored_value *rival;
+    bool needs_holder;
     bool is_news;
 
     if (!begin_change(store, &c) ||
         value->age_ns >= max_age_of(store, c.rule, last_value_is_deletion(value)))
+        return LAST_VALUE_IGNORED;
+    needs_holder = store->rules[c.rule].grace_ns > 0 && !last_value_is_deletion(value);
+    if (needs_holder && !stored_is_held(store, value->subject))
         return LAST_VALUE_IGNORED;
     c.key.time_ns = (int64_t)change->now_ns - (int64_t)value->age_ns;
     rival = rival_of(store, &c, change->wall_ns);
@@ -490,7 +515,8 @@ static enum last_value_merge merge(struct last_value_store *store, const struct 
     is_news = is_news && !is_guessed;
     change->number = c.key.change = ++store->all->number;
     c.put_number = is_news ? c.key.change : c.old == NULL ? 0 : c.old->put_number;
-    if (rival == NULL && (store->has_new_patterns || c.key.time_ns <= store->reloaded_ns))
+    if (rival == NULL && !needs_holder &&
+        (store->has_new_patterns || c.key.time_ns <= store->reloaded_ns))
         change->number |= LAST_VALUE_BEFORE_RELOAD;
     if (c.old != NULL && c.key.time_ns < c.old->key.time_ns)
         c.key.time_ns = c.old->key.time_ns;
@@ -548,6 +574,8 @@ static void review_entries(struct last_value_store *store, struct tick *tick)
             remove_entry(store, v);
         else
             v->rule = (uint8_t)rule;
+        if (rule != NO_RULE && store->rules[rule].grace_ns > 0)
+            stored_note_publisher(store, bytes_of(store->reviewed.text, store->reviewed.len), 0);
         count_operation(tick);
     }
 }
@@ -563,7 +591,7 @@ static void expire_entries(struct last_value_store *store, struct tree_node *con
             return;
         *swept = v->key;
         if (!stored_is_valid(store, v))
-            remove_entry(store, v);
+            stored_end(store, v, VALUE_EXPIRED);
         count_operation(tick);
     }
 }

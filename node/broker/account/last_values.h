@@ -31,6 +31,7 @@ struct last_value_option;
 struct last_value_store;
 struct peer;
 struct subscription;
+struct value_notice;
 
 struct last_value {
     struct bytes subject;
@@ -54,8 +55,9 @@ struct last_values {
     struct account_lock *lock; /* not that of the accounts; NULL with one shard */
     struct peer *peer;         /* of the node's own subscriptions */
 
-    _Atomic uint64_t due_ns;       /* of last_values_tick(); UINT64_MAX: never */
-    _Atomic uint64_t memory_bytes; /* see last_values_set_memory() */
+    _Atomic uint64_t due_ns;          /* of last_values_tick(); UINT64_MAX: never */
+    _Atomic uint64_t presence_due_ns; /* the same for presence_tick() */
+    _Atomic uint64_t memory_bytes;    /* see last_values_set_memory() */
     _Atomic bool is_memory_short;
     _Atomic bool wants_trim; /* much memory was freed; the runtime clears this */
 
@@ -65,9 +67,12 @@ struct last_values {
     uint64_t bytes;
     uint64_t peak_bytes; /* since <wants_trim> was set */
     struct last_value_store *first;
-    struct last_value_store *largest; /* as far as known */
-    struct last_value_store *ticked;  /* last_values_tick() goes on here; NULL: with the first */
-    bool has_backlog;                 /* a store in this round of ticks has more to do */
+    struct last_value_store *largest;   /* as far as known */
+    struct last_value_store *ticked;    /* last_values_tick() goes on here; NULL: with the first */
+    bool has_backlog;                   /* a store in this round of ticks has more to do */
+    struct value_notice *oldest_notice; /* see presence.h */
+    struct value_notice *newest_notice;
+    size_t notice_bytes;
 };
 
 /* --- storing and reading --------------------------------------------------------------------- */
@@ -97,11 +102,13 @@ struct last_value_change {
     uint32_t raise;   /* put: the version gets at least this much more time than the present one */
     bool may_be_late; /* put: no fence keeps values from overtaking this message */
     uint64_t connected_ns; /* merge: all messages of the value's author have arrived since then */
+    uint64_t cid; /* put: of the publisher, if that is a client of this node; otherwise 0 */
 
     /* Results. Numbers begin at 1, grow, and count the changes of all accounts of the node. */
     uint64_t number;
     struct value_version version; /* put: after <raise> */
-    bool was_overtaken; /* put: this message or a later one of its author was merged before */
+    bool was_overtaken;    /* put: this message or a later one of its author was merged before */
+    bool ends_with_client; /* put: the subject has such a rule, see presence.h */
 };
 
 /* Stores a message that was just published, or deletes the value, unless the present one has a higher version. Sets the
@@ -173,7 +180,7 @@ enum last_value_merge {
     /* Both versions are guessed, and the present value is certainly the last message of their author. It has now got a
      * higher version, and counts as merged. */
     LAST_VALUE_DEFENDED,
-    LAST_VALUE_IGNORED, /* the option does not name the subject here, or the value is too old */
+    LAST_VALUE_IGNORED, /* the option does not name the subject here, or it is too old or not held */
     LAST_VALUE_FAILED   /* as when last_values_put() cannot store a message */
 };
 

@@ -3,6 +3,7 @@
 #include "lib/nats/route_url.h"
 #include "node/auth/auth.h"
 #include "node/broker/account/last_values.h"
+#include "node/broker/account/presence.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_auth.h"
@@ -563,6 +564,8 @@ void client_free(struct peer *p)
     struct importer importer = importer_of(c);
 
     record_closed(c);
+    if (c->holds_values)
+        presence_leave(c->account->all_last_values, NULL, p->cid, VALUE_CLIENT_GONE);
     client_drop_waiting(c);
     free(c->waiting);
     stream_import_remove_all(&importer);

@@ -758,13 +758,17 @@ void delivery_publish_own(struct shard *shard, struct account *account, const st
 }
 
 void delivery_publish_stored(struct shard *shard, struct account *account,
-                             const struct last_value *value, uint64_t number)
+                             const struct last_value *value, uint64_t number, const char *why)
 {
-    struct source from = {.account = account, .kind = SOURCE_STORED};
+    struct source from = {.account = account,
+                          .kind = SOURCE_STORED,
+                          .version.author = why == NULL ? 0 : STORABLE_NOTICE};
     struct delivery *d = shard->delivery;
     char age[BYTES_U64_MAX];
     const struct headers_field fields[] = {
         {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, value->age_ns / CLOCK_NS_A_MS))},
+        {last_value_is_deletion(value) ? LAST_VALUE_DELETED_HEADER : NULL,
+         bytes_of_str(why == NULL ? LAST_VALUE_DELETED : why)},
         {NULL, {0}}};
     struct bytes headers = bytes_of(value->payload.data, value->header_len);
     struct bytes body = bytes_after(value->payload, value->header_len);
@@ -773,6 +777,8 @@ void delivery_publish_stored(struct shard *shard, struct account *account,
 
     if (atomic_load(&shard->broker->connections) == 0)
         return; /* a node that joins needs no plan for each value */
+    if (storable_notice_is_outdated(shard, &from, value->subject))
+        return;
     if (!begin_batch(shard, &from, value->subject, NULL) ||
         (d->current.plan->group_count == 0 && d->current.plan->plain_shards == 0)) {
         d->current.plan = NULL;
@@ -861,6 +867,8 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
 {
     bool is_behind = false;
 
+    if (record->number != 0 && storable_notice_is_outdated(shard, &record->source, record->subject))
+        return; /* it is too short for a block of its own */
     begin_work_for(shard, &record->source, record->subject, NULL, record->is_paid_by_links);
     shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
     shard->delivery->current.number = record->number;

@@ -222,9 +222,9 @@ bool delivery_publish_alone(struct client *from, const struct event *event, stru
 void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event);
 
 /* Delivers a value that last_values_merge() has stored with this <number> to the plain subscriptions of this node's
- * clients, marked as stored. */
+ * clients, marked as stored. <why> is NULL, or makes an empty value a notice with this reason: see presence.h. */
 void delivery_publish_stored(struct shard *shard, struct account *account,
-                             const struct last_value *value, uint64_t number);
+                             const struct last_value *value, uint64_t number, const char *why);
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */

@@ -3,7 +3,7 @@
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
 #include "node/auth/permissions.h"
-#include "node/broker/account/last_values.h"
+#include "node/broker/account/presence.h"
 #include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
@@ -75,23 +75,42 @@ static struct bytes headers_of(const struct message *m)
     return bytes_of(payload_of(m).data, m->header_len);
 }
 
-static bool looks_stored(const struct message *m)
+static const struct headers_field deletion_mark[] = {
+    {LAST_VALUE_DELETED_HEADER, {LAST_VALUE_DELETED, sizeof LAST_VALUE_DELETED - 1}}, {NULL, {0}}};
+
+static bool is_deletion(const struct delivery *d, const struct message *m)
 {
-    return headers_mention(headers_of(m), LAST_VALUE_AGE_HEADER);
+    return m->size == m->header_len && m->reply_len == 0 &&
+           !storable_is_answer(d->source.left_accounts) && !is_inbox(plan_subject(d->current.plan));
 }
 
-/* Writes the tail of <m> without the header to <out>, which has room for the old tail, and points <m> to it. False when
- * out of memory. */
+/* Returns the room for the new tail of <m>; 0: it stays as it is. */
+static size_t cleaning_room(const struct delivery *d, const struct message *m)
+{
+    if (is_deletion(d, m))
+        return headers_prepend_room(headers_of(m), deletion_mark) + (size_t)3 * BYTES_U64_MAX;
+    return m->header_len > 0 && headers_mention(headers_of(m), "Nats-Last-Value-") ? m->tail_len
+                                                                                   : 0;
+}
+
+/* Writes the new tail of <m> to <out>, which has cleaning_room(), and points <m> to it. False when out of memory. */
 static bool clean_message(struct shard *shard, struct message *m, char *out)
 {
-    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, NULL};
+    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_DELETED_HEADER, NULL};
     struct bytes body = bytes_after(payload_of(m), m->header_len);
-    char *text = writer_reserve(&shard->writer, headers_clean_room(headers_of(m)) + body.len);
+    char *text = writer_reserve(&shard->writer, headers_clean_room(headers_of(m)) +
+                                                    cleaning_room(shard->delivery, m));
     struct event e = {.reply = bytes_of(m->tail, m->reply_len), .has_headers = true};
 
     if (text == NULL)
         return false;
     e.header_len = (uint32_t)headers_clean(headers_of(m), dropped, text);
+    if (is_deletion(shard->delivery, m)) {
+        struct bytes cleaned = bytes_of(text, e.header_len);
+
+        text += cleaned.len;
+        e.header_len = (uint32_t)(headers_prepend(cleaned, deletion_mark, text) - text);
+    }
     memcpy(text + e.header_len, body.data, body.len);
     e.payload = bytes_of(text, e.header_len + body.len);
     m->tail = out;
@@ -108,10 +127,8 @@ void storable_clean_batch(struct shard *shard)
     size_t room = 0;
     char *at;
 
-    for (uint32_t i = 0; d->batch.header_bytes > 0 && i < count; i++) {
-        if (looks_stored(&d->batch.messages[i]))
-            room += d->batch.messages[i].tail_len;
-    }
+    for (uint32_t i = 0; i < count; i++)
+        room += cleaning_room(d, &d->batch.messages[i]);
     if (room == 0)
         return;
     free(d->scratch.cleaned);
@@ -123,7 +140,7 @@ void storable_clean_batch(struct shard *shard)
     for (uint32_t i = 0; i < count; i++) {
         struct message m = d->batch.messages[i];
 
-        if (looks_stored(&m) && clean_message(shard, &m, at))
+        if (cleaning_room(d, &m) > 0 && clean_message(shard, &m, at))
             at += m.tail_len;
         batch_add(&d->batch, &m);
     }
@@ -132,7 +149,8 @@ void storable_clean_batch(struct shard *shard)
 /* Does once, and without the store's lock, what each reader of the value would have to do otherwise. */
 bool storable_clean_value(struct shard *shard, struct last_value *value)
 {
-    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER, NULL};
+    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER,
+                                          LAST_VALUE_DELETED_HEADER, NULL};
     struct bytes headers = bytes_of(value->payload.data, value->header_len);
     struct bytes body = bytes_after(value->payload, value->header_len);
     char *text = headers.len == 0
@@ -212,6 +230,7 @@ bool storable_store_batch(struct shard *shard)
     bool is_given;
     struct last_value value = {.subject = plan_subject(d->current.plan),
                                .version = first_version(shard, change.wall_ns, &is_given)};
+    struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
     uint32_t end = d->batch.count;
 
     while (end > 0 && d->batch.messages[end - 1].reply_len > 0)
@@ -225,9 +244,29 @@ bool storable_store_batch(struct shard *shard)
         return true;
     change.raise = is_given ? 0 : end;
     change.may_be_late = is_given && !comes_from_author(&d->source, value.version);
+    change.cid = c == NULL ? 0 : c->peer.cid;
     last_values_put(d->source.account, &value, &change);
+    if (c != NULL && change.ends_with_client)
+        c->holds_values = true;
+    if (presence_next_due(d->source.account->all_last_values) <= shard->now_ns)
+        shard->has_new_interest = true; /* turn_end() wakes the home shard */
     d->current.number = change.number;
     d->source.version = change.version;
     d->source.version.time_ns -= end - 1;
     return !change.was_overtaken || end < d->batch.count; /* requests must arrive */
+}
+
+/* --- notices ---------------------------------------------------------------------------------- */
+
+static bool ignore_value(void *arg, const struct last_value *value)
+{
+    (void)arg, (void)value;
+    return true;
+}
+
+bool storable_notice_is_outdated(struct shard *shard, const struct source *from,
+                                 struct bytes subject)
+{
+    return from->version.time_ns == 0 && from->version.author == STORABLE_NOTICE &&
+           last_values_get(from->account, subject, shard->now_ns, ignore_value, NULL);
 }

@@ -28,6 +28,7 @@
 
 struct last_value;
 struct permissions;
+struct source;
 
 /* False if a response to <reply> could change a value, and the requester with <permissions> may not. A subject that the
  * account maps could lead to any value. Call it only if the account keeps values, or for a person with a
@@ -44,8 +45,9 @@ bool storable_is_answer(struct bytes left_accounts);
 /* Removes ANSWER_MARK from the front of the names in a message from a leaf node or hub, and returns it, or nothing. */
 struct bytes storable_take_mark(struct bytes *queues);
 
-/* Removes LAST_VALUE_AGE_HEADER from the messages of the shard's batch, so that no live message looks like a stored
- * one. No message gets longer. Without memory for that, the messages stay as they are. */
+/* Removes LAST_VALUE_AGE_HEADER and LAST_VALUE_DELETED_HEADER from the messages of the shard's batch, so that no live
+ * message looks like a stored one or a notice. Then marks the deletions; no other message gets longer. Without memory
+ * for that, the messages stay as they are. */
 void storable_clean_batch(struct shard *shard);
 
 /* Makes the headers of *value well-formed, and removes those that replay.h adds: see headers_clean(). The payload is
@@ -61,5 +63,13 @@ bool storable_batch_is_late(struct shard *shard);
  * number and version. Returns false if subscriptions must not get it: an exchange has brought it, or a later message
  * of its author, already. */
 bool storable_store_batch(struct shard *shard);
+
+/* A notice (presence.h) has this author in a version without a time. */
+#define STORABLE_NOTICE UINT64_MAX
+
+/* Whether the message is a notice, and its subject has a value again. Each shard asks just before it delivers one, so a
+ * notice never follows the message of a later value. */
+bool storable_notice_is_outdated(struct shard *shard, const struct source *from,
+                                 struct bytes subject);
 
 #endif

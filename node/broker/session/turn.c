@@ -1,6 +1,7 @@
 #include "node/broker/session/turn.h"
 
 #include "lib/base/clock.h"
+#include "node/broker/account/presence.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/interest_sync.h"
@@ -9,10 +10,13 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/session/leaf_session.h"
+#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/system_account.h"
+
+#include <stdlib.h>
 
 size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_t now_ns)
 {
@@ -158,6 +162,34 @@ static bool is_expiry_over(void *shard)
     return step_is_over(shard, STEP_VISITS_AN_OPERATION);
 }
 
+static uint64_t presence_due(const struct shard *shard)
+{
+    return shard->index == SHARD_HOME ? presence_next_due(&shard->broker->accounts.last_values)
+                                      : UINT64_MAX;
+}
+
+static void tick_presence(struct shard *home)
+{
+    struct last_values *all = &home->broker->accounts.last_values;
+    struct value_notice *notice;
+
+    presence_tick(all, home->now_ns, is_expiry_over, value_exchange_holds_changed, home);
+    step_end(home);
+    while ((notice = presence_take_notice(all)) != NULL) {
+        struct last_value value = {.subject = bytes_of(notice->subject, notice->subject_len),
+                                   .payload = bytes_of("", 0)};
+
+        delivery_publish_stored(home, notice->account, &value, notice->number,
+                                value_end_names[notice->why]);
+        free(notice);
+        if (is_expiry_over(home))
+            break;
+    }
+    home->delivery->results.receiver_shards = 0; /* they slow down no publisher */
+    home->delivery->results.least_pending = SIZE_MAX;
+    step_end(home);
+}
+
 void turn_tick(struct shard *shard, uint64_t now_ns)
 {
     struct timer *due;
@@ -172,6 +204,8 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
     if (last_values_due(shard) <= now_ns)
         last_values_tick(&shard->broker->accounts.last_values, now_ns, is_expiry_over, shard);
     step_end(shard);
+    if (presence_due(shard) <= now_ns)
+        tick_presence(shard);
 }
 
 uint64_t turn_next_due(const struct shard *shard)
@@ -179,6 +213,8 @@ uint64_t turn_next_due(const struct shard *shard)
     uint64_t timers_ns = timers_next_due(&shard->timers);
     uint64_t values_ns = last_values_due(shard);
 
+    if (presence_due(shard) < values_ns)
+        values_ns = presence_due(shard);
     if (values_ns < shard->now_ns)
         values_ns = shard->now_ns;
     return timers_ns < values_ns ? timers_ns : values_ns;
@@ -188,9 +224,11 @@ void turn_end(struct shard *shard)
 {
     struct cluster *cluster = shard->broker->cluster;
     struct leafnodes *leafnodes = shard->broker->leafnodes;
-    bool has_new_interest = shard->has_new_interest &&
-                            ((cluster != NULL && accounts_have_changed(&shard->broker->accounts)) ||
-                             (leafnodes != NULL && leafnodes_have_changes(leafnodes)));
+    bool has_new_interest =
+        shard->has_new_interest &&
+        ((cluster != NULL && accounts_have_changed(&shard->broker->accounts)) ||
+         (leafnodes != NULL && leafnodes_have_changes(leafnodes)) ||
+         presence_next_due(&shard->broker->accounts.last_values) <= shard->now_ns);
     bool has_system_changes = system_account_turn_end(shard);
 
     shard->has_new_interest = false;

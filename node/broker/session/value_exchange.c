@@ -19,6 +19,7 @@
 #define OFFER_PAUSE_NS (100 * CLOCK_NS_A_MS)
 #define HUB_WAIT_NS (2 * CLOCK_NS_A_SECOND) /* a silent hub is noticed only after minutes */
 #define INTEREST_WAIT_NS (10 * CLOCK_NS_A_MS)
+#define HOLDS_WAIT_NS (2 * CLOCK_NS_A_MS)
 #define END_WAIT_NS CLOCK_NS_A_SECOND
 #define MISSED_PAUSE_NS CLOCK_NS_A_SECOND
 #define MISSED_DOUBLINGS_MAX 6
@@ -57,6 +58,7 @@ struct value_exchange {
 
     /* values of this node */
     bool was_asked;
+    struct hold_cursor holds;
     enum offer due; /* the next offer */
     enum sending out;
     uint64_t out_fence;
@@ -216,6 +218,28 @@ static void end_receiving(struct value_exchange *x)
     x->taken = 0;
     x->in = IN_IDLE;
     wake(x);
+}
+
+static void end_holds(const struct value_exchange *x)
+{
+    presence_leave(x->account->all_last_values, x->account, x->link->peer.cid, VALUE_NODE_LOST);
+}
+
+void value_exchange_holds_changed(void *home, struct account *account, bool lacks_values)
+{
+    struct value_exchanges *all = &((struct shard *)home)->broker->value_exchanges;
+    struct link_values *lists[] = {all->upstream, all->below};
+
+    for (size_t i = 0; i < 2; i++) {
+        for (struct link_values *v = lists[i]; v != NULL; v = v->next) {
+            struct value_exchange *x = find_exchange(v->link, account);
+
+            if (x != NULL && lacks_values && x->again_ns == 0 && !x->was_refused)
+                plan_ask_again(x);
+            if (x != NULL && x->was_asked)
+                wake(x);
+        }
+    }
 }
 
 /* --- fences ----------------------------------------------------------------------------------- */
@@ -527,6 +551,11 @@ static bool advance_sending(struct value_exchange *x)
     struct value_exchanges *all = all_of(x->link);
     struct peer *p = &x->link->peer;
 
+    /* The other side takes a value that ends with its client only after the hold. */
+    if (x->was_asked && !value_rules_send_holds(x->link, x->account, &x->holds)) {
+        continue_in(p->shard, HOLDS_WAIT_NS);
+        return true;
+    }
     if (x->out == OUT_IDLE && x->due != OFFER_NOTHING) {
         if (p->shard->now_ns < x->paused_until_ns) {
             continue_in(p->shard, x->paused_until_ns - p->shard->now_ns);
@@ -634,7 +663,13 @@ static enum status on_request(struct value_exchange *x, struct bytes word, struc
 {
     enum status st = STATUS_OK;
 
-    if (bytes_equal_str(word, "ASK")) {
+    if (bytes_equal_str(word, "HOLD") || bytes_equal_str(word, "FREE")) {
+        value_rules_take_hold(x->link, x->account, args, word.data[0] == 'H');
+        return STATUS_OK;
+    }
+    if (bytes_equal_str(word, "RESET")) {
+        end_holds(x);
+    } else if (bytes_equal_str(word, "ASK")) {
         x->was_asked = true;
         x->due = OFFER_ALL;
         if (x->was_refused)
@@ -713,6 +748,10 @@ static void follow_option(struct link *link, struct account *account, bool has_n
         return;
     x->option = option;
     plan_ask(x);
+    if (has_new_permissions && x->holds.told != 0) {
+        x->holds.told = 0;
+        send_line(link, account_name(account), " RESET\r\n");
+    }
     if (has_new_permissions)
         plan_offer(x, OFFER_ALL);
 }
@@ -755,8 +794,10 @@ void value_exchange_close(struct link *link)
 {
     struct value_exchange *x;
 
-    for (uint32_t at = 0; (x = table_next(&link->values.exchanges, &at)) != NULL;)
+    for (uint32_t at = 0; (x = table_next(&link->values.exchanges, &at)) != NULL;) {
         end_receiving(x);
+        end_holds(x);
+    }
     if (!link->values.is_upstream)
         return;
     compare_with_others(link, link->account, false);
@@ -774,6 +815,7 @@ void value_exchange_fini(struct link *link)
         if (x->is_waiting)
             QUEUE_REMOVE(all, x);
         end_sending(x);
+        end_holds(x);
         free(x);
     }
     table_fini(&link->values.exchanges);

@@ -12,6 +12,8 @@
  * The offer covers the values that the sender had before its last fence, so these do not overtake live messages. Later
  * messages arrive live. A value that wins goes to the existing subscriptions, and is offered on the other links.
  *
+ * From ASK on, the sender also announces which subjects are held (account/presence.h): HOLD, FREE and RESET.
+ *
  * Owns      an exchange for each link that knows these lines, and each of its accounts that has had last_value.
  * Threads   the home shard's.
  * Limits    Values are rendered when the outbox has room, so they are never dropped. Offers on one link are 100 ms
@@ -40,6 +42,9 @@ void value_exchange_written(struct link *link);
 /* Call it when this node has dropped a message from the link for lack of time or because of a rate limit. If the
  * message had a version, the node asks for the account's values when it has dropped none for a second. */
 void value_exchange_missed(struct link *link, const struct account *account, struct bytes subject);
+
+/* A presence_changed_fn, whose argument is the home shard. */
+void value_exchange_holds_changed(void *home, struct account *account, bool lacks_values);
 
 /* Call it for each PONG. */
 void value_exchange_pong(struct link *link);

@@ -11,6 +11,8 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 
+#include <stdio.h>
+
 #define AGE_MAX_NS (UINT64_C(1) << 61)
 
 bool value_rules_hide_digests(struct link *link)
@@ -124,6 +126,54 @@ enum last_value_merge value_rules_take(struct link *link, struct account *accoun
     change.connected_ns = connected_since(link, value->version);
     result = last_values_merge(account, value, &change);
     if (result == LAST_VALUE_NEWS)
-        delivery_publish_stored(shard, account, value, change.number);
+        delivery_publish_stored(shard, account, value, change.number, NULL);
     return result;
+}
+
+void value_rules_take_hold(struct link *link, struct account *account, struct bytes args,
+                           bool is_held)
+{
+    struct peer *p = &link->peer;
+    struct hold_change change = {bytes_take_until(&args, ' '), is_held, VALUE_CLIENT_GONE};
+
+    if (bytes_equal_str(args, value_end_names[VALUE_NODE_LOST]))
+        change.why = VALUE_NODE_LOST;
+    if (subject_is_matchable(change.subject) &&
+        (!is_held || leaf_of(p) == NULL ||
+         leaf_rules_check(leaf_of(p), LEAF_INWARD, change.subject) == LEAF_CROSSES)) {
+        presence_take_change(account, p->cid, link->values.is_upstream ? HOLDS_DOWN : HOLDS_UP,
+                             &change, p->shard->now_ns);
+    }
+}
+
+/* Holds do not wait behind messages, and may fill half of the room for these. */
+bool value_rules_send_holds(struct link *link, struct account *account, struct hold_cursor *cursor)
+{
+    struct peer *p = &link->peer;
+    const char *name = link->account == NULL ? account->name : "-";
+    char subject[LAST_VALUE_SUBJECT_MAX];
+    char line[sizeof subject + ACCOUNT_NAME_MAX + 32];
+    struct hold_change change;
+
+    while (!p->is_closing && p->outbox.pending <= link_messages_max(link) / 2) {
+        enum hold_reading found = presence_read(
+            account, link->values.is_upstream ? HOLDS_UP : HOLDS_DOWN, cursor, &change, subject);
+        int len = 0;
+
+        if (found == HOLDS_ARE_READ)
+            return true;
+        if (found == HOLDS_RESET) {
+            len = snprintf(line, sizeof line, "LVSYNC %s RESET\r\n", name);
+        } else if (value_rules_may_send(link, account, change.subject)) {
+            len = snprintf(line, sizeof line, "LVSYNC %s %s %.*s%s%s\r\n", name,
+                           change.is_held ? "HOLD" : "FREE", BYTES_ARG(change.subject),
+                           change.is_held ? "" : " ",
+                           change.is_held ? "" : value_end_names[change.why]);
+        }
+        if (len > 0)
+            peer_send(p, bytes_of(line, (size_t)len));
+        if (step_is_over(p->shard, STEP_VISITS_AN_OPERATION))
+            break;
+    }
+    return false;
 }

@@ -643,6 +643,7 @@ Test(value_exchange, message_does_not_follow_its_stored_copy_after_that_is_gone)
         cr_expect_str_eq(heard(c), text_of("MSG %s 1 1\r\n3\r\n", subjects[i]));
     }
     say(c, "PUB p.a 1\r\n2\r\nPUB p.b 1\r\n2\r\n");
+    settle(); /* for the notices about evicted values */
     heard(c);
     fake_route_say(b, "LVSYNC A END\r\nLVSYNC A OFFER\r\n");
     settle();

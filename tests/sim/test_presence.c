@@ -1,0 +1,163 @@
+/* Values that end with their clients, in a cluster and in the tree of test_leafnodes.c. People open and close tabs at
+ * random nodes, while nodes crash and the network splits. A watcher at each node keeps a list from its messages.
+ *
+ * To try more seeds: NATTER_SIM_SEEDS=1000 build/release/bin/test_sim_presence */
+#include "tests/sim/sim.h"
+
+#include "lib/base/conf.h"
+#include "node/auth/auth.h"
+#include "node/broker/account/last_values.h"
+
+#include <criterion/criterion.h>
+#include <stdlib.h>
+
+enum { NODES_MAX = 6, PEOPLE = 8, TABS = 2, ROUNDS = 4, SEEDS = 6, SETTLE_SECONDS = 45 };
+
+static struct sim *sim;
+static struct sim_client *tabs[PEOPLE][TABS];
+static struct sim_client *watchers[NODES_MAX];
+static unsigned lists[NODES_MAX]; /* a bit for each person */
+
+static void plan_tree(void)
+{
+    static const char *const clusters[] = {"top", "top", "middle", "middle", "e", "f"};
+
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        struct sim_node *node = &sim->nodes[i];
+
+        node->options.cluster_name = (char *)(uintptr_t)clusters[i];
+        if (i >= 2)
+            sim_leaf_begin(node, &sim->nodes[i - 2]);
+        if (i == 1 || i == 3) {
+            node->seeds[0] =
+                (struct seed_url){.host = sim->nodes[i - 1].host.name, .port = SIM_ROUTE_PORT};
+            node->options.seeds.count = 1;
+        }
+    }
+}
+
+static void start_nodes(void)
+{
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        if (sim_node_runs(&sim->nodes[i]))
+            continue;
+        sim_node_start(&sim->nodes[i]);
+        watchers[i] = sim_client_of(sim, sim_bit(i));
+        sim_client_subscribe(watchers[i], "p.*", NULL);
+        lists[i] = 0;
+    }
+}
+
+static bool is_open(const struct sim_client *tab)
+{
+    return tab != NULL && !tab->is_gone;
+}
+
+static void toggle_tab(void)
+{
+    unsigned person = sim_below(sim, PEOPLE);
+    unsigned node = sim_below(sim, sim->node_count);
+    struct sim_client **tab = &tabs[person][sim_below(sim, TABS)];
+
+    if (is_open(*tab)) {
+        sim_client_leave(*tab);
+    } else if (sim_node_runs(&sim->nodes[node])) {
+        *tab = sim_client_new(sim, node);
+        sim_client_sayf(*tab, "PUB p.%u 1\r\n%u\r\n", person, node);
+    }
+}
+
+/* Messages appear as "p.3 1|p.3 ". */
+static void read_messages(unsigned node)
+{
+    for (const char *at = sim_delivered(sim, sim_bit(node)); (at = strstr(at, "p.")) != NULL;
+         at += 3) {
+        unsigned bit = 1u << (at[2] - '0');
+        bool is_there = at[3] == ' ' && at[4] >= '0' && at[4] <= '9';
+
+        lists[node] = is_there ? lists[node] | bit : lists[node] & ~bit;
+    }
+}
+
+static void expect_living_holders(void)
+{
+    unsigned living = 0;
+
+    for (unsigned person = 0; person < PEOPLE; person++)
+        living |= (unsigned)(is_open(tabs[person][0]) || is_open(tabs[person][1])) << person;
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        struct last_value_stats stats = {0};
+
+        read_messages(i);
+        last_values_add_stats(&sim->nodes[i].broker.global, &stats);
+        cr_assert(lists[i] == living && stats.values == (uint64_t)__builtin_popcount(living),
+                  "seed %u: node %u shows %x and has %u values, but %x live",
+                  (unsigned)sim->options.seed, i, lists[i], (unsigned)stats.values, living);
+    }
+}
+
+static void play_round(void)
+{
+    for (int step = 0; step < 24; step++) {
+        struct sim_node *node = &sim->nodes[sim_below(sim, sim->node_count)];
+        sim_hosts side = 1 + sim_below(sim, (1u << sim->node_count) - 2);
+        unsigned what = sim_below(sim, 20);
+
+        if (what == 0 && sim_node_runs(node))
+            sim_node_crash(node);
+        else if (what == 1)
+            sim_partition(sim, side, ~side);
+        else if (what == 2)
+            sim_heal(sim);
+        else if (what == 3)
+            start_nodes();
+        else
+            toggle_tab();
+        sim_run(sim, sim_between(sim, 0, what % 2 == 0 ? SIM_MS_NS : 5 * SIM_SECOND_NS));
+    }
+    sim_heal(sim);
+    start_nodes();
+    sim_run_seconds(sim, SETTLE_SECONDS);
+    expect_living_holders();
+}
+
+static void play(bool is_tree)
+{
+    static const char text[] = "last_value: {subject: \"p.*\", ends_with_client: true}";
+    const char *seeds = getenv("NATTER_SIM_SEEDS");
+    struct conf_error error;
+    struct conf *conf = conf_read_text(bytes_of_str(text), NULL, &error);
+    struct auth *auth =
+        auth_build(&(struct auth_sources){.last_value = conf_find(conf_root(conf), "last_value")},
+                   &(struct auth_listener){0});
+
+    for (uint64_t seed = 1; seed <= (seeds == NULL ? SEEDS : strtoull(seeds, NULL, 10)); seed++) {
+        sim = sim_new(&(struct sim_options){.nodes = is_tree ? NODES_MAX : 4,
+                                            .seed = seed,
+                                            .joining = is_tree ? JOIN_LOOKUPD : JOIN_NAME,
+                                            .shards = 1 + (unsigned)seed % 3,
+                                            .is_unchecked = true,
+                                            .is_down = true});
+        memset(tabs, 0, sizeof tabs);
+        if (is_tree)
+            plan_tree();
+        for (unsigned i = 0; i < sim->node_count; i++)
+            sim->nodes[i].options.auth = auth;
+        start_nodes();
+        for (int round = 0; round < ROUNDS; round++)
+            play_round();
+        sim_free(sim);
+    }
+    auth_free(auth);
+    conf_free(conf);
+}
+
+Test(presence, each_node_of_a_cluster_shows_exactly_the_living_holders)
+{
+    play(false);
+}
+
+Test(presence, each_node_of_a_tree_shows_exactly_the_living_holders)
+{
+    play(true);
+}
