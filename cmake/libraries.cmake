@@ -67,6 +67,13 @@ foreach(function ecp_mul pk_sign x509_crt_parse_der)
     target_link_options(natter::mbedtls INTERFACE LINKER:--undefined=__wrap_mbedtls_${function})
 endforeach()
 
+# zlib is linked statically, so that a node without WebSocket compression loads no library for it.
+find_path(ZLIB_INCLUDE zlib.h REQUIRED)
+find_library(ZLIB_ARCHIVE libz.a REQUIRED)
+add_library(natter::zlib INTERFACE IMPORTED)
+target_include_directories(natter::zlib SYSTEM INTERFACE ${ZLIB_INCLUDE})
+target_link_libraries(natter::zlib INTERFACE ${ZLIB_ARCHIVE})
+
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 add_library(natter::sodium ALIAS PkgConfig::SODIUM)
 

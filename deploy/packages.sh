@@ -9,6 +9,7 @@ packages_build=(
     libhttp-parser-dev   # HTTP parser
     libmbedtls-dev       # TLS and certificates; SHA-1 and base64 for WebSocket
     libsodium-dev        # fast TLS encryption; signatures
+    zlib1g-dev           # compression for WebSocket
     libcrypt-dev         # password hashes
     libnats-dev          # NATS client of the command line
     libcurl4-openssl-dev # HTTP client of the command line

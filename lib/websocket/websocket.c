@@ -63,8 +63,10 @@ static bool is_valid_frame_start(const struct websocket_reader *reader)
 {
     enum opcode opcode = opcode_of(reader);
     bool is_final = (reader->head[0] & FIN) != 0;
+    bool begins_message = opcode == OPCODE_TEXT || opcode == OPCODE_BINARY;
+    unsigned allowed = begins_message && reader->allows_compression ? WEBSOCKET_COMPRESSED : 0;
 
-    if ((reader->head[0] & RESERVED) != 0 || has_mask(reader) == reader->is_client)
+    if ((reader->head[0] & RESERVED & ~allowed) != 0 || has_mask(reader) == reader->is_client)
         return false;
     switch (opcode) {
     case OPCODE_CONTINUATION:
@@ -96,6 +98,10 @@ static enum status begin_frame(struct websocket_reader *reader)
     reader->payload_left = read_length(reader->head);
     if (reader->payload_left >> 63 != 0)
         return STATUS_BAD_FRAME;
+    if (!is_control(opcode_of(reader)) && !reader->is_amid_message) {
+        reader->is_compressed = (reader->head[0] & WEBSOCKET_COMPRESSED) != 0;
+        reader->has_no_data = true;
+    }
     if (!is_control(opcode_of(reader)))
         reader->is_amid_message = (reader->head[0] & FIN) == 0;
     reader->is_amid_frame = true;
@@ -163,6 +169,9 @@ static enum status read_data(struct websocket_reader *reader, struct bytes *in,
     event->kind = WEBSOCKET_DATA;
     copy_mask(reader, event->mask);
     event->payload = take_payload(reader, in);
+    event->is_first = reader->has_no_data;
+    if (event->payload.len > 0)
+        reader->has_no_data = false;
     if (reader->payload_left == 0)
         end_frame(reader);
     return event->payload.len > 0 ? STATUS_OK : STATUS_MORE;

@@ -7,7 +7,7 @@
  *     while ((st = websocket_next(&reader, &in, &event)) == STATUS_OK)
  *         ...
  *
- * Clients mask their payloads, servers do not. Compression is not supported.
+ * Clients mask their payloads, servers do not. For compressed messages, see websocket_deflate.h.
  * lib/websocket/websocket_upgrade.h handles the HTTP request that starts a WebSocket.
  *
  * Threads    One for each reader. Allocates nothing.
@@ -23,6 +23,7 @@
 #define WEBSOCKET_CLIENT_HEAD_MAX 14 /* header of a masked frame */
 #define WEBSOCKET_HEAD_MAX 10        /* header of an unmasked frame */
 #define WEBSOCKET_MASK_BYTES 4
+#define WEBSOCKET_COMPRESSED 0x40 /* RSV1, in the first byte of a message */
 #define WEBSOCKET_CONTROL_PAYLOAD_MAX 125
 #define WEBSOCKET_CONTROL_MAX (2 + WEBSOCKET_CONTROL_PAYLOAD_MAX) /* a whole PONG or CLOSE frame */
 
@@ -36,8 +37,11 @@ struct websocket_reader {
     uint8_t mask_at;     /* next byte of the mask */
     bool is_amid_frame;  /* the header is complete; payload follows */
     bool is_amid_message;
-    bool has_failed; /* permanently */
-    bool is_client;  /* it reads frames of a server, which are not masked */
+    bool has_failed;             /* permanently */
+    bool is_client;              /* it reads frames of a server, which are not masked */
+    bool allows_compression : 1; /* both sides have agreed on it */
+    bool is_compressed : 1;      /* the last message that has begun */
+    bool has_no_data : 1;        /* that message has had no WEBSOCKET_DATA yet */
     uint64_t payload_left;
 };
 
@@ -54,6 +58,7 @@ struct websocket_event {
      * websocket_unmask(). Control frames: unmasked, and valid until the next call. */
     struct bytes payload;
     unsigned char mask[4]; /* starts with the byte for the first byte of <payload> */
+    bool is_first;         /* WEBSOCKET_DATA: a message begins with it */
 };
 
 /* Reads up to the end of one event and removes the bytes from *in. A reader is zeroed at the start.

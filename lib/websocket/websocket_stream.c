@@ -1,6 +1,7 @@
 #include "lib/websocket/websocket_stream.h"
 
 #include "lib/websocket/websocket.h"
+#include "lib/websocket/websocket_deflate.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -13,6 +14,9 @@
 /* A receiver may have to buffer a whole frame before it can use it, so keep frames small. */
 #define FRAME_BYTES_MAX ((uint64_t)64 << 10)
 
+/* Compressing this much takes about half a millisecond. A write then ends as if the socket were full. */
+#define DEFLATED_BYTES_A_WRITE ((uint64_t)32 << 10)
+
 #define CONTROL_FRAME_MAX (WEBSOCKET_CONTROL_MAX + WEBSOCKET_MASK_BYTES)
 
 /* Bytes to send before the payload: the rest of a frame header, a PONG or a CLOSE. */
@@ -22,9 +26,19 @@ struct preamble {
     uint8_t len;
 };
 
+/* Only connections that have agreed on compression have this. */
+struct compression {
+    struct websocket_deflater deflater;
+    struct buffer unsent; /* the rest of a frame that the socket has not accepted */
+    size_t
+        text_left; /* of that frame: the writer offers these bytes again, until they count as written */
+    struct websocket_inflater *inflater; /* NULL between messages */
+};
+
 struct websocket_state {
     struct stream below;
     struct websocket_reader reader;
+    struct compression *compression; /* or NULL */
     struct preamble preamble;
     uint64_t frame_left; /* payload bytes that the current frame still lacks */
     char pong[CONTROL_FRAME_MAX];
@@ -157,6 +171,21 @@ static ssize_t exchange_as_server(struct websocket_state *state)
     return result == 0 ? write_answer(state) : result;
 }
 
+void websocket_stream_allow_compression(struct stream *stream)
+{
+    websocket_state_of(stream)->upgrade.allows_compression = true;
+}
+
+static bool begin_compression(struct websocket_state *state)
+{
+    state->compression = calloc(1, sizeof *state->compression);
+    if (state->compression == NULL)
+        return false;
+    buffer_init(&state->compression->unsent, WEBSOCKET_DEFLATED_FRAME_MAX);
+    state->reader.allows_compression = true;
+    return true;
+}
+
 ssize_t websocket_stream_accept(struct stream *stream)
 {
     struct websocket_state *state = websocket_state_of(stream);
@@ -165,6 +194,10 @@ ssize_t websocket_stream_accept(struct stream *stream)
 
     if (result < 0)
         return copy_error(stream, result);
+    if (state->upgrade.is_compressed && !begin_compression(state)) {
+        stream->error = ENOMEM;
+        return STREAM_FAILED;
+    }
     state->is_leafnode = state->upgrade.is_leafnode;
     forget_request(state);
     state->is_accepted = state->result == WEBSOCKET_UPGRADE_DONE;
@@ -316,23 +349,80 @@ static size_t skip_bytes(const struct iovec *pieces, size_t count, size_t n, str
     return left;
 }
 
+/* Makes a frame from the first bytes of <pieces>, and keeps what the socket does not accept. */
+static ssize_t begin_deflated_frame(struct websocket_state *state, const struct iovec *pieces,
+                                    size_t count)
+{
+    struct compression *c = state->compression;
+    char room[WEBSOCKET_DEFLATED_FRAME_MAX];
+    ssize_t n = write_control_frames(state);
+    struct bytes frame;
+
+    if (n < 0)
+        return n;
+    frame = websocket_deflate(&c->deflater, pieces, count, room, &c->text_left);
+    n = stream_write(&state->below,
+                     &(struct iovec){.iov_base = (void *)frame.data, .iov_len = frame.len}, 1);
+    state->frame_left = frame.len - (n > 0 ? (size_t)n : 0);
+    if (state->frame_left > 0)
+        buffer_put(&c->unsent, bytes_after(frame, frame.len - state->frame_left));
+    return n;
+}
+
+/* The same contract as write_frame(). The text of a frame counts as written when the whole frame is. */
+static ssize_t write_deflated_frame(struct stream *stream, const struct iovec *pieces, size_t count)
+{
+    struct websocket_state *state = websocket_state_of(stream);
+    struct compression *c = state->compression;
+    struct bytes unsent = buffer_bytes(&c->unsent);
+    size_t written = 0;
+    ssize_t n = 0;
+
+    if (c->text_left == 0) {
+        n = begin_deflated_frame(state, pieces, count);
+    } else if (unsent.len > 0) {
+        n = stream_write(&state->below,
+                         &(struct iovec){.iov_base = (void *)unsent.data, .iov_len = unsent.len},
+                         1);
+        if (n > 0)
+            buffer_take(&c->unsent, (size_t)n);
+        state->frame_left = c->unsent.len;
+    }
+    if (c->unsent.has_failed) {
+        stream->error = ENOMEM;
+        return STREAM_FAILED;
+    }
+    if (n < 0 || state->frame_left > 0)
+        return n < 0 ? copy_error(stream, n) : STREAM_AGAIN;
+    for (size_t i = 0; i < count; i++)
+        written += pieces[i].iov_len;
+    written = written < c->text_left ? written : c->text_left;
+    c->text_left -= written;
+    send_pong(state);
+    return (ssize_t)written;
+}
+
 /* Writes frame after frame until the socket is full: callers take a short write as a sign of that. */
 static ssize_t write_frames(struct stream *stream, const struct iovec *pieces, size_t count)
 {
     struct websocket_state *state = websocket_state_of(stream);
     struct iovec rest[PIECES_MAX] = {0}; /* for clang-tidy */
+    uint64_t deflated_before = state->compression == NULL ? 0 : websocket_deflated_bytes();
     ssize_t written = 0;
 
     if (state->has_said_close)
         return STREAM_CLOSED;
     count = skip_bytes(pieces, count < PIECES_MAX ? count : PIECES_MAX, 0, rest);
     while (count > 0) {
-        ssize_t n = write_frame(stream, rest, count);
+        ssize_t n = state->compression == NULL ? write_frame(stream, rest, count)
+                                               : write_deflated_frame(stream, rest, count);
 
         if (n < 0)
             return written > 0 ? written : n; /* the next write reports the error again */
         written += n;
-        if (state->frame_left > 0)
+        if (state->frame_left > 0 ||
+            (state->compression != NULL &&
+             websocket_deflated_bytes() - deflated_before >= DEFLATED_BYTES_A_WRITE))
             break;
         count = skip_bytes(rest, count, (size_t)n, rest);
     }
@@ -371,17 +461,30 @@ static void handle_control(struct websocket_state *state, const struct websocket
     state->close = event->payload;
 }
 
-/* Decodes frames in place. Returns the number of payload bytes, or a negative result of stream.h. */
-static ssize_t decode_frames(struct stream *stream, struct bytes in, char *out)
+static struct websocket_inflater *inflater_of(const struct websocket_state *state)
+{
+    return state->compression == NULL ? NULL : state->compression->inflater;
+}
+
+/* Decodes the frames of <in>, which is at <out>, or those that the inflater holds. Returns the number of payload bytes,
+ * or a negative result of stream.h. */
+static ssize_t decode_frames(struct stream *stream, struct bytes in, char *out, size_t room)
 {
     struct websocket_state *state = websocket_state_of(stream);
+    struct websocket_inflater *inflater = inflater_of(state);
     struct websocket_event event;
     size_t len = 0;
-    enum status st;
+    enum status st = STATUS_OK;
 
-    while ((st = websocket_next(&state->reader, &in, &event)) == STATUS_OK) {
+    while (len < room) {
+        st = inflater == NULL
+                 ? websocket_next(&state->reader, &in, &event)
+                 : websocket_inflate(inflater, &state->reader, out + len, room - len, &event);
+        if (st != STATUS_OK)
+            break;
         if (event.kind == WEBSOCKET_DATA) {
-            websocket_unmask(&event, out + len);
+            if (inflater == NULL)
+                websocket_unmask(&event, out + len);
             len += event.payload.len;
         } else {
             handle_control(state, &event);
@@ -389,12 +492,43 @@ static ssize_t decode_frames(struct stream *stream, struct bytes in, char *out)
         if (state->has_ended) /* deliver the data that came before the CLOSE first */
             return len > 0 ? (ssize_t)len : STREAM_CLOSED;
     }
-    if (st == STATUS_MORE) {
+    if (st != STATUS_BAD_FRAME) {
         send_pong(state);
         return len > 0 ? (ssize_t)len : STREAM_AGAIN;
     }
     stream->error = EBADMSG;
     return STREAM_FAILED;
+}
+
+/* Reads from the socket only when the last input is used up. */
+static ssize_t read_deflated_frames(struct stream *stream, const struct iovec *piece)
+{
+    struct websocket_state *state = websocket_state_of(stream);
+    const struct websocket_reader *reader = &state->reader;
+    struct websocket_inflater *inflater =
+        inflater_of(state) != NULL ? inflater_of(state) : websocket_inflater_take();
+    ssize_t n = 0;
+
+    if (inflater == NULL) {
+        stream->error = ENOMEM;
+        return STREAM_FAILED;
+    }
+    state->compression->inflater = inflater;
+    if (!websocket_inflater_has_more(inflater)) {
+        struct iovec input = {.iov_base = websocket_inflater_input(inflater),
+                              .iov_len = WEBSOCKET_INFLATER_INPUT_BYTES};
+
+        n = copy_error(stream, stream_read(&state->below, &input, 1));
+        websocket_inflater_fill(inflater, n > 0 ? (size_t)n : 0);
+    }
+    if (n >= 0)
+        n = decode_frames(stream, bytes_of("", 0), piece->iov_base, piece->iov_len);
+    if (!websocket_inflater_has_more(inflater) &&
+        !(reader->is_compressed && (reader->is_amid_message || reader->is_amid_frame))) {
+        websocket_inflater_return(inflater);
+        state->compression->inflater = NULL;
+    }
+    return n;
 }
 
 /* Returns STREAM_AGAIN if a read brought only headers or control frames, so that a peer that sends nothing else cannot
@@ -407,9 +541,12 @@ static ssize_t read_frames(struct stream *stream, const struct iovec *pieces, si
     (void)count;
     if (websocket_state_of(stream)->has_ended)
         return STREAM_CLOSED;
+    if (websocket_state_of(stream)->compression != NULL)
+        return read_deflated_frames(stream, pieces);
     n = stream_read(&websocket_state_of(stream)->below, pieces, 1);
     return n < 0 ? copy_error(stream, n)
-                 : decode_frames(stream, bytes_of(pieces->iov_base, (size_t)n), pieces->iov_base);
+                 : decode_frames(stream, bytes_of(pieces->iov_base, (size_t)n), pieces->iov_base,
+                                 SIZE_MAX);
 }
 
 /* --- the transport ----------------------------------------------------------------------------- */
@@ -417,8 +554,10 @@ static ssize_t read_frames(struct stream *stream, const struct iovec *pieces, si
 /* After CLOSE was received, the next read returns STREAM_CLOSED. epoll will not report that. */
 static bool has_buffered(const struct stream *stream)
 {
-    return websocket_state_of(stream)->has_ended ||
-           stream_has_buffered(&websocket_state_of(stream)->below);
+    const struct websocket_state *state = websocket_state_of(stream);
+
+    return state->has_ended || stream_has_buffered(&state->below) ||
+           (inflater_of(state) != NULL && websocket_inflater_has_more(inflater_of(state)));
 }
 
 static bool wants_write(const struct stream *stream)
@@ -438,6 +577,11 @@ static void release_websocket(struct stream *stream)
     struct websocket_state *state = websocket_state_of(stream);
 
     forget_request(state);
+    if (state->compression != NULL) {
+        websocket_inflater_return(state->compression->inflater);
+        buffer_fini(&state->compression->unsent);
+        free(state->compression);
+    }
     if (state->below.transport != NULL)
         state->below.transport->release(&state->below);
     free(state);
@@ -445,7 +589,13 @@ static void release_websocket(struct stream *stream)
 
 static size_t memory_bytes(const struct stream *stream)
 {
-    return sizeof(struct websocket_state) + stream_memory_bytes(&websocket_state_of(stream)->below);
+    const struct websocket_state *state = websocket_state_of(stream);
+    const struct compression *c = state->compression;
+    size_t bytes = sizeof *state + stream_memory_bytes(&state->below);
+
+    if (c == NULL)
+        return bytes;
+    return bytes + sizeof *c + c->unsent.cap + (c->inflater == NULL ? 0 : WEBSOCKET_INFLATER_BYTES);
 }
 
 static const struct stream_transport transport = {.read = read_frames,

@@ -15,7 +15,8 @@
  * Ownership   It owns the transport below and its own state until stream_close().
  * Threads     The same as for the stream, which may move to another thread between calls.
  * Cost        About 400 bytes a connection, at most 10 bytes for each frame, and one pass over the input.
- * Memory      Allocated only in websocket_stream_begin() and during the upgrade. */
+ * Memory      Allocated only in websocket_stream_begin() and during the upgrade. With compression, a connection also
+ *             holds an inflater in the middle of a message, and the rest of one frame while its socket is full. */
 #ifndef NATTER_LIB_WEBSOCKET_WEBSOCKET_STREAM_H
 #define NATTER_LIB_WEBSOCKET_WEBSOCKET_STREAM_H
 
@@ -28,6 +29,9 @@
 /* Prepares <stream> for the upgrade request. <policy> is copied. It says from which web pages browsers may connect;
  * NULL: any. False if memory runs out; the stream is unchanged then. */
 bool websocket_stream_begin(struct stream *stream, const struct origin_policy *policy);
+
+/* Agrees to compression if the client offers it (websocket_deflate.h). Call it before the request is read. */
+void websocket_stream_allow_compression(struct stream *stream);
 
 /* Passes the bytes of the request that the caller has read already. Call it at most once, before the next function. */
 void websocket_stream_take_request(struct stream *stream, struct bytes received);

@@ -10,6 +10,9 @@
 
 #define GUID "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" /* a constant of RFC 6455 */
 #define LEAFNODE_PATH "/leafnode"
+#define DEFLATE_HEADER                                                                             \
+    "Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; "                   \
+    "client_no_context_takeover\r\n"
 #define GUID_LEN (sizeof GUID - 1)
 #define DIGEST_BYTES 20
 #define ACCEPT_SIZE 29 /* a digest in base64, and a NUL */
@@ -53,6 +56,27 @@ static bool header_has(const struct http_request *request, const char *name, con
 
         if (bytes_equal_nocase(header->name, name) && list_has(header->value, token))
             return true;
+    }
+    return false;
+}
+
+/* Declines an offer that limits the server's window, because all clients receive the same compressed bytes. */
+static bool offers_deflate(const struct http_request *request)
+{
+    static const char limit[] = "server_max_window_bits";
+
+    for (size_t i = 0; i < request->header_count; i++) {
+        struct bytes offers = request->headers[i].value;
+
+        if (!bytes_equal_nocase(request->headers[i].name, "Sec-WebSocket-Extensions"))
+            continue;
+        while (offers.len > 0) {
+            struct bytes offer = bytes_take_until(&offers, ',');
+
+            if (memmem(offer.data, offer.len, limit, sizeof limit - 1) == NULL &&
+                bytes_equal_nocase(trim(bytes_take_until(&offer, ';')), "permessage-deflate"))
+                return true;
+        }
     }
     return false;
 }
@@ -135,7 +159,7 @@ static void compute_accept(struct bytes key, char accept[ACCEPT_SIZE])
 
 /* "Connection" has a single value, because some clients compare the whole header. */
 static enum websocket_upgrade_result accept_upgrade(const struct http_request *request,
-                                                    struct buffer *out)
+                                                    bool is_compressed, struct buffer *out)
 {
     char accept[ACCEPT_SIZE];
 
@@ -143,8 +167,8 @@ static enum websocket_upgrade_result accept_upgrade(const struct http_request *r
     buffer_printf(
         out,
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
-        "Sec-WebSocket-Accept: %s\r\n\r\n",
-        accept);
+        "Sec-WebSocket-Accept: %s\r\n%s\r\n",
+        accept, is_compressed ? DEFLATE_HEADER : "");
     return WEBSOCKET_UPGRADE_DONE;
 }
 
@@ -227,7 +251,9 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
     if (refusal.status != 0)
         return reject_upgrade(upgrade, refusal, out);
     upgrade->is_leafnode = is_leafnode_path(request.path);
-    return accept_upgrade(&request, out);
+    upgrade->is_compressed =
+        upgrade->allows_compression && !upgrade->is_leafnode && offers_deflate(&request);
+    return accept_upgrade(&request, upgrade->is_compressed, out);
 }
 
 /* --- as a client ------------------------------------------------------------------------------- */

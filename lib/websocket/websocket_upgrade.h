@@ -3,7 +3,7 @@
  *     GET / ... Sec-WebSocket-Key --> 101 Switching Protocols, then frames (lib/websocket/websocket.h)
  *                                 --> 400, 403, 405 ..., and the connection closes
  *
- * Accepts any path; leaf nodes use /leafnode. Never agrees to sub-protocols or compression. A policy says from which
+ * Accepts any path; leaf nodes use /leafnode. Never agrees to sub-protocols. A policy says from which
  * pages browsers may connect (origin.h).
  *
  * Ownership  Owns the request's text while it arrives.
@@ -20,10 +20,12 @@
 struct websocket_upgrade {
     struct http_parse *parse;
     struct origin_policy policy;
-    char *allowed;       /* owns policy.allowed */
-    size_t bytes;        /* received so far */
-    const char *refusal; /* why the request was rejected, for the log; a constant */
-    bool is_leafnode;    /* the path is that for leaf nodes */
+    char *allowed;           /* owns policy.allowed */
+    size_t bytes;            /* received so far */
+    const char *refusal;     /* why the request was rejected, for the log; a constant */
+    bool is_leafnode;        /* the path is that for leaf nodes */
+    bool allows_compression; /* the caller may set it before the request arrives */
+    bool is_compressed;      /* the response agrees to permessage-deflate; never for leaf nodes */
 };
 
 enum websocket_upgrade_result {

@@ -95,6 +95,7 @@ struct options {
     char *websocket_advertise;         /* like client_advertise */
     struct tls_settings websocket_tls; /* if it has no certificate, <tls> applies */
     bool websocket_no_tls;
+    bool websocket_compression;
     bool websocket_same_origin; /* this and the next: see lib/net/http/origin.h */
     char *websocket_origins;
     bool websocket_http;          /* the port also serves PORT_HTTP */

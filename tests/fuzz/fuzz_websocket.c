@@ -2,8 +2,10 @@
  *
  * The first byte chooses the size of the pieces, and whether the stream begins with an HTTP request or with frames.
  * However it is split, the response and the received messages must be the same. All views must point into the input,
- * and replies to PING and CLOSE must be valid frames. */
+ * and replies to PING and CLOSE must be valid frames.
+ * The stream is also inflated, and compressed and inflated again. */
 #include "lib/websocket/websocket.h"
+#include "lib/websocket/websocket_deflate.h"
 #include "lib/websocket/websocket_upgrade.h"
 
 #include <assert.h>
@@ -100,6 +102,7 @@ static void read_stream(struct bytes stream, size_t piece, bool has_request, enu
     bool has_begun = websocket_upgrade_init(&upgrade, NULL);
 
     assert(has_begun);
+    upgrade.allows_compression = true;
     *out =
         (struct outcome){.upgrade = has_request ? WEBSOCKET_UPGRADE_MORE : WEBSOCKET_UPGRADE_DONE,
                          .frames = STATUS_MORE};
@@ -142,6 +145,55 @@ static void compare_frames(struct bytes stream, size_t piece, enum side side)
     assert(whole.received == pieces.received && whole.events == pieces.events);
 }
 
+/* Inflates <frames>, which arrive in pieces, into room for <piece> bytes at a time. Stops at a bomb. */
+static void inflate_frames(struct bytes frames, size_t piece, enum side side, struct outcome *out)
+{
+    struct websocket_reader reader = {.is_client = side == CLIENT, .allows_compression = true};
+    struct websocket_inflater *inflater = websocket_inflater_take();
+    struct websocket_event event;
+    char *room = malloc(piece);
+
+    assert(inflater != NULL && room != NULL);
+    while ((frames.len > 0 || websocket_inflater_has_more(inflater)) &&
+           out->frames != STATUS_BAD_FRAME && out->received_len < 2 * STREAM_MAX) {
+        if (!websocket_inflater_has_more(inflater)) {
+            size_t len = frames.len < piece ? frames.len : piece;
+
+            memcpy(websocket_inflater_input(inflater), frames.data, len);
+            websocket_inflater_fill(inflater, len);
+            frames = bytes_after(frames, len);
+        }
+        out->frames = websocket_inflate(inflater, &reader, room, piece, &event);
+        if (out->frames == STATUS_OK && event.kind == WEBSOCKET_DATA) {
+            assert(event.payload.data == room && event.payload.len > 0 &&
+                   event.payload.len <= piece);
+            out->received = mix(out->received, event.payload);
+            out->received_len += event.payload.len;
+        }
+    }
+    websocket_inflater_return(inflater);
+    free(room);
+}
+
+/* Any text must arrive unchanged, whether it is NATS or not. */
+static void try_compression(struct bytes text, size_t piece)
+{
+    static char room[WEBSOCKET_DEFLATED_FRAME_MAX];
+    struct websocket_deflater deflater = {0};
+    struct outcome out = {0};
+    size_t taken;
+
+    inflate_frames(text, piece, SERVER, &(struct outcome){0});
+    inflate_frames(text, piece, CLIENT, &(struct outcome){0});
+    for (struct bytes rest = text; rest.len > 0; rest = bytes_after(rest, taken)) {
+        struct iovec all = {.iov_base = (void *)rest.data, .iov_len = rest.len};
+
+        inflate_frames(websocket_deflate(&deflater, &all, 1, room, &taken), piece, CLIENT, &out);
+        assert(taken > 0 && out.frames != STATUS_BAD_FRAME);
+    }
+    assert(out.received_len == text.len && out.received == mix(0, text));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct outcome whole;
@@ -157,6 +209,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if ((data[0] & 1) == 0) {
         compare_frames(stream, piece, SERVER);
         compare_frames(stream, piece, CLIENT);
+        try_compression(stream, piece);
         return 0;
     }
     (void)websocket_check_response(stream, "dGhlIHNhbXBsZSBub25jZQ==");

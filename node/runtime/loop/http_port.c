@@ -99,6 +99,8 @@ static bool begin_websocket(struct connection *conn, struct bytes received,
     buffer_fini(&json);
     if (!is_read || !websocket_stream_begin(&conn->stream, &terms.login.origins))
         return false;
+    if (conn->worker->shard.options->websocket_compression)
+        websocket_stream_allow_compression(&conn->stream);
     websocket_stream_take_request(&conn->stream, received);
     return true;
 }

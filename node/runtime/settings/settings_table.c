@@ -99,6 +99,10 @@ static const struct option options_table[] = {
      .is_reloadable = true, .help = "Tell WebSocket clients to connect to this address"},
     {"websocket.no_tls", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_no_tls),
      .help = "Serve WebSocket without TLS. Required if there is no certificate"},
+    {"websocket.compression", "compress", NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL,
+     FIELD(websocket_compression), .is_reloadable = true,
+     .help = "Compress messages for WebSocket clients that offer permessage-deflate. A reload "
+             "affects only new connections"},
     WEBSOCKET_ORIGIN_OPTIONS(SECTION_WEBSOCKET),
     {"websocket.http", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_http),
      .help = "Also serve GET /subscribe, POST /publish and POST /request on this port"},
@@ -535,7 +539,6 @@ static const struct unsupported_option unsupported_table[] = {
      .ignored = "the node decides how often it logs failed connection attempts"},
 
     /* WebSocket */
-    {"websocket.compression websocket.compress", .ignored = "messages are not compressed"},
     {"websocket.headers", .ignored = "responses have no additional headers"},
     {"websocket.authorization websocket.authentication",
      .feature = "users for the WebSocket port only",

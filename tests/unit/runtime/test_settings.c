@@ -304,7 +304,7 @@ Test(settings, disabled_unsupported_feature_is_accepted)
 Test(settings, ignored_option_causes_exactly_one_warning)
 {
     static const char *const texts[] = {
-        "websocket { compression: true }",
+        "websocket { headers { a: b } }",
         "tls { insecure: true }",
         "max_traced_msg_len: 100",
         "log_size_limit: 1mb",
