@@ -49,6 +49,7 @@ packages_full=(
     prometheus            # promtool, and a real Prometheus
     python3               # the web servers of deploy/discovery
     haproxy nginx         # load balancers that find services
+    libnginx-mod-stream   # nginx with the PROXY protocol
     dnsperf               # the benchmark of service discovery
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system

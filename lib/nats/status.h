@@ -59,7 +59,8 @@ enum status_fate {
       "Protocol Violation")                                     /* valid, but out of order */      \
     X(STATUS_BAD_FRAME, NULL, CLOSES, "Protocol Violation")     /* invalid WebSocket frame */      \
     X(STATUS_NOT_WEBSOCKET, NULL, CLOSES, "Protocol Violation") /* on a WebSocket port */          \
-    X(STATUS_SELF_ROUTE, NULL, CLOSES, "Duplicate Route")       /* the node dialled itself */      \
+    X(STATUS_BAD_PROXY_HEADER, NULL, CLOSES, "Protocol Violation")                                 \
+    X(STATUS_SELF_ROUTE, NULL, CLOSES, "Duplicate Route") /* the node dialled itself */            \
     X(STATUS_DUPLICATE_ROUTE, NULL, CLOSES, "Duplicate Route")                                     \
     X(STATUS_ROUTE_REMOVED, NULL, CLOSES, "Route Removed") /* no longer configured */              \
     X(STATUS_DUPLICATE_NAME, NULL, CLOSES_AND_LOGS, "Duplicate Server Name")                       \

@@ -81,6 +81,10 @@ struct options {
     int64_t port;      /* client port; -1: any free port */
     char *server_tags; /* shown by monitoring */
 
+    /* the PROXY protocol, on all ports for clients */
+    bool proxy_protocol;
+    char *proxy_protocol_from; /* the networks that may send its header, separated by spaces */
+
     /* TLS on the client port; enabled if there is a certificate */
     struct tls_settings tls;
     bool tls_is_wanted;   /* --tls without the other TLS options */

@@ -2,6 +2,7 @@
 
 #include "lib/base/log.h"
 #include "lib/net/interfaces.h"
+#include "lib/net/proxy_header.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/session/client_session.h"
@@ -57,14 +58,16 @@ static void open_posted_client(struct worker *worker, struct command *command)
     free(open);
 }
 
-static struct handshake_terms handshake_terms_of(const struct client_port *port)
+static struct handshake_terms handshake_terms_of(const struct client_port *port, const char *ip)
 {
     struct port_options options = port_options_of(port);
 
     return (struct handshake_terms){.context = port->tls,
                                     .is_optional = options.tls_is_optional,
                                     .first_ns = options.tls_first_ns,
-                                    .transport = client_protocols[port->kind].transport};
+                                    .transport = client_protocols[port->kind].transport,
+                                    .is_from_proxy = options.proxies != NULL &&
+                                                     proxy_header_is_trusted(options.proxies, ip)};
 }
 
 static void open_on_worker(void *arg, const struct listener_accepted *accepted)
@@ -72,7 +75,7 @@ static void open_on_worker(void *arg, const struct listener_accepted *accepted)
     struct client_port *port = arg;
     struct node *node = port->node;
     unsigned chosen = balance_choose(&node->balance);
-    struct handshake_terms terms = handshake_terms_of(port);
+    struct handshake_terms terms = handshake_terms_of(port, accepted->peer.ip);
     struct open_command *open = NULL;
 
     if (chosen != 0)

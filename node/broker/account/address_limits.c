@@ -92,7 +92,7 @@ static struct entry *take_entry(struct address_limits *limits, uint64_t network,
 {
     struct entry *entry = find_entry(limits, network);
 
-    if (entry != NULL)
+    if (entry != NULL || network == ADDRESS_UNKNOWN)
         return entry;
     if (table_count(&limits->entries) >= ADDRESS_ENTRIES_MAX &&
         has_passed(limits->swept_ns, CLOCK_NS_A_SECOND, now_ns)) {

@@ -18,6 +18,9 @@
 
 #define ADDRESS_ENTRIES_MAX 100000
 
+/* The network of a load balancer's connection, unless its PROXY header has named a client. It has no limits. */
+#define ADDRESS_UNKNOWN UINT64_MAX
+
 /* Failed logins count for this long. */
 #define ADDRESS_FAILURES_NS (60 * CLOCK_NS_A_SECOND)
 

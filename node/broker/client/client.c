@@ -119,7 +119,7 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
         .tls_available = client->tls.is_available,
         .max_payload = (int64_t)client->peer.limits.payload_max,
         .client_id = client->peer.cid,
-        .client_ip = client->peer.ip,
+        .client_ip = client->peer.network == ADDRESS_UNKNOWN ? NULL : client->peer.ip,
         .auth_required = client_auth_asks_for_credentials(client),
         .nonce = client->login.nonce,
         .ldm = client->must_move || broker_asks_to_move(broker, client->peer.cid),

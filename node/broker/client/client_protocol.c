@@ -5,6 +5,11 @@
 
 static const struct tls_settings without_tls = {.pinned_certs = ""};
 
+static const char *proxies_of(const struct options *o)
+{
+    return o->proxy_protocol ? o->proxy_protocol_from : NULL;
+}
+
 static struct port_options nats_options(const struct options *o)
 {
     return (struct port_options){.host = o->host,
@@ -13,7 +18,8 @@ static struct port_options nats_options(const struct options *o)
                                  .tls = &o->tls,
                                  .tls_is_optional = o->allow_non_tls,
                                  .tls_first_ns = o->tls_first_ns,
-                                 .ping_interval_ns = o->ping_interval_ns};
+                                 .ping_interval_ns = o->ping_interval_ns,
+                                 .proxies = proxies_of(o)};
 }
 
 /* The port takes the certificate and the ping interval of the NATS port, unless it has its own. */
@@ -24,7 +30,8 @@ static struct port_options websocket_options(const struct options *o)
                                 .advertise = o->websocket_advertise,
                                 .tls = &o->websocket_tls,
                                 .tls_first_ns = TLS_FIRST_ALWAYS,
-                                .ping_interval_ns = o->websocket_ping_interval_ns};
+                                .ping_interval_ns = o->websocket_ping_interval_ns,
+                                .proxies = proxies_of(o)};
 
     if (port.port == 0 || o->websocket_no_tls)
         port.tls = &without_tls;

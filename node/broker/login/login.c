@@ -300,10 +300,16 @@ void login_set_user(struct peer *p, const struct user *user)
 
 bool login_enter_node(struct peer *p)
 {
+    return !broker_is_full(p->shard->broker, p->shard->options) &&
+           login_enter_address(p, p->network);
+}
+
+bool login_enter_address(struct peer *p, uint64_t network)
+{
     struct shard *shard = p->shard;
 
-    return !broker_is_full(shard->broker, shard->options) &&
-           address_limits_enter(&shard->broker->address_limits, shard->options, p->network,
+    p->network = network;
+    return address_limits_enter(&shard->broker->address_limits, shard->options, p->network,
                                 shard->now_ns, &login_of(p)->is_counted_by_address);
 }
 

@@ -128,6 +128,9 @@ void login_set_user(struct peer *p, const struct user *user);
  * its address has too many failed logins. The caller has added it to the broker's <connections> or <leaf_logins>. */
 bool login_enter_node(struct peer *p);
 
+/* Does the same for the limits of <network>, when a connection that has entered with ADDRESS_UNKNOWN learns it. */
+bool login_enter_address(struct peer *p, uint64_t network);
+
 /* Takes that back. It does nothing the second time. */
 void login_leave_node(struct peer *p);
 

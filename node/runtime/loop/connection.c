@@ -107,6 +107,8 @@ static struct peer *make_peer(struct worker *worker, const struct connection_set
         of_peer.has_handshake = handshake_is_needed(setup->terms);
         of_peer.tls = handshake_offer(setup->terms);
         of_peer.transport = setup->terms->transport;
+        if (setup->terms->is_from_proxy)
+            of_peer.network = ADDRESS_UNKNOWN;
     }
     return setup->make(setup->arg, &of_peer);
 }

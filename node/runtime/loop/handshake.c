@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/net/proxy_header.h"
 #include "lib/net/tls/hello.h"
 #include "lib/net/tls/stream.h"
 #include "lib/websocket/websocket_stream.h"
@@ -18,9 +19,11 @@
 #include "node/runtime/loop/worker.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define INFO_PIECES 16
+#define PROXY_HEADER_SECONDS 5 /* on a port without the timeouts of TLS and WebSocket */
 
 struct handshake {
     struct tls_entry due; /* first: queued while the handshake can continue */
@@ -31,6 +34,7 @@ struct handshake {
     uint64_t due_ns;      /* when it ends */
     size_t info_left;     /* bytes of INFO still to be sent in plaintext */
     bool is_optional;     /* the other side need not use TLS */
+    bool awaits_proxy;    /* a PROXY header may still come */
     bool is_info_held;    /* do not send INFO in plaintext */
     bool info_after_wait; /* send it when the timer fires, if the client has not started TLS */
     bool has_tls_begun;   /* the first byte of a TLS record has arrived */
@@ -71,8 +75,9 @@ static bool fail_handshake(struct connection *conn, const char *reason)
         log_ratelimited(LOG_INFO, "route.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
                         cid, p->ip, p->port, reason);
     }
-    peer_close(conn->peer,
-               conn->handshake->is_upgrading ? STATUS_NOT_WEBSOCKET : STATUS_TLS_HANDSHAKE);
+    peer_close(conn->peer, conn->handshake->awaits_proxy   ? STATUS_BAD_PROXY_HEADER
+                           : conn->handshake->is_upgrading ? STATUS_NOT_WEBSOCKET
+                                                           : STATUS_TLS_HANDSHAKE);
     return false;
 }
 
@@ -337,12 +342,44 @@ static bool check_first_bytes(struct connection *conn)
     return false;
 }
 
+/* Gives the peer its real address. A connection without a header has that of its socket. */
+static bool read_proxy_header(struct connection *conn)
+{
+    struct peer *p = conn->peer;
+    bool is_plain = conn->handshake->context == NULL && !conn->handshake->by_websocket;
+    struct address_ip client;
+    enum proxy_header header = proxy_header_read(conn->stream.fd, &client);
+
+    if (header == PROXY_HEADER_MORE)
+        return true;
+    if (header == PROXY_HEADER_INVALID)
+        return fail_handshake(conn, "its PROXY header is invalid");
+    if (header == PROXY_HEADER_ENDED) {
+        peer_close(p, STATUS_PEER_CLOSED);
+        return false;
+    }
+    conn->handshake->awaits_proxy = false;
+    if (header == PROXY_HEADER_CLIENT) {
+        snprintf(p->ip, sizeof p->ip, "%.*s", (int)sizeof p->ip - 1, client.ip);
+        p->port = client.port;
+        log_event(LOG_DEBUG, "client.proxied", "cid=%llu ip=%s port=%u", (unsigned long long)p->cid,
+                  p->ip, p->port);
+    }
+    if (header != PROXY_HEADER_LOCAL && !login_enter_address(p, address_network(p->ip)))
+        peer_close(p, STATUS_TOO_MANY_CONNECTIONS);
+    return is_plain ? finish_handshake(conn) : !peer_is_closing(p);
+}
+
 bool handshake_event(struct connection *conn)
 {
     if (!peer_is_closing(conn->peer))
         handshake_flush(conn);
     if (peer_is_closing(conn->peer))
         return false;
+    if (conn->handshake->awaits_proxy && !read_proxy_header(conn))
+        return false;
+    if (conn->handshake->awaits_proxy)
+        return true;
     if (conn->handshake->is_upgrading)
         return continue_upgrade(conn);
     if (!conn->handshake->has_hello && !check_first_bytes(conn))
@@ -388,6 +425,8 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
         handshake->is_info_held = false;
         restart_timeout(conn);
         peer_mark_dirty(conn->peer);
+    } else if (handshake->awaits_proxy) {
+        fail_handshake(conn, "neither a PROXY header nor other data has arrived in time");
     } else if (handshake->is_optional && !handshake->has_tls_begun &&
                conn->peer->type != PEER_ROUTE) {
         /* a plain client may wait for INFO; a plain route would have sent CONNECT */
@@ -429,6 +468,7 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
             is_closing || terms->transport != TRANSPORT_TCP ? 0 : conn->peer->outbox.pending,
         .by_websocket = by_websocket,
         .is_optional = terms->is_optional,
+        .awaits_proxy = terms->is_from_proxy,
         .is_info_held = terms->first_ns != 0,
         .info_after_wait = info_after_wait};
     if (terms->websocket_url != NULL) {
@@ -444,6 +484,12 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
     handshake->timer.data = conn;
     conn->handshake = handshake;
     conn->peer->is_in_handshake = true;
+    if (!is_encrypted && !by_websocket) {
+        set_timeout(conn, PROXY_HEADER_SECONDS);
+        if (is_closing)
+            handshake_end(conn); /* it gets INFO and its -ERR */
+        return true;
+    }
     if (!is_encrypted)
         return await_upgrade(conn, terms->received);
     set_timeout(conn, info_after_wait ? (double)terms->first_ns / 1e9

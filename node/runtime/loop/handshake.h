@@ -13,6 +13,9 @@
  * If TLS is optional, the first byte of an accepted connection decides. A route that this node has dialled begins with
  * TLS, and is dialled again without TLS if the answer is plaintext.
  *
+ * A load balancer may send a PROXY header before all of this (lib/net/proxy_header.h). INFO does not wait for it,
+ * because some balancers send the header only with the client's first bytes.
+ *
  * Handshakes continue at the end of a turn, after all other connections have been served.
  *
  * Ownership  A handshake holds a reference to its TLS context.
@@ -36,6 +39,7 @@ struct handshake_terms {
     enum transport transport; /* starts after TLS */
     struct bytes
         received; /* without <context>: the beginning of the request, if it was read already */
+    bool is_from_proxy;       /* a PROXY header may come first */
     /* only for dialled connections; <context> is a client context then, and with WebSocket, this node requests the
      * upgrade */
     const char *server_name;       /* name expected in the server certificate */
@@ -52,7 +56,7 @@ struct tls_offer handshake_offer(const struct handshake_terms *terms);
 /* False if the connection starts with NATS operations at once. */
 static inline bool handshake_is_needed(const struct handshake_terms *terms)
 {
-    return terms->context != NULL || terms->transport != TRANSPORT_TCP;
+    return terms->context != NULL || terms->transport != TRANSPORT_TCP || terms->is_from_proxy;
 }
 
 /* Starts the handshake. The outbox of <connection> already contains INFO. False if memory runs out. Also for a

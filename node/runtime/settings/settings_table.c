@@ -1,6 +1,7 @@
 #include "node/runtime/settings/settings_table.h"
 
 #include "lib/base/clock.h"
+#include "lib/net/proxy_header.h"
 #include "lib/process/health_check.h"
 #include "lib/settings/shared_options.h"
 #include "node/broker/delivery/plan.h"
@@ -63,6 +64,18 @@ static const struct option options_table[] = {
     {"port", NULL, "p port", "<port>", SECTION_SERVER, OPTION_INTEGER, FIELD(port),
      .default_number = 4222, .min = -1, .max = 65535, .zero_is_default = true,
      .help = "Listen for clients on this port; -1 picks a free one"},
+    {"proxy_protocol", NULL, NULL, NULL, SECTION_SERVER, OPTION_BOOL, FIELD(proxy_protocol),
+     .is_reloadable = true,
+     .help = "Let load balancers send the address of a client in the PROXY protocol, on all ports "
+             "for clients"},
+    {"proxy_protocol_from", NULL, NULL, NULL, SECTION_SERVER, OPTION_WORDS,
+     FIELD(proxy_protocol_from),
+     .default_text =
+         "127.0.0.0/8 10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 100.64.0.0/10 ::1 fc00::/7",
+     .default_label = "loopback and private networks", .check_word = proxy_header_check_network,
+     .is_reloadable = true,
+     .help = "Accept the PROXY protocol only from these addresses and networks, such as "
+             "\"10.1.0.0/16\""},
     {"server_name", NULL, "n name server_name", "<name>", SECTION_SERVER, OPTION_TEXT,
      FIELD(server_name), .default_label = "the server ID",
      .help = "Name of this node, unique in the cluster. Up to 255 bytes without spaces"},
@@ -582,8 +595,6 @@ static const struct unsupported_option unsupported_table[] = {
      "account_resolver accounts_resolver resolver_tls resolver_preload resolver_pinned_accounts "
      "default_sentinel",
      .feature = "operators and JWT", .instead = "list the accounts and their users in accounts"},
-    {"proxy_protocol", .feature = "the PROXY protocol",
-     .instead = "disable it here and in the load balancer"},
     {"proxies", .ignored = "clients behind a proxy are treated like all others"},
     {"server_metadata", .ignored = "monitoring only shows server_tags"},
     {"feature_flags", .ignored = "these flags belong to nats-server"},
