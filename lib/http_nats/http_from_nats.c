@@ -203,6 +203,24 @@ static void put_message(const struct http_session *s, struct message m, struct b
     end_event(s, out);
 }
 
+/* False if the message is not the end of a last value. */
+static bool put_deletion(const struct http_session *s, struct message m, struct buffer *out)
+{
+    struct bytes name;
+    struct bytes reason;
+
+    while (m.payload.len == 0 && take_header(&m.headers, &name, &reason)) {
+        if (!bytes_equal_str(name, LAST_VALUE_DELETED_HEADER))
+            continue;
+        begin_event(s, out, "deleted");
+        json_put_text(out, "subject", m.subject);
+        json_put_text(out, "reason", reason);
+        end_event(s, out);
+        return true;
+    }
+    return false;
+}
+
 static bool awaits_stream(const struct http_session *s)
 {
     return s->phase == HTTP_IN_LOGIN && s->exchange->action == HTTP_SUBSCRIBES;
@@ -230,10 +248,10 @@ static void on_message(struct http_session *s, struct message m, struct buffer *
 {
     if (awaits_stream(s) && s->exchange->status == 0)
         begin_stream(s);
-    if (s->exchange == NULL)
-        put_message(s, m, events);
-    else
+    if (s->exchange != NULL)
         on_reply(s, m);
+    else if (!put_deletion(s, m, events))
+        put_message(s, m, events);
 }
 
 static void on_logged_in(struct http_session *s)

@@ -235,6 +235,29 @@ bool http_stream_is_upgrade(const struct http_request *request)
     return header_mentions(request, "Upgrade", "websocket");
 }
 
+/* Publishes before the subscriptions begin, so the reader finds its own value among the stored ones. */
+static bool hold_presence(struct http_session *s, const struct http_request *request)
+{
+    char text[WORD_SIZE];
+    enum http_parameter found = http_request_parameter(request, "presence", text, sizeof text);
+    struct bytes cookie;
+    int status;
+
+    if (found == HTTP_PARAMETER_MISSING)
+        return true;
+    if (found == HTTP_PARAMETER_BAD || !add_subject(s->exchange, bytes_of_str(text)))
+        return refuse(s, 400, "invalid presence");
+    /* Otherwise a link or an image could publish in the name of the person who sees it. */
+    if (!s->is_sse && http_request_header(request, "Cookie", &cookie) &&
+        !header_mentions(request, "Accept", "application/x-ndjson"))
+        return refuse(s, 403, "with cookies, presence needs an Accept header for a stream");
+    found = http_request_parameter(request, "presence_value", text, sizeof text);
+    if (found == HTTP_PARAMETER_BAD || (found == HTTP_PARAMETER_FOUND && text[0] == '\0'))
+        return refuse(s, 400, "invalid presence_value");
+    status = publish(s, bytes_of_str(found == HTTP_PARAMETER_FOUND ? text : "online"));
+    return status == 0 || refuse(s, status, http_reason(status));
+}
+
 /* GET /subscribe */
 static bool begin_subscribe(struct http_session *s, const struct http_request *request)
 {
@@ -247,6 +270,8 @@ static bool begin_subscribe(struct http_session *s, const struct http_request *r
     if (http_request_parameter(request, "queue", queue, sizeof queue) == HTTP_PARAMETER_BAD ||
         !bytes_is_word(bytes_of_str(queue)) || strlen(queue) > UINT8_MAX)
         return refuse(s, 400, "invalid queue");
+    if (!hold_presence(s, request))
+        return false;
     for (struct bytes rest = request->query; rest.len > 0;) {
         one.query = bytes_take_until(&rest, '&');
         if (http_request_parameter(&one, "subject", subject, sizeof subject) ==

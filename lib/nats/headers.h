@@ -16,6 +16,10 @@
 #define HEADERS_NO_RESPONDERS HEADERS_VERSION " 503\r\n\r\n"
 #define HEADERS_NO_RESPONDERS_LEN (sizeof HEADERS_NO_RESPONDERS - 1)
 
+/* natter only: in an empty message that ends a last value. Its value is LAST_VALUE_DELETED, or another reason. */
+#define LAST_VALUE_DELETED_HEADER "Nats-Last-Value-Deleted"
+#define LAST_VALUE_DELETED "deleted"
+
 /* A copy of a block ends after about so many lines that are malformed, or that mention a name which it leaves out. */
 #define HEADERS_ODD_LINES_MAX 1024
 

@@ -31,10 +31,6 @@ struct subscription;
 #define LAST_VALUE_AGE_HEADER "Nats-Last-Value-Age"
 #define LAST_VALUE_SUBJECT_HEADER "Nats-Subject" /* only in the answers to a request */
 
-/* In an empty message that ends a value: LAST_VALUE_DELETED, or one of value_end_names (presence.h). */
-#define LAST_VALUE_DELETED_HEADER "Nats-Last-Value-Deleted"
-#define LAST_VALUE_DELETED "deleted"
-
 /* Stored messages move to the outbox until it has this many bytes. If it never has fewer, they come in portions of this
  * size. */
 #define REPLAY_READY_BYTES ((size_t)64 << 10)

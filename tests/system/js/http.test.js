@@ -150,6 +150,40 @@ describe('HTTP with users', () => {
     });
 });
 
+describe('presence over HTTP', () => {
+    let server;
+    before(async () => {
+        server = await start('no_tls: true, user_cookie: u, pass_cookie: p',
+            `${USERS}\nlast_value: { subject: "on.*", ends_with_client: true, grace: 100ms }`);
+    });
+    after(() => server.stop());
+
+    it('holds a value until the last of two streams has ended', async () => {
+        const reader = (query) => subscribe(server, `subject=on.*${query}`, `Authorization: ${basic('all')}`);
+        const watcher = await reader('');
+        const tabs = [await reader('&presence=on.ann'), await reader('&presence=on.ann&presence_value=at+home')];
+        const other = await reader('&presence=on.bob');
+        await other.has('"at home"');
+        tabs[1].destroy();
+        other.destroy();
+        await watcher.has('{"event":"deleted","subject":"on.bob","reason":"client_gone"}');
+        assert.doesNotMatch(watcher.text, /"deleted","subject":"on.ann"/);
+        tabs[0].destroy();
+        await watcher.has('{"event":"deleted","subject":"on.ann","reason":"client_gone"}');
+        await server.post('/publish/on.eve', '', as('all'));
+        await watcher.has('"subject":"on.eve","reason":"deleted"');
+        watcher.destroy();
+    });
+
+    it('needs a valid value, the permission to publish, and more than a link', async () => {
+        const status = async (query, headers) => (await fetch(`${server.url}/subscribe?subject=news&${query}`, { headers })).status;
+        assert.equal(await status('presence=on.*', as('all')), 400);
+        assert.equal(await status('presence=on.a&presence_value=', as('all')), 400);
+        assert.equal(await status('presence=on.a', as('reader')), 403);
+        assert.equal(await status('presence=on.a', { Cookie: 'u=all; p=x' }), 403);
+    });
+});
+
 describe('the end of a stream', () => {
     it('tells a slow reader why, after whole events', async (t) => {
         const server = await start('no_tls: true', 'max_payload: 100KB, max_pending: 200KB');
