@@ -101,6 +101,7 @@ static void play_round(void)
     for (int step = 0; step < 24; step++) {
         struct sim_node *node = &sim->nodes[sim_below(sim, sim->node_count)];
         sim_hosts side = 1 + sim_below(sim, (1u << sim->node_count) - 2);
+        struct sim_client *tab = tabs[sim_below(sim, PEOPLE)][0];
         unsigned what = sim_below(sim, 20);
 
         if (what == 0 && sim_node_runs(node))
@@ -111,6 +112,8 @@ static void play_round(void)
             sim_heal(sim);
         else if (what == 3)
             start_nodes();
+        else if (what == 4 && is_open(tab) && sim_node_runs(tab->socket.node))
+            sim_node_move_client(tab->socket.node, &tab->socket);
         else
             toggle_tab();
         sim_run(sim, sim_between(sim, 0, what % 2 == 0 ? SIM_MS_NS : 5 * SIM_SECOND_NS));

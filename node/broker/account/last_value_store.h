@@ -80,6 +80,7 @@ struct last_value_store {
     struct tree_node *deletions;
     struct gone_value *gone;   /* see stored_note_gone(); NULL until there is one */
     struct presence *presence; /* NULL until a subject is held */
+    size_t notice_bytes;       /* that wait for presence_take_notice() */
     int64_t merged_ns;         /* the latest time of a merged entry */
     struct last_value_stats stats;
     uint32_t digests[LAST_VALUE_BUCKETS];
@@ -158,6 +159,14 @@ bool stored_is_held(const struct last_value_store *store, struct bytes subject);
 /* Call it after a message under a rule with ends_with_client. Client <cid> then holds the subject, or releases it if
  * there is no value. With 0, a value without a holder begins its grace time. May remove the entry. */
 void stored_note_publisher(struct last_value_store *store, struct bytes subject, uint64_t cid);
+
+#define NOTICE_BYTES_MAX ((size_t)16 << 20)
+
+/* Whether values that can end later should wait. The other half of the room is for evictions. */
+static inline bool stored_has_many_notices(const struct last_value_store *store)
+{
+    return store->notice_bytes > NOTICE_BYTES_MAX / 2;
+}
 
 void stored_add_notice(struct last_value_store *store, struct bytes subject, enum value_end why);
 

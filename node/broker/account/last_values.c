@@ -584,7 +584,7 @@ static void review_entries(struct last_value_store *store, struct tick *tick)
 static void expire_entries(struct last_value_store *store, struct tree_node *const *root,
                            struct age_key *swept, int64_t max_age_ns, struct tick *tick)
 {
-    while (!tick->is_over) {
+    while (!tick->is_over && !stored_has_many_notices(store)) {
         struct stored_value *v = stored_by_age(tree_after(*root, stored_compare_age, swept));
 
         if (v == NULL || age_of(store, v) < (uint64_t)max_age_ns)

@@ -72,7 +72,6 @@ struct last_values {
     bool has_backlog;                   /* a store in this round of ticks has more to do */
     struct value_notice *oldest_notice; /* see presence.h */
     struct value_notice *newest_notice;
-    size_t notice_bytes;
 };
 
 /* --- storing and reading --------------------------------------------------------------------- */

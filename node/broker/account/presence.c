@@ -9,7 +9,6 @@
 #define LINGER_NS (10 * CLOCK_NS_A_SECOND) /* so that slow links learn that a subject is free */
 #define HOLD_BYTES 24
 #define MEMORY_SHARE 8
-#define NOTICE_BYTES_MAX ((size_t)16 << 20)
 
 const char *const value_end_names[VALUE_ENDS] = {"expired", "evicted", "client_gone", "node_lost"};
 
@@ -382,7 +381,8 @@ void presence_tick(struct last_values *all, uint64_t now_ns, last_values_is_over
                 tick_at(all, due->key.time_ns);
             if (p->left != NULL)
                 release_next(store);
-            else if (due != NULL && due->key.time_ns <= all->now_ns)
+            else if (due != NULL && due->key.time_ns <= all->now_ns &&
+                     !stored_has_many_notices(store))
                 lacks_values |= end_wait(store, (struct held *)(due - HOLD_DIRECTIONS));
             else
                 break;
@@ -427,7 +427,7 @@ void stored_add_notice(struct last_value_store *store, struct bytes subject, enu
 {
     struct last_values *all = store->all;
     struct value_notice *notice =
-        all->notice_bytes < NOTICE_BYTES_MAX ? malloc(sizeof *notice + subject.len) : NULL;
+        store->notice_bytes < NOTICE_BYTES_MAX ? malloc(sizeof *notice + subject.len) : NULL;
 
     if (notice == NULL) {
         log_ratelimited(LOG_WARN, "last_value.notice_dropped", "account=\"%s\" subject=\"%.*s\"",
@@ -439,7 +439,7 @@ void stored_add_notice(struct last_value_store *store, struct bytes subject, enu
     memcpy(notice->subject, subject.data, subject.len);
     *(all->oldest_notice == NULL ? &all->oldest_notice : &all->newest_notice->newer) = notice;
     all->newest_notice = notice;
-    all->notice_bytes += sizeof *notice + subject.len;
+    store->notice_bytes += sizeof *notice + subject.len;
     tick_at(all, 0);
 }
 
@@ -450,8 +450,10 @@ struct value_notice *presence_take_notice(struct last_values *all)
     last_values_lock(all, 0);
     notice = all->oldest_notice;
     if (notice != NULL) {
+        struct last_value_store *store = atomic_load(&notice->account->last_values);
+
         all->oldest_notice = notice->newer;
-        all->notice_bytes -= sizeof *notice + notice->subject_len;
+        store->notice_bytes -= sizeof *notice + notice->subject_len;
         tick_at(all, 0);
     }
     last_values_unlock(all);

@@ -73,7 +73,8 @@ static inline uint64_t presence_next_due(const struct last_values *all)
     return atomic_load_explicit(&all->presence_due_ns, memory_order_relaxed);
 }
 
-/* A value that has ended without a message. Up to 16 MiB of notices wait; further ones are logged and dropped. */
+/* A value that has ended without a message. Up to 16 MiB of notices wait for each account; further ones are logged and
+ * dropped. */
 struct value_notice {
     struct value_notice *newer;
     struct account *account;

@@ -327,3 +327,85 @@ Test(presence, value_from_a_nats_server_lasts_while_it_is_repeated)
     }
     cr_expect_str_eq(heard_within(2), notice("p.a", "expired"));
 }
+
+Test(presence, reset_ends_only_the_holds_that_are_not_repeated)
+{
+    struct fake_route *b;
+
+    begin(RULE(""));
+    b = node("b");
+    fake_route_say(b, "RMSG $G p.a 1\r\nx\r\nRMSG $G p.b 1\r\nx\r\n"
+                      "LVSYNC $G HOLD p.a\r\nLVSYNC $G HOLD p.b\r\n");
+    heard_within(1);
+    fake_route_say(b, "LVSYNC $G RESET\r\nLVSYNC $G HOLD p.a\r\n");
+    cr_expect_str_eq(heard_within(20), notice("p.b", "node_lost"));
+}
+
+Test(presence, reader_of_holds_begins_again_if_it_has_missed_a_change)
+{
+    struct account *account = &fixture.broker.global;
+    struct hold_cursor cursor = {0};
+    struct hold_change change;
+    char text[LAST_VALUE_SUBJECT_MAX];
+    struct client *c;
+
+    begin(RULE(""));
+    c = holder(0);
+    cr_expect_eq(presence_read(account, HOLDS_UP, &cursor, &change, text), HOLDS_CHANGE);
+    leave(c);
+    heard_within(20);
+    cr_expect_eq(presence_read(account, HOLDS_UP, &cursor, &change, text), HOLDS_RESET);
+    cr_expect_eq(presence_read(account, HOLDS_UP, &cursor, &change, text), HOLDS_ARE_READ);
+}
+
+Test(presence, value_beyond_the_limit_for_holds_does_not_outlive_its_client)
+{
+    struct client *c;
+
+    begin(RULE("") "authorization { limits { max_last_value_bytes: 4kb } }");
+    c = join(0);
+    fixture_keep_log();
+    for (int i = 0; i < 100; i++)
+        sayf(c, "PUB p.many.%d 1\r\nx\r\n", i);
+    cr_expect_not_null(strstr(fixture_log(), "last_value.not_held"));
+    leave(c);
+    heard_within(20);
+    cr_expect_eq(values(), 0);
+    holder(0);
+    cr_expect_str_eq(heard_within(20), "");
+    cr_expect_eq(values(), 1);
+}
+
+Test(presence, mapped_value_ends_with_its_client)
+{
+    struct client *c;
+
+    cluster_open(2);
+    configure("accounts { A { users: [{user: ann, password: x}], mappings { hello: \"p.a\" }\n"
+              "last_value: {subject: \"p.>\", ends_with_client: true} } }");
+    watcher = join_as(1, "ann");
+    say(watcher, "SUB p.* 1\r\n");
+    c = join_as(0, "ann");
+    say(c, "PUB hello 1\r\nx\r\n");
+    cr_expect_str_eq(heard_within(20), "MSG p.a 1 1\r\nx\r\n");
+    leave(c);
+    cr_expect_str_eq(heard_within(6), notice("p.a", "client_gone"));
+}
+
+Test(presence, value_from_a_service_import_ends_with_its_client)
+{
+    struct client *c;
+
+    cluster_open(2);
+    configure("accounts { A { users: [{user: ann, password: x}], exports: [{service: \"p.>\"}]\n"
+              "last_value: {subject: \"p.>\", ends_with_client: true} }\n"
+              "B { imports: [{service: {account: A, subject: \"p.>\"}}],\n"
+              "users: [{user: bob, password: x}] } }");
+    watcher = join_as(1, "ann");
+    say(watcher, "SUB p.* 1\r\n");
+    c = join_as(0, "bob");
+    say(c, PUBLISH);
+    cr_expect_null(strstr(heard_within(20), "Deleted"));
+    leave(c);
+    cr_expect_str_eq(heard_within(6), notice("p.a", "client_gone"));
+}
