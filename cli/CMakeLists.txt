@@ -9,7 +9,7 @@ list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(natter_cli STATIC ${sources})
 target_link_libraries(natter_cli
     PUBLIC natter_flags natter_nats natter_load natter_base natter::jansson PkgConfig::NATS PkgConfig::CURL
-    PRIVATE natter_login PkgConfig::OPENSSL PkgConfig::SMARTCOLS natter::sodium)
+    PRIVATE natter_jwt natter_login PkgConfig::OPENSSL PkgConfig::SMARTCOLS natter::sodium)
 
 add_executable(natter main.c)
 target_link_libraries(natter PRIVATE natter_cli

@@ -67,6 +67,8 @@
     X(passwd)                                                                                      \
     X(nkey_gen)                                                                                    \
     X(nkey_show)                                                                                   \
+    X(token_make)                                                                                  \
+    X(token_show)                                                                                  \
     X(completion)
 
 /* X(peer, title): what a command connects to, and its heading in --help. */
@@ -93,7 +95,8 @@ enum command_peer {
       "health of a server, for Nagios, Icinga and others")                                         \
     X("account", NULL, COMMAND_OF_SYSTEM, "your user, account and permissions")                    \
     X("context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them")          \
-    X("nkey", "nk", COMMAND_OF_USER, "make the NKey of a user, or show its public key")
+    X("nkey", "nk", COMMAND_OF_USER, "make the NKey of a user, or show its public key")            \
+    X("token", NULL, COMMAND_OF_USER, "make a JWT for trying things out, or explain one")
 
 /* X(words, name): where `nats` has these commands. */
 #define COMMAND_OTHER_NAMES(X)                                                                     \
