@@ -5,6 +5,7 @@
 #include "lib/json/read.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -253,11 +254,29 @@ struct jwt_keys *jwt_keys_read_file(enum jwt_keys_format format, const char *pat
     return keys;
 }
 
-struct jwt_keys *jwt_keys_ref(struct jwt_keys *keys)
+static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;
+
+struct jwt_keys *jwt_keys_take(struct jwt_keys *const *slot)
 {
+    struct jwt_keys *keys;
+
+    pthread_mutex_lock(&slots_lock);
+    keys = *slot;
     if (keys != NULL)
         atomic_fetch_add(&keys->references, 1);
+    pthread_mutex_unlock(&slots_lock);
     return keys;
+}
+
+void jwt_keys_replace(struct jwt_keys **slot, struct jwt_keys *fresh)
+{
+    struct jwt_keys *before;
+
+    pthread_mutex_lock(&slots_lock);
+    before = *slot;
+    *slot = fresh;
+    pthread_mutex_unlock(&slots_lock);
+    jwt_keys_unref(before);
 }
 
 void jwt_keys_unref(struct jwt_keys *keys)

@@ -33,9 +33,12 @@ struct jwt_keys *jwt_keys_parse(enum jwt_keys_format format, struct bytes text,
 struct jwt_keys *jwt_keys_read_file(enum jwt_keys_format format, const char *path,
                                     const char **reason);
 
-/* Both accept NULL. */
-struct jwt_keys *jwt_keys_ref(struct jwt_keys *keys);
-void jwt_keys_unref(struct jwt_keys *keys);
+void jwt_keys_unref(struct jwt_keys *keys); /* accepts NULL */
+
+/* For a pointer that threads share, and that may be NULL. The first returns a new reference to its keys. The second
+ * takes over the caller's reference to <fresh>, and drops that to the keys before. Both hold a lock for a moment. */
+struct jwt_keys *jwt_keys_take(struct jwt_keys *const *slot);
+void jwt_keys_replace(struct jwt_keys **slot, struct jwt_keys *fresh);
 
 /* The number of usable keys; 0 for NULL. */
 size_t jwt_keys_count(const struct jwt_keys *keys);

@@ -6,26 +6,11 @@
 
 enum jwt_result token_keys_verify(struct token_keys *keys, const struct jwt *jwt)
 {
-    struct jwt_keys *current;
-    enum jwt_result result;
+    struct jwt_keys *current = jwt_keys_take(&keys->current);
+    enum jwt_result result = jwt_keys_verify(current, jwt);
 
-    pthread_mutex_lock(&keys->lock);
-    current = jwt_keys_ref(keys->current);
-    pthread_mutex_unlock(&keys->lock);
-    result = jwt_keys_verify(current, jwt);
     jwt_keys_unref(current);
     return result;
-}
-
-void token_keys_set(struct token_keys *keys, struct jwt_keys *fresh)
-{
-    struct jwt_keys *before;
-
-    pthread_mutex_lock(&keys->lock);
-    before = keys->current;
-    keys->current = jwt_keys_ref(fresh);
-    pthread_mutex_unlock(&keys->lock);
-    jwt_keys_unref(before);
 }
 
 const char *token_keys_load(struct token_keys *keys)
@@ -34,8 +19,7 @@ const char *token_keys_load(struct token_keys *keys)
     struct jwt_keys *fresh = jwt_keys_read_file(keys->format, keys->file, &reason);
 
     if (fresh != NULL)
-        token_keys_set(keys, fresh);
-    jwt_keys_unref(fresh);
+        jwt_keys_replace(&keys->current, fresh);
     return reason;
 }
 
@@ -44,14 +28,33 @@ void token_keys_free(struct token_keys *first)
     for (struct token_keys *next; first != NULL; first = next) {
         next = first->next;
         jwt_keys_unref(first->current);
-        pthread_mutex_destroy(&first->lock);
         free(first);
     }
 }
 
 bool token_keys_is_key(const struct conf_value *value)
 {
-    return auth_is_key(value, "secret_file key_file jwks_file");
+    return auth_is_key(value,
+                       "secret_file key_file jwks_file jwks_url jwks_ca_file jwks_allow_http");
+}
+
+/* Returns NULL, or what is wrong. With plain HTTP, anybody on the way could bring keys, and log in as anybody. */
+static const char *check_url(const struct token_keys *keys, bool allows_http)
+{
+    struct bytes rest = bytes_of_str(keys->url);
+    bool is_plain = bytes_skip(&rest, "http://");
+    bool is_valid = (is_plain || bytes_skip(&rest, "https://")) && bytes_is_word(rest);
+    struct bytes host = bytes_take_until(&rest, '/');
+
+    if (!is_valid || host.len == 0 || memchr(host.data, '@', host.len) != NULL)
+        return "expected https://HOST/PATH";
+    if (!is_plain || allows_http)
+        return NULL;
+    if ((bytes_skip(&host, "127.0.0.1") || bytes_skip(&host, "[::1]") ||
+         bytes_skip(&host, "localhost")) &&
+        (host.len == 0 || host.data[0] == ':'))
+        return NULL;
+    return "use https://, or set jwks_allow_http if you trust the network";
 }
 
 struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry)
@@ -60,17 +63,21 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
     unsigned errors = r->errors;
     struct token_keys *keys = calloc(1, sizeof *keys);
     const char *reason = NULL;
+    bool allows_http = false;
     size_t count = 0;
 
     if (keys == NULL) {
         auth_report(r, entry->place, "out of memory");
         return NULL;
     }
-    pthread_mutex_init(&keys->lock, NULL);
     keys->next = r->auth->token_keys;
     r->auth->token_keys = keys;
     for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
-        if (token_keys_is_key(value)) {
+        if (auth_is_key(value, "jwks_ca_file")) {
+            auth_read_text(r, value, &keys->ca_file);
+        } else if (auth_is_key(value, "jwks_allow_http")) {
+            allows_http = value->kind == CONF_BOOL && value->boolean;
+        } else if (token_keys_is_key(value)) {
             source = value;
             count++;
         }
@@ -83,8 +90,9 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
     keys->format = auth_is_key(source, "secret_file") ? JWT_KEYS_SECRETS
                    : auth_is_key(source, "key_file")  ? JWT_KEYS_PEM
                                                       : JWT_KEYS_JWKS;
-    if ((keys->file = auth_text(r, source, source->key)) != NULL)
-        reason = token_keys_load(keys);
+    auth_read_text(r, source, auth_is_key(source, "jwks_url") ? &keys->url : &keys->file);
+    if (r->errors == errors)
+        reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys);
     if (reason != NULL)
         auth_report(r, source->place, "%s: %s", source->key, reason);
     return r->errors == errors ? keys : NULL;

@@ -23,6 +23,8 @@ struct monitor_facts {
     const char *unready; /* why new clients should connect elsewhere; NULL: they can connect here */
     bool is_reload_refused; /* the configuration file is invalid */
     uint64_t reloads_refused;
+    uint64_t token_key_failures;
+    uint64_t token_keys_failing;
     const struct broker *broker;
     const struct options *options;
     uint64_t now_ns; /* by the clock that shards use */

@@ -16,6 +16,10 @@
 static const struct metric metrics[] = {
     METRIC("reloads_refused_total", "counter", reloads_refused,
            "Reloads that changed nothing because the configuration was invalid."),
+    METRIC("token_key_failures_total", "counter", token_key_failures,
+           "Failed attempts to read or fetch the keys of tokens."),
+    METRIC("token_keys_failing", "gauge", token_keys_failing,
+           "Files and URLs with keys of tokens whose last attempt has failed."),
     METRIC("connections", "gauge", connections, "Connected clients."),
     METRIC("connections_total", "counter", total_connections, "Clients that have connected."),
     METRIC("subscriptions", "gauge", subscriptions, "Subscriptions of clients."),

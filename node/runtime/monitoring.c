@@ -81,6 +81,8 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .has_started = has_started(node),
         .unready = find_unreadiness(node),
         .is_reload_refused = node->is_reload_refused,
+        .token_key_failures = node->key_sources.failures,
+        .token_keys_failing = key_sources_count_failing(&node->key_sources),
         .reloads_refused = node->reloads_refused,
         .connections = atomic_load(&broker->connections),
         .total_connections = atomic_load(&broker->total_connections),

@@ -240,6 +240,7 @@ bool node_start(struct node *node)
     if (!process_files_check(&node_options(node)->process.files) || !monitoring_open(node) ||
         !node_load_tls(node))
         return false;
+    key_sources_load(&node->key_sources, node->workers[0].loop, node_options(node)->auth);
     system_callbacks_open(node);
     if (!start_workers(node) || !client_ports_open(node) || !cluster_io_start(&node->cluster_io) ||
         !leaf_io_start(&node->leaf_io))
@@ -368,6 +369,7 @@ void node_stop(struct node *node)
 
     client_ports_close(node);
     file_watch_end(&node->tls_watch);
+    key_sources_stop(&node->key_sources);
     interfaces_watch_end(&node->addresses);
     monitor_close(&node->monitor);
     cluster_io_stop(&node->cluster_io);

@@ -17,6 +17,7 @@
 #include "node/runtime/balance.h"
 #include "node/runtime/client_ports.h"
 #include "node/runtime/cluster_io.h"
+#include "node/runtime/key_sources.h"
 #include "node/runtime/leaf_io.h"
 #include "node/runtime/loop/password_verifier.h"
 #include "node/runtime/loop/pressure.h"
@@ -41,6 +42,7 @@ struct node {
     struct stop_the_world stop_the_world;
     struct balance balance;
     struct password_verifier password_verifier;
+    struct key_sources key_sources;
     struct worker *workers;
     unsigned worker_count;
     struct client_port client_ports[PORT_KINDS];

@@ -182,6 +182,7 @@ bool reload_node(struct node *node)
     ports_file_write(node);
     client_ports_name_urls(node);
     node_load_tls(node);
+    key_sources_load(&node->key_sources, node->workers[0].loop, options->auth);
     node_make_accounts(node);
     pressure_choose(&node->pressure, options->max_memory_bytes, node->workers[0].loop);
     /* Deliver messages between shards first, so that clients receive them before they are closed. */

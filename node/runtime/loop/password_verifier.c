@@ -4,6 +4,7 @@
 #include "lib/base/secret.h"
 #include "lib/net/address.h"
 #include "node/auth/credentials.h"
+#include "node/auth/token_keys.h"
 #include "node/broker/login/login.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
@@ -12,6 +13,8 @@
 
 #include <stddef.h>
 #include <stdlib.h>
+
+#define KEYS_LOOK_SECONDS 0.1
 
 struct verification {
     struct command command; /* first: posts the result to the worker */
@@ -24,8 +27,10 @@ struct verification {
     char *hash;
     char *given;
     struct token_login
-        token;          /* if it is a token: <user> keeps its issuer until the check replaces it */
-    const char *reason; /* why the token is wrong */
+        token;           /* if it is a token: <user> keeps its issuer until the check replaces it */
+    const char *reason;  /* why the token is wrong */
+    uint64_t fetched_ns; /* of the issuer's keys, before the check */
+    ev_timer keys_timer; /* runs while the token waits for a fetch */
 };
 
 static struct verification *verification_of(struct password_check *check)
@@ -67,24 +72,61 @@ static void refuse_others_if_blocked(const struct verification *v)
         password_thread_refuse_like(v->thread, &v->check);
 }
 
+static void post_verdict(struct password_check *check)
+{
+    struct verification *v = verification_of(check);
+
+    worker_post(v->worker, &v->command);
+}
+
+static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    struct verification *v = timer->data;
+    const struct token_keys *keys = v->token.issuer->keys;
+
+    (void)events;
+    if (keys->fetched_ns == v->fetched_ns)
+        return;
+    ev_timer_stop(loop, timer);
+    v->fetched_ns = keys->fetched_ns;
+    v->token.wall_ns = broker_wall_ns(&v->worker->shard);
+    if (!keys->has_fetch_failed && password_thread_add(v->thread, &v->check, v->check.item.network))
+        return;
+    v->check.result = PASSWORD_REFUSED; /* the token may be right, so let the client try again */
+    post_verdict(&v->check);
+}
+
+/* A key is only unknown if a fetch that began after the login has not brought it. */
+static bool wait_for_keys(struct verification *v)
+{
+    if (v->check.result != PASSWORD_WRONG || v->reason != jwt_result_text(JWT_UNKNOWN_KEY) ||
+        v->token.issuer->keys->url == NULL)
+        return false;
+    if (v->fetched_ns >= v->token.now_ns) {
+        if (v->token.issuer->keys->has_fetch_failed)
+            v->check.result = PASSWORD_REFUSED;
+        return false;
+    }
+    v->token.issuer->keys->is_wanted = true;
+    ev_timer_init(&v->keys_timer, check_again_if_fetched, KEYS_LOOK_SECONDS, KEYS_LOOK_SECONDS);
+    v->keys_timer.data = v;
+    ev_timer_start(v->worker->loop, &v->keys_timer);
+    return true;
+}
+
 /* On the worker's thread. */
 static void report_verdict(struct worker *worker, struct command *command)
 {
     struct verification *v = (struct verification *)command;
 
+    if (!v->is_abandoned && wait_for_keys(v))
+        return;
     if (!v->is_abandoned) {
         worker->shard.now_ns = clock_now_ns();
         login_answer(&worker->shard, v->cid, status_of(v->check.result), v->user, v->reason);
         refuse_others_if_blocked(v);
     }
     verification_free(v);
-}
-
-static void post_verdict(struct password_check *check)
-{
-    struct verification *v = verification_of(check);
-
-    worker_post(v->worker, &v->command);
 }
 
 /* On the thread for tokens. */
@@ -123,6 +165,7 @@ static struct verification *verification_new(struct password_thread *thread, str
     v->check.done = post_verdict;
     if (claim->token != NULL) {
         v->token = *claim->token;
+        v->fetched_ns = v->token.issuer->keys->fetched_ns;
         v->check.verify = verify_token;
     }
     if (v->hash != NULL && v->given != NULL)
@@ -149,7 +192,10 @@ static struct verification *begin_verification(void *arg, struct shard *shard, u
 
 static void abandon_verification(struct verification *v)
 {
-    if (password_thread_cancel(v->thread, &v->check))
+    bool waits_for_keys = ev_is_active(&v->keys_timer);
+
+    ev_timer_stop(v->worker->loop, &v->keys_timer);
+    if (waits_for_keys || password_thread_cancel(v->thread, &v->check))
         verification_free(v);
     else
         v->is_abandoned = true; /* report_verdict() frees it */

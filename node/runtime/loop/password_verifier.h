@@ -7,6 +7,8 @@
  * Tokens with public keys (node/auth/tokens.h) have a second thread and queue of the same kind. One bcrypt check takes as
  * long as a thousand signatures, so in one queue each would hold up the other.
  *
+ * A token with an unknown key id waits for the next fetch of jwks_url (node/runtime/key_sources.h).
+ *
  * Ownership  It owns the threads, which start with their first check, and the queues.
  * Threads    Call password_verifier_init(), _stop() and _fini() on the main thread. Any worker may use the
  *            password_verifier.

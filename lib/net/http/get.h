@@ -1,0 +1,31 @@
+/* http_get: fetches one small document by HTTP or HTTPS, without blocking the event loop.
+ *
+ * Only status 200 with a complete body is a success. It follows no redirects, and uses no proxy.
+ *
+ * Threads    The loop's thread.
+ * Limits     Those of the request, and 80 KiB for the head of the response. */
+#ifndef NATTER_LIB_NET_HTTP_GET_H
+#define NATTER_LIB_NET_HTTP_GET_H
+
+#include "lib/net/resolver.h"
+#include "lib/net/tls/context.h"
+
+struct http_get_request {
+    struct ev_loop *loop;
+    struct resolver *resolver;
+    const char *url;         /* "http://" or "https://", without blanks or control characters */
+    struct tls_context *tls; /* for "https://", otherwise NULL */
+    size_t body_bytes_max;
+    double seconds; /* for everything */
+    /* Called once, in a later turn. <error> is NULL after success. Both are valid until it returns. */
+    void (*done)(void *arg, struct bytes body, const char *error);
+    void *arg;
+};
+
+/* The pointers in <request> must stay valid. The result frees itself after done(). NULL if out of memory. */
+struct http_get *http_get_start(const struct http_get_request *request);
+
+/* Frees it; done() will not be called. Accepts NULL. */
+void http_get_cancel(struct http_get *get);
+
+#endif

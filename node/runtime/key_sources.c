@@ -1,0 +1,188 @@
+#include "node/runtime/key_sources.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/net/http/get.h"
+#include "node/auth/auth.h"
+#include "node/auth/token_keys.h"
+
+#include <stdlib.h>
+
+#define FETCH_SECONDS 5
+#define LOOK_SECONDS 0.1 /* whether a fetch is due */
+
+/* From the beginning of one fetch to the next. */
+#define WANTED_NS (2 * CLOCK_NS_A_SECOND)
+#define RETRY_NS (10 * CLOCK_NS_A_SECOND)
+#define REFRESH_NS (300 * CLOCK_NS_A_SECOND)
+
+struct key_source {
+    struct key_source *next;
+    struct key_sources *sources;
+    struct token_keys *keys;
+    bool is_failing;
+    /* for a URL */
+    struct tls_context *tls;
+    struct net_error tls_error; /* why an https URL has no <tls>; or empty */
+    struct http_get *get;       /* NULL between fetches */
+    uint64_t begun_ns;          /* 0: never */
+    ev_timer look;
+};
+
+static void note_result(struct key_source *source, const char *error)
+{
+    const struct token_keys *keys = source->keys;
+    const char *name = keys->url != NULL ? keys->url : keys->file;
+    int len = (int)strcspn(name, "?"); /* a query may contain a secret */
+    bool is_news = source->is_failing || keys->fetched_ns == 0;
+
+    if (error != NULL)
+        log_event(source->is_failing ? LOG_DEBUG : LOG_ERROR, "token_keys.failed",
+                  "from=\"%.*s\" reason=\"%s\" kept=%zu", len, name, error,
+                  jwt_keys_count(keys->current));
+    else
+        log_event(is_news ? LOG_INFO : LOG_DEBUG, "token_keys.loaded", "from=\"%.*s\" keys=%zu",
+                  len, name, jwt_keys_count(keys->current));
+    source->is_failing = error != NULL;
+    source->sources->failures += error != NULL;
+}
+
+static void on_fetched(void *arg, struct bytes body, const char *error)
+{
+    struct key_source *source = arg;
+    struct jwt_keys *fresh = error == NULL ? jwt_keys_parse(JWT_KEYS_JWKS, body, &error) : NULL;
+
+    if (fresh != NULL)
+        jwt_keys_replace(&source->keys->current, fresh);
+    note_result(source, error);
+    source->get = NULL;
+    source->keys->has_fetch_failed = error != NULL;
+    source->keys->fetched_ns = source->begun_ns;
+}
+
+static void fetch_if_due(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    struct key_source *source = timer->data;
+    uint64_t pause_ns = source->keys->is_wanted ? WANTED_NS
+                        : source->is_failing    ? RETRY_NS
+                                                : REFRESH_NS;
+    uint64_t now_ns = clock_now_ns();
+    struct key_sources *sources = source->sources;
+    const char *error = source->tls_error.text;
+
+    (void)events;
+    if (source->get != NULL || (source->begun_ns != 0 && now_ns < source->begun_ns + pause_ns))
+        return;
+    source->begun_ns = now_ns;
+    source->keys->is_wanted = false;
+    if (sources->resolver == NULL)
+        sources->resolver = resolver_new(loop);
+    if (sources->resolver != NULL && error[0] == '\0')
+        source->get =
+            http_get_start(&(struct http_get_request){.loop = loop,
+                                                      .resolver = sources->resolver,
+                                                      .url = source->keys->url,
+                                                      .tls = source->tls,
+                                                      .body_bytes_max = JWT_KEYS_BYTES_MAX,
+                                                      .seconds = FETCH_SECONDS,
+                                                      .done = on_fetched,
+                                                      .arg = source});
+    if (source->get == NULL)
+        on_fetched(source, bytes_of("", 0), error[0] != '\0' ? error : "out of memory");
+}
+
+static void start_fetching(struct key_source *source, const struct key_source *before)
+{
+    struct token_keys *keys = source->keys;
+    struct tls_settings settings = {.ca_file = (char *)keys->ca_file,
+                                    .timeout_ns = FETCH_SECONDS * CLOCK_NS_A_SECOND};
+
+    for (; before != NULL && keys->current == NULL; before = before->next) {
+        if (before->keys->url != NULL && strcmp(before->keys->url, keys->url) == 0)
+            jwt_keys_replace(&keys->current, jwt_keys_take(&before->keys->current));
+    }
+    if (strncmp(keys->url, "https:", 6) == 0)
+        source->tls = tls_context_new(TLS_CLIENT, &settings, &source->tls_error);
+    if (source->tls != NULL)
+        source->tls_error.text[0] = '\0';
+    ev_timer_init(&source->look, fetch_if_due, 0, LOOK_SECONDS);
+    source->look.data = source;
+    ev_timer_start(source->sources->loop, &source->look);
+}
+
+/* Nobody will fetch these keys, so logins must not wait for them. */
+static void end_waiting(struct token_keys *keys)
+{
+    keys->has_fetch_failed = true;
+    keys->fetched_ns = UINT64_MAX;
+}
+
+static void free_sources(struct key_source *source)
+{
+    for (struct key_source *next; source != NULL; source = next) {
+        next = source->next;
+        ev_timer_stop(source->sources->loop, &source->look);
+        http_get_cancel(source->get);
+        tls_context_unref(source->tls);
+        free(source);
+    }
+}
+
+static void on_files_changed(void *arg)
+{
+    struct key_sources *sources = arg;
+
+    key_sources_load(sources, sources->loop, sources->auth);
+}
+
+void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const struct auth *auth)
+{
+    struct token_keys *first = auth == NULL ? NULL : auth->token_keys;
+    struct key_source *before = sources->first;
+
+    if (sources->loop == NULL)
+        file_watch_begin(&sources->watch, loop, FILE_WATCH_SECONDS, on_files_changed, sources);
+    for (struct key_source *old = before; old != NULL && auth != sources->auth; old = old->next)
+        end_waiting(old->keys);
+    sources->loop = loop;
+    sources->auth = auth;
+    sources->first = NULL;
+    file_watch_clear(&sources->watch);
+    for (struct token_keys *keys = first; keys != NULL; keys = keys->next)
+        file_watch_add(&sources->watch, keys->url != NULL ? keys->ca_file : keys->file);
+    file_watch_start(&sources->watch);
+    for (struct token_keys *keys = first; keys != NULL; keys = keys->next) {
+        struct key_source *source = malloc(sizeof *source);
+        struct key_source failed = {.sources = sources, .keys = keys};
+
+        if (source == NULL) {
+            note_result(&failed, "out of memory: reload the node");
+            end_waiting(keys);
+            continue;
+        }
+        *source = (struct key_source){.next = sources->first, .sources = sources, .keys = keys};
+        sources->first = source;
+        if (keys->url != NULL)
+            start_fetching(source, before);
+        else
+            note_result(source, token_keys_load(keys));
+    }
+    free_sources(before);
+}
+
+void key_sources_stop(struct key_sources *sources)
+{
+    free_sources(sources->first);
+    file_watch_end(&sources->watch);
+    resolver_free(sources->resolver);
+    *sources = (struct key_sources){0};
+}
+
+uint64_t key_sources_count_failing(const struct key_sources *sources)
+{
+    uint64_t count = 0;
+
+    for (const struct key_source *source = sources->first; source != NULL; source = source->next)
+        count += source->is_failing;
+    return count;
+}

@@ -1,0 +1,34 @@
+/* key_sources: keeps the keys of authorization.tokens current (node/auth/token_keys.h).
+ *
+ * It reads a file again when the file changes. It fetches a URL at the start, after a reload, at intervals, and when a
+ * token names an unknown key. After a failure the last good keys stay. docs/guides/tokens.md has the times.
+ *
+ * Threads    main thread. Shards only set a flag in struct token_keys, which a timer looks at.
+ * Cost       None without tokens. */
+#ifndef NATTER_NODE_RUNTIME_KEY_SOURCES_H
+#define NATTER_NODE_RUNTIME_KEY_SOURCES_H
+
+#include "lib/process/file_watch.h"
+
+struct auth;
+
+/* Begin with a zeroed one. */
+struct key_sources {
+    struct ev_loop *loop;
+    const struct auth *auth;
+    struct key_source *first;
+    struct resolver *resolver; /* NULL until there is a URL */
+    struct file_watch watch;
+    uint64_t failures; /* of reading or fetching, since the start */
+};
+
+/* Call it at the start, and at a reload before the shards use <auth>. The previous configuration must still exist: its
+ * fetched keys are taken over. <auth> may be NULL. */
+void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const struct auth *auth);
+
+void key_sources_stop(struct key_sources *sources);
+
+/* The number of files and URLs whose last attempt has failed. */
+uint64_t key_sources_count_failing(const struct key_sources *sources);
+
+#endif
