@@ -231,6 +231,11 @@ foreach(name compression proxy_protocol)
 endforeach()
 natter_add_test(system/js/proxy_balancers LABELS system clients slow COMMAND ${js_test} proxy_balancers.test.js)
 
+# The keys of tokens, with other libraries and a real OpenID provider.
+natter_add_test(system/js/token_keys LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2
+    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_CLI=$<TARGET_FILE:natter>
+    ${CMAKE_CURRENT_SOURCE_DIR}/js/run token_keys.test.js)
+
 # Lookup daemons with nodes and clients. The number of shards makes no difference.
 set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
     NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
