@@ -55,6 +55,7 @@
     X(server_kick)                                                                                 \
     X(server_reload)                                                                               \
     X(account_info)                                                                                \
+    X(account_kick)                                                                                \
     X(top)                                                                                         \
     X(events)                                                                                      \
     X(context_add)                                                                                 \
@@ -93,7 +94,7 @@ enum command_peer {
       "connections, accounts, routes, traffic, lost ...")                                          \
     X("server check", NULL, COMMAND_OF_SYSTEM,                                                     \
       "health of a server, for Nagios, Icinga and others")                                         \
-    X("account", NULL, COMMAND_OF_SYSTEM, "your user, account and permissions")                    \
+    X("account", NULL, COMMAND_OF_SYSTEM, "your user and permissions; disconnect a user")          \
     X("context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them")          \
     X("nkey", "nk", COMMAND_OF_USER, "make the NKey of a user, or show its public key")            \
     X("token", NULL, COMMAND_OF_USER, "make a JWT for trying things out, or explain one")

@@ -44,6 +44,7 @@ static const struct route routes[] = {
     {HTTP_POST, ROLE_OPERATOR, "/nodes/*/dismiss", api_nodes_dismiss, WHOLE_CLUSTER, ""},
     {HTTP_GET, ROLE_VIEWER, "/clients", api_clients, ONE_ACCOUNT,
      "search sort state account subject node cid" PAGED},
+    {HTTP_POST, ROLE_OPERATOR, "/clients/kick", api_kick, WHOLE_CLUSTER, "account user"},
     {HTTP_GET, ROLE_VIEWER, "/routes", api_routes, WHOLE_CLUSTER, "node" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/leafnodes", api_leafnodes, WHOLE_CLUSTER, "account node" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/traffic", api_traffic, ONE_ACCOUNT,

@@ -11,7 +11,7 @@ typedef void api_function(struct api_call *call);
 
 api_function api_nodes_list, api_nodes_one, api_nodes_config, api_nodes_drain, api_nodes_undrain,
     api_nodes_tombstone, api_nodes_dismiss;
-api_function api_clients;
+api_function api_clients, api_kick;
 api_function api_routes, api_leafnodes;
 api_function api_traffic;
 api_function api_history;

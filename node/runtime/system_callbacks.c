@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/json/read.h"
 #include "lib/nats/server_request.h"
 #include "lib/settings/settings.h"
 #include "node/broker/client/client.h"
@@ -57,6 +58,31 @@ static void command_client(struct node *node, struct client_command *command)
         worker_call(&node->workers[i], &command->command);
 }
 
+/* Closes the clients and leaf nodes of one user. */
+struct user_command {
+    struct command command; /* first */
+    struct bytes account;
+    const char *user;
+    unsigned closed;
+};
+
+static void close_user(struct worker *worker, struct command *posted)
+{
+    struct user_command *command = (struct user_command *)posted;
+
+    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
+        const struct login *login = login_of(p);
+        const struct account *account = login == NULL ? NULL : p->kind->account_of(p);
+
+        if (account != NULL && !peer_is_closing(p) &&
+            strcmp(login_user_name(login), command->user) == 0 &&
+            bytes_equal_str(command->account, account->name)) {
+            peer_close(p, STATUS_KICKED);
+            command->closed++;
+        }
+    }
+}
+
 /* --- requests that change something ------------------------------------------------------------ */
 
 __attribute__((format(printf, 3, 4))) static void refuse(struct system_answer *answer, int error,
@@ -70,11 +96,41 @@ __attribute__((format(printf, 3, 4))) static void refuse(struct system_answer *a
     va_end(arguments);
 }
 
+/* False if the request names no user. The account in its subject wins: an import may let a tenant use that subject. */
+static bool kick_user(struct node *node, const struct system_question *question,
+                      struct system_answer *answer)
+{
+    json_t *options = json_read(question->options);
+    struct user_command command = {.command.run = close_user,
+                                   .account = question->account,
+                                   .user = json_read_text(options, "user")};
+    bool is_named;
+
+    if (command.account.len == 0)
+        command.account = bytes_of_str(json_read_text(options, "account"));
+    is_named = command.user[0] != '\0' && command.account.len > 0;
+    for (unsigned i = 0; is_named && i < node->worker_count; i++)
+        worker_call(&node->workers[i], &command.command);
+    if (is_named) {
+        log_event(LOG_INFO, "user.kicked", "account=\"%.*s\" user=\"%.100s\" connections=%u",
+                  BYTES_ARG(command.account), command.user, command.closed);
+        buffer_printf(&answer->data, "{\"closed\":%u}", command.closed);
+    }
+    json_decref(options);
+    return is_named;
+}
+
 static void kick(struct node *node, const struct system_question *question,
                  struct system_answer *answer)
 {
     struct client_command command = {.act = close_client, .status = STATUS_KICKED};
 
+    if (kick_user(node, question, answer))
+        return;
+    if (question->account.len > 0) {
+        refuse(answer, 400, "user must be the name of a user");
+        return;
+    }
     if (!server_request_read_number(question->options, "cid", &command.cid)) {
         refuse(answer, 400, "cid must be the number of a connection");
         return;

@@ -1,4 +1,4 @@
-/* natter server kick, reload: requests in the system account that change one server. */
+/* natter server kick, reload, and account kick: requests in the system account that change something. */
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
 #include "cli/client/outgoing.h"
@@ -10,10 +10,12 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 struct control_options {
     struct server_options server;
-    const char *client;
+    const char *client; /* its number, or its user */
+    const char *account;
     const char *name; /* of the server; NULL: the only one */
     bool is_forced;   /* without effect */
 };
@@ -146,6 +148,56 @@ static enum command_status run_kick(const void *options)
     return run_control(o, &(struct control){"KICK", payload, doing, done});
 }
 
+/* Sums up the answers of all nodes. */
+static enum command_status send_user_kick(struct server_source *source,
+                                          const struct answers_request *request)
+{
+    json_t *answers;
+    enum command_status status = answers_collect(&source->connection, request, &answers);
+    uint64_t closed = 0;
+    size_t count = 0;
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *data = json_object_get(json_array_get(answers, i), "data");
+
+        closed += json_read_number(data, "closed");
+        count += data != NULL;
+    }
+    json_decref(answers);
+    if (status != COMMAND_DONE && status != COMMAND_NO_RESPONDERS && status != COMMAND_TIMED_OUT)
+        return status;
+    report_notice("closed %" PRIu64 " connection%s", closed, closed == 1 ? "" : "s");
+    if (count > 0 && count >= source->server_count)
+        return COMMAND_DONE;
+    report_error("only %zu of %zu servers have answered; nats-server cannot do this", count,
+                 source->server_count);
+    return COMMAND_FAILED;
+}
+
+static enum command_status run_user_kick(const void *options)
+{
+    const struct control_options *o = options;
+    json_t *body = json_pack("{ss}", "user", o->client);
+    char *payload = json_dumps(body, JSON_COMPACT);
+    char subject[300];
+    enum command_status status = COMMAND_USAGE;
+    struct server_source source;
+
+    snprintf(subject, sizeof subject, "$SYS.REQ.ACCOUNT.%.255s.KICK", o->account);
+    if (payload == NULL || o->client[0] == '\0')
+        report_error("USER is empty, or not UTF-8");
+    else if (outgoing_check_subject("ACCOUNT", subject, OUTGOING_TO_PUBLISH))
+        status = server_source_open(&source, &o->server);
+    if (status == COMMAND_DONE) {
+        status = send_user_kick(
+            &source, &(struct answers_request){subject, payload, o->server.timeout_ms, true});
+        server_source_close(&source);
+    }
+    free(payload);
+    json_decref(body);
+    return status;
+}
+
 static enum command_status run_reload(const void *options)
 {
     return run_control(options, &(struct control){"RELOAD", "", "reload its configuration",
@@ -202,4 +254,22 @@ const struct command command_server_reload = {
     .defaults = &defaults,
     .options_bytes = sizeof(struct control_options),
     .run = run_reload,
+};
+
+const struct command command_account_kick = {
+    .name = "account kick",
+    .peer = COMMAND_OF_SYSTEM,
+    .summary = "close all connections of one user, at all nodes",
+    .details = "Needs a user of the system account. This is no ban: a person can log in again\n"
+               "with the same token until it expires.\n",
+    .examples = "  natter account kick WEB ann@example.com --user admin\n",
+    .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
+    .operands =
+        (const struct args_operand[]){
+            {"ACCOUNT", true, FIELD(account), "'$G' is the global one"},
+            {"USER", true, FIELD(client), "a name, or the claim sub of a token"},
+            {.name = NULL}},
+    .defaults = &defaults,
+    .options_bytes = sizeof(struct control_options),
+    .run = run_user_kick,
 };

@@ -220,7 +220,7 @@ static const struct request_kind kinds[] = {
     {"STATZ", TO_ACCOUNT, answer_by_runtime, false, false},
     {"CONNS", TO_ACCOUNT, answer_conns, false, false},
     {"RELOAD", TO_THIS, answer_by_runtime, true, true},
-    {"KICK", TO_THIS, answer_by_runtime, true, true},
+    {"KICK", TO_THIS | TO_ACCOUNT, answer_by_runtime, true, true},
     {"LDM", TO_THIS, answer_by_runtime, true, true},
     {"DRAIN", TO_THIS, answer_drain, true, true},
     {"UNDRAIN", TO_THIS, answer_undrain, true, true},
