@@ -210,12 +210,13 @@ static void hold(struct last_value_store *store, uint64_t cid, enum hold_directi
 
     if (holder != NULL && find_held(&holder->holds, subject) != NULL)
         return;
-    if (holder != NULL && has_room(store) && table_add(&holder->holds, bytes_hash(subject), h))
+    if (holder != NULL && has_room(store) && table_add(&holder->holds, bytes_hash(subject), h)) {
         count_hold(store, holder, h, true);
-    else
+    } else {
         log_ratelimited(LOG_WARN, "last_value.not_held", "account=\"%s\" subject=\"%.*s\"",
                         store->account->name, (int)(subject.len < 200 ? subject.len : 200),
                         subject.data);
+    }
 }
 
 static void release(struct last_value_store *store, uint64_t cid, struct bytes subject,
