@@ -1,7 +1,7 @@
 add_subdirectory(registry)
 add_subdirectory(api)
 add_subdirectory(access)
-add_subdirectory(visit)
+add_subdirectory(relay)
 add_subdirectory(dns)
 add_subdirectory(page)
 add_subdirectory(server)

@@ -1,4 +1,4 @@
-/* http_session: the state of one HTTP connection. Only for the files of this folder.
+/* http_session: the state of one HTTP connection. Only for the files of this folder, and for lookupd/relay.
  *
  *     HEAD --> LOGIN --> BODY --> SENT --> REPLY --> HEAD      a publish skips REPLY, and LOGIN if it has logged in
  *                    --> STREAM                                any phase can lead to OVER

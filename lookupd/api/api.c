@@ -34,6 +34,12 @@ struct route {
     const char *parameters; /* their names, separated by blanks; others get 400 */
 };
 
+static void leave_to_relay(struct api_call *call)
+{
+    call->reply->status = 202;
+    call->reply->is_relayed = true;
+}
+
 static const struct route routes[] = {
     {HTTP_GET, ROLE_VIEWER, "/nodes", api_nodes_list, WHOLE_CLUSTER, "cluster zone" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/nodes/*", api_nodes_one, WHOLE_CLUSTER, ""},
@@ -71,9 +77,10 @@ static const struct route routes[] = {
     {HTTP_GET, ROLE_VIEWER, "/v1/health/state/any", api_consul_checks, ONE_ACCOUNT, CONSUL},
     {HTTP_GET, ROLE_VIEWER, "/connect", api_connect, NO_ACCOUNT, "zone cluster n"},
     {HTTP_GET, ROLE_VIEWER, "/events", api_events, ONE_ACCOUNT, "account cluster since"},
-    {HTTP_POST, ROLE_OPERATOR, "/publish", api_publish, WHOLE_CLUSTER, ""},
-    {HTTP_POST, ROLE_OPERATOR, "/listen", api_listen, WHOLE_CLUSTER, ""},
-    {HTTP_POST, ROLE_OPERATOR, "/request", api_request, WHOLE_CLUSTER, ""},
+    {HTTP_GET, ROLE_OPERATOR, "/subscribe", leave_to_relay, WHOLE_CLUSTER, "subject"},
+    {HTTP_POST, ROLE_OPERATOR, "/publish", leave_to_relay, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/publish/*", leave_to_relay, WHOLE_CLUSTER, ""},
+    {HTTP_POST, ROLE_OPERATOR, "/request/*", leave_to_relay, WHOLE_CLUSTER, "timeout_ms"},
     {HTTP_GET, ROLE_NONE, "/ping", api_ping, NO_ACCOUNT, ANY_PARAMETERS},
     {HTTP_GET, ROLE_VIEWER, "/info", api_info, NO_ACCOUNT, ""},
     {HTTP_GET, ROLE_VIEWER, "/whoami", api_whoami, NO_ACCOUNT, "login"},

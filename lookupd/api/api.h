@@ -57,9 +57,6 @@ struct event_filter {
     char account[256]; /* "*" for all; events that concern all accounts are always included */
 };
 
-/* A request that needs a connection to a node, as a client: see lookupd/visit. */
-enum api_visit { API_NO_VISIT, API_PUBLISH, API_LISTEN, API_REQUEST };
-
 /* An answer that has to wait for nodes or micro-services. Belongs to the runtime until api_later_free(). */
 struct api_later;
 
@@ -77,7 +74,7 @@ struct api_reply {
     bool begins_with_reset; /* the requested position is no longer known */
     uint64_t next;
     struct event_filter wish;
-    enum api_visit visit; /* If set, there is no answer yet. <status> is only for the log. */
+    bool is_relayed; /* A node answers: see lookupd/relay. <status> is only for the log. */
     /* If set, there is no answer yet: wait for api_later_is_ready(). */
     struct api_later *later;
     /* If set, there is no answer yet. Ask again with <has_blocked> after api_watch_has_changed(), or <wait_seconds>. */

@@ -27,7 +27,6 @@ api_function api_consul_services, api_consul_catalog, api_consul_health, api_con
     api_consul_other;
 api_function api_connect;
 api_function api_events;
-api_function api_publish, api_listen, api_request;
 api_function api_ping, api_info, api_health, api_readiness, api_startup;
 api_function api_metrics;
 

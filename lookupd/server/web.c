@@ -365,16 +365,18 @@ static void answer_request(void *arg, const struct api_caller *caller,
     api_answer(web->registry, &facts, caller, request, &reply);
     if (reply.is_action)
         log_action(caller, request, exchange, reply.status);
-    if (reply.is_events)
+    if (reply.is_events) {
         start_event_stream(web, &reply, exchange);
-    else if (reply.visit != API_NO_VISIT)
-        visits_serve(&web->visits, reply.visit, request, exchange);
-    else if (reply.later != NULL)
+    } else if (reply.is_relayed) {
+        if (!relays_serve(&web->relays, request, exchange))
+            reject_request(exchange, "TOO_MANY_REQUESTS");
+    } else if (reply.later != NULL) {
         wait_for_nodes(web, reply.later, exchange);
-    else if (reply.watch == NULL)
+    } else if (reply.watch == NULL) {
         send_reply(&reply, exchange);
-    else if (!blocked_add(&web->blocked, caller, facts.caller_zone, request, &reply, exchange))
+    } else if (!blocked_add(&web->blocked, caller, facts.caller_zone, request, &reply, exchange)) {
         reject_request(exchange, "TOO_MANY_READERS");
+    }
     buffer_fini(&reply.body);
 }
 
@@ -445,7 +447,7 @@ bool web_open(struct web *web, const struct web_setup *setup)
     blocked_init(&web->blocked, setup->loop, setup->registry, &blocked_callbacks);
     access_open(&web->access, setup->loop, &access_callbacks);
     web_set_users(web, setup->users, setup->allows_public_reads, setup->allowed_hosts);
-    if (!visits_open(&web->visits, setup->loop, setup->registry)) {
+    if (!relays_open(&web->relays, setup->loop, setup->registry)) {
         log_event(LOG_ERROR, "http.failed", "reason=\"out of memory\"");
         access_close(&web->access);
         return false;
@@ -453,7 +455,7 @@ bool web_open(struct web *web, const struct web_setup *setup)
     web->http = http_server_open(setup->loop, setup->host, setup->port, &callbacks, &error);
     if (web->http == NULL) {
         log_event(LOG_ERROR, "listener.failed", "for=http reason=\"%s\"", error.text);
-        visits_close(&web->visits);
+        relays_close(&web->relays);
         access_close(&web->access);
         return false;
     }
@@ -482,7 +484,7 @@ void web_encrypt(struct web *web, struct tls_context *context)
 void web_set_node_tls(struct web *web, const char *ca_file, bool needs_tls)
 {
     if (web->http != NULL)
-        visits_set_tls(&web->visits, ca_file, needs_tls);
+        relays_set_tls(&web->relays, ca_file, needs_tls);
 }
 
 unsigned web_port(const struct web *web)
@@ -501,7 +503,7 @@ void web_close(struct web *web)
     ev_timer_stop(web->loop, &web->behind);
     ev_timer_stop(web->loop, &web->nudge);
     http_server_close(web->http);
-    visits_close(&web->visits);
+    relays_close(&web->relays);
     access_close(&web->access);
     web->http = NULL;
     web->registry = NULL;

@@ -16,8 +16,8 @@
 #include "lib/net/http/server.h"
 #include "lookupd/access/access.h"
 #include "lookupd/api/api.h"
+#include "lookupd/relay/relays.h"
 #include "lookupd/server/blocked.h"
-#include "lookupd/visit/visits.h"
 
 #include <stdbool.h>
 
@@ -39,7 +39,7 @@ struct web {
     struct ev_loop *loop;
     struct access access;
     struct http_server *http;
-    struct visits visits;   /* for /publish and /listen */
+    struct relays relays;   /* for /subscribe, /publish and /request */
     struct blocked blocked; /* requests that wait until a service changes */
     struct reader *readers;
     struct waiting *waiting; /* requests whose answers need those of nodes */
@@ -76,7 +76,7 @@ void web_set_users(struct web *web, const struct users *users, bool allows_publi
 /* Sets the TLS context for new connections. NULL: no encryption. */
 void web_encrypt(struct web *web, struct tls_context *context);
 
-/* Sets the rules for connections to nodes: see visits_set_tls(). */
+/* Sets the rules for connections to nodes: see relays_set_tls(). */
 void web_set_node_tls(struct web *web, const char *ca_file, bool needs_tls);
 
 void web_close(struct web *web);

@@ -34,7 +34,7 @@ natter_fuzz(gate natter_registry natter::jansson)
 natter_fuzz(api natter_lookupd_api natter::jansson)
 natter_fuzz(answers natter_lookupd_api natter::jansson)
 natter_fuzz(dns natter_lookupd_dns)
-natter_fuzz(visit natter_lookupd_visit natter::jansson)
+natter_fuzz(relay natter_lookupd_relay natter::jansson)
 set(fixture ${CMAKE_SOURCE_DIR}/tests/unit/broker) # a node without sockets
 target_sources(fuzz_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
 target_sources(fuzz_client_auth PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)

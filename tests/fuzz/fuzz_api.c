@@ -144,7 +144,7 @@ static void send_request(struct bytes question, struct bytes heard)
     api_answer(&fixture.registry, &facts, &caller, &request, &reply);
     if (reply.later != NULL)
         answer_later(&facts, &request, &reply);
-    if (reply.visit == API_NO_VISIT)
+    if (!reply.is_relayed)
         check_answer(&reply);
     buffer_fini(&reply.body);
 }

@@ -134,10 +134,10 @@ BEGIN {
     api = layer("lookupd/api", registry " " net) # lib/net: HTTP requests as plain data
     layer("lookupd/api/discovery", api)
     access = layer("lookupd/access", api " lib/login")
-    visit = layer("lookupd/visit", api)
+    relay = layer("lookupd/relay", registry " " net " lib/http_nats")
     dns = layer("lookupd/dns", registry " " net) # lib/net: addresses as text
     page = layer("lookupd/page", net)
-    server = layer("lookupd/server", access " " visit " " dns " " page " " settings " lib/websocket")
+    server = layer("lookupd/server", access " " relay " " dns " " page " " settings " lib/websocket")
     layer("lookupd", server)
 
     layer("deploy/bundle", base)

@@ -99,7 +99,7 @@ natter_unit_tests(lookupd natter_lookupd_fixture natter_out_of_memory natter_loo
     natter::jansson)
 natter_unit_tests(lookupd_access natter_lookupd_access natter::sodium)
 target_link_options(test_access PRIVATE LINKER:--wrap=password_fits_hash)
-natter_unit_tests(lookupd_visit natter_lookupd_visit)
+natter_unit_tests(lookupd_relay natter_lookupd_relay)
 natter_unit_tests(lookupd_dns natter_lookupd_fixture natter_lookupd_dns natter_lookupd_api natter::jansson)
 target_sources(test_dns PRIVATE lookupd_dns/services.c)
 natter_unit_tests(lookupd_page natter_lookupd_page)

@@ -22,7 +22,7 @@ async function readError(response) {
         const { message, text } = JSON.parse(body);
         return new ApiError(response.status, message, text);
     } catch {
-        return new ApiError(response.status, body || response.statusText);
+        return new ApiError(response.status, body.trim() || response.statusText);
     }
 }
 
@@ -33,14 +33,10 @@ export function onPost(callback) {
 }
 
 // Returns the response once its head has arrived. Throws an ApiError for a status that is not 2xx.
-export async function open(path, { method = 'GET', body, signal } = {}) {
+export async function open(path, { method = 'GET', headers, body, signal } = {}) {
     let response;
     try {
-        response = await fetch(urlOf(path), {
-            method, signal, cache: 'no-store',
-            headers: body === undefined ? {} : { 'content-type': 'application/json' },
-            body: body === undefined ? undefined : JSON.stringify(body),
-        });
+        response = await fetch(urlOf(path), { method, headers, body, signal, cache: 'no-store' });
     } catch (error) {
         throw new ApiError(0, error.message);
     }
@@ -59,8 +55,8 @@ export async function get(path, timeoutMs = TIMEOUT_MS) {
 }
 
 // The daemon may wait for other nodes, and the browser for a password: no time limit.
-export async function post(path, body) {
-    return (await open(path, { method: 'POST', body })).json();
+export async function post(path) {
+    return (await open(path, { method: 'POST' })).json();
 }
 
 // Replaces the login that the browser remembers by one that counts as none. fetch() cannot do that.

@@ -57,19 +57,15 @@ describe('a lookup daemon with TLS', () => {
     it('publishes for people at a node with TLS', withCluster(async (cluster) => {
         const args = ['--tlscert', key('server.pem'), '--tlskey', key('server.key')];
         const publish = async (daemon, url, ca) => {
-            const { name } = await cluster.node({ args, daemons: [daemon] });
+            await cluster.node({ args, daemons: [daemon] });
             await until(async () => (await run('curl', ['-sf', ...ca, `${url}/connect`])).status === 0);
-            const { stdout } = await run('curl', ['-s', ...ca, '-u', OPERATOR, '-d', '{"subject":"tea"}', `${url}/publish`]);
-            return [name, JSON.parse(stdout)];
+            return (await run('curl', ['-s', ...ca, '-u', OPERATOR, '-w', '%{http_code}', '-d', 'tea', `${url}/publish/tea`])).stdout;
         };
         const daemon = await cluster.daemon({ lines: tlsBlock('server'), websocket: '' });
-        const [name, answer] = await publish(daemon, `https://127.0.0.1:${daemon.httpPort}`, ['--cacert', key('ca.pem')]);
-        assert.deepEqual(answer, { node: name });
+        assert.equal(await publish(daemon, `https://127.0.0.1:${daemon.httpPort}`, ['--cacert', key('ca.pem')]), '204');
         // Without ca_file the daemon trusts only the authorities of the system.
         const other = await cluster.daemon();
-        const [, { message, text }] = await publish(other, other.url, []);
-        assert.equal(message, 'NODE_UNREACHABLE');
-        assert.match(text, /certificate/);
+        assert.match(await publish(other, other.url, []), /certificate.*\n502/);
     }));
 
     // The node advertises the address of somebody who claims that it needs no TLS.
@@ -95,10 +91,10 @@ describe('a lookup daemon with TLS', () => {
             await until(async () => (await curl('connect', '-f')).status === 0);
             await until(async () => (await curl('problems')).stdout.includes(isKnown));
 
-            for (const page of ['publish', 'request', 'listen']) {
-                const { stdout } = await curl(page, '-d', '{"subject":"tea","user":"ann","password":"secret"}');
+            for (const request of [['publish/tea', '-d', ''], ['request/tea', '-d', ''], ['subscribe?subject=tea']]) {
+                const { stdout } = await curl(...request, '-H', 'Nats-Authorization: Bearer secret');
                 assert.equal(overheard, '');
-                assert.match(JSON.parse(stdout).text, /offers no TLS/);
+                assert.match(stdout, /offers no TLS/);
             }
         }));
     }

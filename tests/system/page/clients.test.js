@@ -92,9 +92,9 @@ test('request shows the reply with its headers, errors of services, and that nob
     await page.goTo('subjects/stock.level?account=STORE');
     await page.sees('stock-1', '.interest'); // until then, the buttons below it move
     await logInAtNodes('store');
-    await page.type('Headers', 'Item: tea');
+    await page.type('Headers', 'Item: té');
     await page.press('Request');
-    await page.sees(/Item: tea\s+7 left/, '.publish .messages');
+    await page.sees(/Item: té\s+7 left/, '.publish .messages');
     await page.type('Subject', 'stock.reserve');
     await page.press('Request');
     await page.sees('The service reports an error: 500 out of stock', '.publish');
@@ -124,9 +124,8 @@ test('listener in another account gets a hint, and stops when another subject is
     await logInAtNodes('web');
     await page.press('Start');
     await page.sees('You listen in the account WEB.', '.listen');
-    await page.press('Stop');
     await logInAtNodes('shop');
-    await page.press('Start');
+    await page.keys('Enter');
     await page.sees('orders.eu.paid', '.listen .messages');
     await page.goTo('subjects/orders.us.paid?account=SHOP');
     await until(async () => await listeners() === 0, 'the listener has left');

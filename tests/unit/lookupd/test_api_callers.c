@@ -98,14 +98,15 @@ Test(api_callers, foreign_web_page_cannot_use_the_login_of_an_operator)
 
 Test(api_callers, only_an_operator_may_publish_listen_and_request)
 {
-    static const char *const visits[] = {"POST /publish", "POST /listen", "POST /request"};
+    static const char *const relayed[] = {"POST /publish", "POST /publish/a",
+                                          "/subscribe?subject=a", "POST /request/a"};
 
     begin(LOGIN_RIGHT, ROLE_VIEWER, true);
-    expect_refused(visits, COUNT(visits), 403, "NOT_AN_OPERATOR");
+    expect_refused(relayed, COUNT(relayed), 403, "NOT_AN_OPERATOR");
     ask_caller.role = ROLE_OPERATOR;
-    expect_status(visits, COUNT(visits), 202);
+    expect_status(relayed, COUNT(relayed), 202);
     ask_header = (struct http_header){bytes_of_str("Sec-Fetch-Site"), bytes_of_str("cross-site")};
-    expect_refused(visits, COUNT(visits), 403, "FOREIGN_ORIGIN");
+    expect_refused(relayed, COUNT(relayed), 403, "FOREIGN_ORIGIN");
 }
 
 static int status_at(const char *host, const char *question)

@@ -68,7 +68,7 @@ static char *ask_within_shop(const char *question)
     reply = ask(question);
     heard = hears(a);
     cr_expect(!reply->is_action || reply->status == 403, "%s", question);
-    cr_expect_eq(reply->visit, API_NO_VISIT, "%s", question);
+    cr_expect(!reply->is_relayed, "%s", question);
     cr_expect_eq(count_of(heard, "$SYS.REQ."), count_of(heard, "\"acc\":\"SHOP\""), "%s: %s",
                  question, heard);
     cr_expect(!reply->is_events || strcmp(reply->wish.account, "SHOP") == 0, "%s", question);
@@ -110,10 +110,20 @@ Test(api_limited, no_answer_depends_on_other_accounts)
 
 Test(api_limited, routes_of_the_whole_cluster_are_refused)
 {
-    static const char *const refused[] = {
-        "/nodes",        "/nodes/a",    "/nodes/a/config", "/routes",  "/leafnodes?account=SHOP",
-        "/history",      "/problems",   "/daemons",        "/metrics", "POST /nodes/a/drain",
-        "POST /publish", "POST /listen"};
+    static const char *const refused[] = {"/nodes",
+                                          "/nodes/a",
+                                          "/nodes/a/config",
+                                          "/routes",
+                                          "/leafnodes?account=SHOP",
+                                          "/history",
+                                          "/problems",
+                                          "/daemons",
+                                          "/metrics",
+                                          "POST /nodes/a/drain",
+                                          "POST /publish",
+                                          "/subscribe",
+                                          "POST /publish/a",
+                                          "POST /request/a"};
 
     for (size_t i = 0; i < COUNT(refused); i++)
         expect_part(refused[i], "message", "\"LIMITED_TO_ACCOUNTS\"");
