@@ -32,7 +32,8 @@ static struct bytes find_cookie(const struct http_request *request, const char *
     return bytes_of("", 0);
 }
 
-static enum http_login put_authorization(const struct http_request *request, struct bytes header,
+static enum http_login put_authorization(const struct origin_policy *origins,
+                                         const struct http_request *request, struct bytes header,
                                          struct buffer *out)
 {
     struct http_credentials found;
@@ -44,6 +45,8 @@ static enum http_login put_authorization(const struct http_request *request, str
         json_put_text(out, "auth_token", word);
         return HTTP_LOGIN_READ;
     }
+    if (!http_login_trusts_page(origins, request))
+        return HTTP_LOGIN_FOREIGN;
     http_authorization_read(request, &found);
     if (found.kind == HTTP_CREDENTIALS_PASSWORD)
         json_put_str(out, "user", found.user);
@@ -62,8 +65,8 @@ enum http_login http_login_put(const struct http_login_rules *rules,
     struct bytes pass = find_cookie(request, rules->pass_cookie);
     struct bytes header;
 
-    if (http_request_header(request, "Authorization", &header))
-        return put_authorization(request, header, out);
+    if (!rules->ignores_header && http_request_header(request, "Authorization", &header))
+        return put_authorization(&rules->origins, request, header, out);
     if (token.len + user.len + pass.len > 0 && !http_login_trusts_page(&rules->origins, request))
         return HTTP_LOGIN_FOREIGN;
     json_put_text_if(out, "auth_token", token);

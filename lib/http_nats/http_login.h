@@ -1,7 +1,7 @@
 /* http_login: the credentials of an HTTP request or a WebSocket upgrade, as members of CONNECT.
  *
- * An Authorization header comes first. Without one, the cookies count. Browsers add cookies to the requests of any
- * page (CSRF), so these count only for pages of this server, and for pages that the origin policy names.
+ * An Authorization header comes first. Without one, the cookies count. Browsers add cookies and remembered passwords
+ * to the requests of any page (CSRF). So these count only for pages of this server, and those that the policy names.
  *
  * Threads  Any.
  * Memory   Only the caller's buffer allocates. */
@@ -16,12 +16,13 @@ struct http_login_rules {
     const char *token_cookie; /* names of cookies; NULL or empty: none */
     const char *user_cookie;
     const char *pass_cookie;
+    bool ignores_header; /* Authorization may be meant for a proxy in front of the node */
 };
 
 enum http_login {
     HTTP_LOGIN_READ,   /* also if there are no credentials */
     HTTP_LOGIN_BAD,    /* the Authorization header is invalid */
-    HTTP_LOGIN_FOREIGN /* the request has such cookies, but its page may not use them */
+    HTTP_LOGIN_FOREIGN /* it has such cookies or a password, but its page may not use them */
 };
 
 /* Whether the page that sent the request may use cookies. */

@@ -399,7 +399,7 @@ static bool log_in(struct http_session *s, const struct http_request *request,
     } else if (login == HTTP_LOGIN_BAD) {
         http_refuse(s, 401, "invalid Authorization header");
     } else if (login == HTTP_LOGIN_FOREIGN) {
-        http_refuse(s, 403, "this origin may not use cookies; see websocket.allowed_origins");
+        http_refuse(s, 403, "this origin may only use Bearer; see websocket.allowed_origins");
     } else if (!x->has_login) {
         buffer_put(&s->to_broker, buffer_bytes(&line));
         memcpy(x->login, digest, sizeof digest);

@@ -3,6 +3,8 @@
 #include "lib/base/clock.h"
 #include "lib/base/utf8.h"
 
+#include <endian.h>
+
 static void put_char(struct buffer *out, char c)
 {
     char *room = buffer_reserve(out, 1);
@@ -18,66 +20,73 @@ static bool is_plain(char c)
     return c >= ' ' && c < 0x7f && c != '"' && c != '\\';
 }
 
-/* Appends the first character of <text>, which is not plain. Returns its length in <text>, or 0 if it is not UTF-8. */
-static size_t put_special(struct buffer *out, struct bytes text)
+/* Copies the first character of *text, which is not plain, to <out>. Returns the end there. */
+static char *copy_special(struct bytes *text, char *out, bool *is_utf8)
 {
     static const char digits[] = "0123456789abcdef";
     static const char letters[0x80] = {['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
                                        ['\n'] = 'n', ['\r'] = 'r',  ['\t'] = 't'};
-    uint32_t point;
-    size_t len = utf8_read(text, &point);
+    uint32_t point = (unsigned char)text->data[0];
+    size_t len = point < sizeof letters ? 1 : utf8_read(*text, &point);
 
     if (len == 0) {
-        buffer_put_str(out, "\xef\xbf\xbd"); /* U+FFFD */
+        out = mempcpy(out, "\xef\xbf\xbd", 3); /* U+FFFD */
+        *is_utf8 = false;
     } else if (point >= sizeof letters) {
-        buffer_put(out, bytes_of(text.data, len));
+        out = mempcpy(out, text->data, len);
     } else if (letters[point] != '\0') {
-        put_char(out, '\\');
-        put_char(out, letters[point]);
+        *out++ = '\\';
+        *out++ = letters[point];
     } else {
-        buffer_put_str(out, "\\u00");
-        put_char(out, digits[point >> 4]);
-        put_char(out, digits[point & 15]);
+        out = mempcpy(out, "\\u00", 4);
+        *out++ = digits[point >> 4];
+        *out++ = digits[point & 15];
     }
-    return len;
+    *text = bytes_after(*text, len > 0 ? len : 1);
+    return out;
 }
 
-/* Returns how many bytes at the front of <text> are plain. Looks at eight at a time. */
-static size_t plain_len(struct bytes text)
+/* Copies the plain bytes at the front of <text> to <out>, eight at most, and returns how many. Needs room for eight. */
+static size_t copy_plain(struct bytes text, char *out)
 {
     const uint64_t ones = UINT64_C(0x0101010101010101);
-    size_t len = 0;
+    uint64_t w;
 
-    for (uint64_t w; len + sizeof w <= text.len; len += sizeof w) {
-        memcpy(&w, text.data + len, sizeof w);
-        /* Sets a high bit for a byte from 0x7f on, below the blank, or equal to a quote or a backslash. */
-        if ((w | (w + ones) | (w - ones * ' ') | ((w ^ ones * '"') - ones) |
-             ((w ^ ones * '\\') - ones)) &
-            ones * 0x80)
-            break;
+    if (text.len < sizeof w) {
+        *out = text.data[0];
+        return is_plain(*out);
     }
-    while (len < text.len && is_plain(text.data[len]))
-        len++;
-    return len;
+    memcpy(&w, text.data, sizeof w);
+    memcpy(out, &w, sizeof w);
+    w = le64toh(w);
+    /* Sets the high bit of a byte from 0x7f on, below the blank, or equal to a quote or a backslash. Carries change only
+     * the bytes behind such a one. */
+    w = (w | (w + ones) | (w - ones * ' ') | ((w ^ ones * '"') - ones) |
+         ((w ^ ones * '\\') - ones)) &
+        ones * 0x80;
+    return w == 0 ? sizeof w : (size_t)__builtin_ctzll(w) / 8;
 }
 
-/* Returns whether <text> is UTF-8. */
+/* Returns whether <text> is UTF-8. Readers over HTTP get each payload through this loop. */
 static bool put_string(struct buffer *out, struct bytes text)
 {
+    char chunk[512];
+    char *at = chunk;
     bool is_utf8 = true;
 
-    put_char(out, '"');
+    *at++ = '"';
     while (text.len > 0) {
-        size_t len = plain_len(text);
+        size_t len = copy_plain(text, at);
 
-        if (len > 0)
-            buffer_put(out, bytes_of(text.data, len));
-        else
-            len = put_special(out, text);
-        is_utf8 = is_utf8 && len > 0;
-        text = bytes_after(text, len > 0 ? len : 1);
+        text = bytes_after(text, len);
+        at = len > 0 ? at + len : copy_special(&text, at, &is_utf8);
+        if (at >= chunk + sizeof chunk - sizeof(uint64_t)) {
+            buffer_put(out, bytes_of(chunk, (size_t)(at - chunk)));
+            at = chunk;
+        }
     }
-    put_char(out, '"');
+    *at++ = '"';
+    buffer_put(out, bytes_of(chunk, (size_t)(at - chunk)));
     return is_utf8;
 }
 

@@ -73,6 +73,7 @@ target_link_options(test_tls_cost PRIVATE LINKER:--wrap=send,--wrap=crypto_scala
 target_link_libraries(test_tls_trust PRIVATE natter::mbedtls natter::libcrypto natter_tls_keys)
 target_link_options(test_tls_trust PRIVATE LINKER:--wrap=time)
 natter_unit_tests(websocket natter_out_of_memory natter_websocket natter::zlib)
+natter_unit_tests(http_nats natter_out_of_memory natter_http_nats)
 natter_unit_tests(settings natter_settings)
 natter_unit_tests(auth natter_out_of_memory natter_auth natter::sodium)
 add_subdirectory(broker) # natter_broker_fixture

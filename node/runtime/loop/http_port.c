@@ -2,6 +2,7 @@
 
 #include "lib/http_nats/http_stream.h"
 #include "lib/websocket/websocket_stream.h"
+#include "node/auth/auth.h"
 #include "node/broker/client/client.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/shard/keepalive.h"
@@ -28,7 +29,9 @@ static struct http_terms terms_of(void *arg)
                               .is_encrypted = conn->peer->tls_version != NULL},
                   .token_cookie = options->websocket_token_cookie,
                   .user_cookie = options->websocket_user_cookie,
-                  .pass_cookie = options->websocket_pass_cookie},
+                  .pass_cookie = options->websocket_pass_cookie,
+                  .ignores_header = !options->websocket_http &&
+                                    (options->auth == NULL || options->auth->issuers == NULL)},
         .payload_max = conn->peer->limits.payload_max,
         .has_headers = !options->no_header_support,
         .now_ns = conn->worker->shard.now_ns};

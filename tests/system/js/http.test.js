@@ -105,6 +105,12 @@ describe('HTTP without a login', () => {
         assert.deepEqual(statuses(await tcpResponse(server.httpPort, post('/publish/a', 'x'.repeat(1_200_000)))), [413]);
     });
 
+    it('lets any page send requests, but without cookies', async () => {
+        const response = await server.post('/publish/a', '', { Origin: 'http://other.example' });
+        assert.deepEqual([response.status, ...['origin', 'credentials'].map((name) => response.headers.get(`access-control-allow-${name}`))],
+            [204, '*', null]);
+    });
+
     it('upgrades a connection that has served a request', async () => {
         const socket = open(server, post('/publish/a', '') + head('GET /', 'Upgrade: websocket', 'Connection: Upgrade',
             'Sec-WebSocket-Key: a', 'Sec-WebSocket-Version: 13'));

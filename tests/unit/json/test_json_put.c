@@ -125,3 +125,27 @@ Test(json_put, buffer_over_memory_fails_unless_everything_fits)
         cr_expect_eq(memcmp(memory, expected, out.len), 0);
     }
 }
+
+Test(json_put, each_byte_is_escaped_the_same_at_each_place_of_a_long_text)
+{
+    char text[530];
+    char alone[16];
+    char whole[sizeof text + sizeof alone];
+
+    for (int byte = 0; byte <= UINT8_MAX; byte++) {
+        for (size_t at = 490; at < sizeof text; at++) {
+            struct buffer one = buffer_over(alone, sizeof alone);
+            struct buffer all = buffer_over(whole, sizeof whole);
+
+            memset(text, 'x', sizeof text);
+            text[at] = (char)byte;
+            json_put_text(&one, NULL, bytes_of(text + at, 1));
+            json_put_text(&all, NULL, bytes_of(text, sizeof text));
+            cr_assert(all.len == sizeof text - 1 + one.len &&
+                      memcmp(whole + 1 + at, alone + 1, one.len - 2) == 0);
+            all = buffer_over(whole, sizeof whole);
+            cr_assert(json_put_if_utf8(&all, "a", bytes_of(text, sizeof text)) == (byte < 0x80));
+            cr_assert((all.len > 0) == (byte < 0x80));
+        }
+    }
+}
