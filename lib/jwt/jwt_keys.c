@@ -347,10 +347,11 @@ static bool fits_key(const struct key *key, struct bytes text, const uint8_t *si
     uint8_t expected[crypto_auth_hmacsha256_BYTES];
     crypto_auth_hmacsha256_state state;
 
-    if (key->algorithm == EDDSA)
+    if (key->algorithm == EDDSA) {
         return len == crypto_sign_BYTES &&
                crypto_sign_verify_detached(signature, (const uint8_t *)text.data, text.len,
                                            key->ed25519) == 0;
+    }
     if (key->algorithm != HS256)
         return fits_public(key, text, signature, len);
     state = key->keyed;

@@ -36,13 +36,14 @@ static void note_result(struct key_source *source, const char *error)
     int len = (int)strcspn(name, "?"); /* a query may contain a secret */
     bool is_news = source->is_failing || keys->fetched_ns == 0;
 
-    if (error != NULL)
+    if (error != NULL) {
         log_event(source->is_failing ? LOG_DEBUG : LOG_ERROR, "token_keys.failed",
                   "from=\"%.*s\" reason=\"%s\" kept=%zu", len, name, error,
                   jwt_keys_count(keys->current));
-    else
+    } else {
         log_event(is_news ? LOG_INFO : LOG_DEBUG, "token_keys.loaded", "from=\"%.*s\" keys=%zu",
                   len, name, jwt_keys_count(keys->current));
+    }
     source->is_failing = error != NULL;
     source->sources->failures += error != NULL;
 }
@@ -77,7 +78,7 @@ static void fetch_if_due(struct ev_loop *loop, ev_timer *timer, int events)
     source->keys->is_wanted = false;
     if (sources->resolver == NULL)
         sources->resolver = resolver_new(loop);
-    if (sources->resolver != NULL && error[0] == '\0')
+    if (sources->resolver != NULL && error[0] == '\0') {
         source->get =
             http_get_start(&(struct http_get_request){.loop = loop,
                                                       .resolver = sources->resolver,
@@ -87,6 +88,7 @@ static void fetch_if_due(struct ev_loop *loop, ev_timer *timer, int events)
                                                       .seconds = FETCH_SECONDS,
                                                       .done = on_fetched,
                                                       .arg = source});
+    }
     if (source->get == NULL)
         on_fetched(source, bytes_of("", 0), error[0] != '\0' ? error : "out of memory");
 }
