@@ -133,6 +133,13 @@ describe("manifests", () => {
     assert.match(refusal("--set", "leafnodes.remotes[0].url=nats-leaf://site:hunter2@hub"), /leafnodes: contains a password/);
   });
 
+  it("keep the templates of tokens, and let nodes reach the servers of their keys", () => {
+    assert.match(find(rendered.tokens, "Secret", "shop-natter-access").stringData["access.conf"], /"user\.\{\{sub\}\}\.>"/);
+    const open = (set) => find(rendered[set], "NetworkPolicy", "shop-natter-node").spec.egress.filter(({ to }) => to === undefined).slice(1);
+    assert.deepEqual(open("tokens"), [{ ports: [{ port: 443 }, { port: 8081 }] }]);
+    assert.deepEqual(open("default"), []);
+  });
+
   it("require a leaf node to have a name of its own", () => {
     const remote = ["--set", "leafnodes.remotes[0].url=tls://hub"];
     assert.match(refusal(...remote), /clusterName: a leaf node needs a name that differs from that of its hub.* its name is "shop"/);
@@ -354,6 +361,7 @@ describe("published ports", () => {
       ["nats: there are no users", { tls: { clients: { ...certificates, verify: false } } }],
       ["nats: there are no users", { tls: { clients: certificates }, config: { allow_non_tls: true } }],
       ["nats: there are no users", { leafnodes: { port: 7422, authorization: site }, external: external("nats", "leafnodes") }],
+      ["nats: there are no users", { config: { authorization: { tokens: [] } } }],
       ["leafnodes: there are no users", hub],
       ["leafnodes: there are no users", { ...hub, tls: { clients: certificates } }],
       ["websocket: there are no users", { websocket: ingress, external: { allowAnonymous: ["nats"] } }],
@@ -366,6 +374,8 @@ describe("published ports", () => {
       { config: { authorization: ali } },
       { config: { authorization: { token: "hunter2" } } },
       { config: { accounts: { SHOP: { users: [{ nkey: "UD" }] }, $SYS: { users: [ali] } } } },
+      { config: { authorization: { tokens: [{ secret_file: "/secret" }] } } },
+      { config: { authorization: { tokens: [{ secret_file: "/secret" }] }, accounts: { $SYS: { users: [ali] } } } },
       { accessSecret: "users" },
       { tls: { clients: certificates }, websocket: { enabled: true }, external: external("nats", "websocket") },
       { leafnodes: { port: 7422, authorization: site }, external: external("leafnodes") },

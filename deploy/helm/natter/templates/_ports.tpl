@@ -110,11 +110,13 @@
 {{- $reason -}}
 {{- end }}
 
-{{/* The users in a block like `authorization` or an account, as YAML. A variable counts as one. */}}
+{{/* The users in a block like `authorization` or an account, as YAML. A variable counts as one, and so does
+     `tokens`. */}}
 {{- define "natter.usersOf" -}}
 {{- $users := list -}}
 {{- if kindIs "map" . -}}
 {{- with .users }}{{ $users = kindIs "slice" . | ternary . (list .) }}{{ end -}}
+{{- if .tokens }}{{ $users = append $users (dict "token" true) }}{{ end -}}
 {{- if or .user .username .nkey .token }}{{ $users = append $users . }}{{ end -}}
 {{- else if . -}}
 {{- $users = list . -}}
@@ -132,7 +134,7 @@ config.no_auth_user admits everybody
 {{- $text := regexReplaceAll "(?m)^\\s*(#|//).*" (get . "access.conf" | b64dec) "" -}}
 {{- if regexMatch "(?i)\\bno_auth_user\\b" $text -}}
 no_auth_user in accessSecret admits everybody
-{{- else if not (regexMatch "(?i)\\b(password|pass|token|nkey|include)\\b|\\$" $text) -}}
+{{- else if not (regexMatch "(?i)\\b(password|pass|tokens?|nkey|include)\\b|\\$" $text) -}}
 accessSecret has no users with a password
 {{- end -}}
 {{- end -}}

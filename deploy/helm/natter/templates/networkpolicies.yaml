@@ -59,6 +59,10 @@ spec:
     - ports:
         - port: 7422
     {{- end }}
+    {{- with include "natter.keyPorts" $ | fromYamlArray }}
+    # Servers of jwks_url.
+    - ports: {{ toJson . }}
+    {{- end }}
     {{- with .egress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -164,6 +168,16 @@ spec:
     matchLabels:
       {{- include "natter.selector" (dict "root" . "component" "toolbox") | nindent 6 }}
 {{- end -}}
+{{- end }}
+
+{{/* The ports of each jwks_url in config.authorization.tokens, as YAML. A URL in a variable counts as port 443. */}}
+{{- define "natter.keyPorts" -}}
+{{- $ports := list -}}
+{{- range regexFindAll "\"jwks_url\":\"[^\"]*" (toRawJson .Values.config.authorization) -1 -}}
+{{- $port := regexFind "://[^/]*" . | regexFind ":[0-9]+$" | trimPrefix ":" | default (contains ":\"http://" . | ternary 80 443) -}}
+{{- $ports = append $ports (dict "port" (int $port)) -}}
+{{- end -}}
+{{- toYaml (uniq $ports) -}}
 {{- end }}
 
 {{- define "natter.dnsRule" -}}
