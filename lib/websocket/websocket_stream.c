@@ -349,9 +349,10 @@ static size_t skip_bytes(const struct iovec *pieces, size_t count, size_t n, str
     return left;
 }
 
-/* Makes a frame from the first bytes of <pieces>, and keeps what the socket does not accept. */
-static ssize_t begin_deflated_frame(struct websocket_state *state, const struct iovec *pieces,
-                                    size_t count)
+/* Makes a frame from the first bytes of <pieces>, and keeps what the socket does not accept. Not inlined, so that
+ * connections without compression do not pay for its large stack frame. */
+__attribute__((noinline)) static ssize_t
+begin_deflated_frame(struct websocket_state *state, const struct iovec *pieces, size_t count)
 {
     struct compression *c = state->compression;
     char room[WEBSOCKET_DEFLATED_FRAME_MAX];
