@@ -263,6 +263,9 @@ if(NOT NATTER_SANITIZE)
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run incidents.test.js)
+    natter_add_test(system/page/compression LABELS system clients slow
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+            ${CMAKE_CURRENT_SOURCE_DIR}/page/run compression.test.js)
     natter_add_test(system/page/prices LABELS system docs slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run prices.test.js)

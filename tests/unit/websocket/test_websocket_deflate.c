@@ -248,8 +248,8 @@ static void expect_bad_frame(void)
 Test(websocket_deflate, message_cannot_refer_to_that_of_another_client)
 {
     connect_client();
-    send_frame(FIN | COMPRESSED | BINARY, "\xf2\x48\xcd\xc9\xc9\x07\x00",
-               7); /* RFC 7692, 7.2.3.2 */
+    /* The messages of RFC 7692, 7.2.3.2. The first one leaves zlib between two blocks. */
+    send_frame(FIN | COMPRESSED | BINARY, "\xf2\x48\xcd\xc9\xc9\x07\0\0\0\xff\xff", 11);
     cr_assert_eq(receive(0), strlen("Hello"));
     connect_client();
     send_frame(FIN | COMPRESSED | BINARY, "\xf2\x00\x11\x00\x00", 5);
