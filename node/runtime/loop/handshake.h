@@ -39,7 +39,7 @@ struct handshake_terms {
     enum transport transport; /* starts after TLS */
     struct bytes
         received; /* without <context>: the beginning of the request, if it was read already */
-    bool is_from_proxy;       /* a PROXY header may come first */
+    bool is_from_proxy; /* a PROXY header may come first */
     /* only for dialled connections; <context> is a client context then, and with WebSocket, this node requests the
      * upgrade */
     const char *server_name;       /* name expected in the server certificate */
