@@ -108,7 +108,7 @@ static bool is_allowed(const struct permissions *p, struct bytes pattern, struct
         has_plain |= entry->queue.len == 0;
         has_queue |= entry->queue.len > 0;
     }
-    return has_plain && (queue.len == 0 || !has_queue);
+    return has_plain && (queue.len == 0 || (!has_queue && !p->is_personal));
 }
 
 /* An entry without a queue group applies to all groups. Queue names with an empty token match no
@@ -145,7 +145,7 @@ static bool is_allowed_for_person(const struct permissions *p, struct bytes patt
     if (!bytes_skip(&rest, "_INBOX."))
         return is_allowed(p, pattern, queue);
     return !subject_has_wildcard(bytes_take_until(&rest, '.')) &&
-           (p->has_any_inbox || is_allowed(p, pattern, queue));
+           ((p->has_any_inbox && queue.len == 0) || is_allowed(p, pattern, queue));
 }
 
 bool permissions_list_inboxes(const struct permissions *p)

@@ -10,6 +10,7 @@
  * A person with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
  *   - An empty "allow" list allows nothing.
  *   - Subjects that begin with '$' or '_' need an entry that begins so, too. A wildcard does not stand for their start.
+ *   - A queue group needs an entry that names it. Otherwise a person could take the messages of a service.
  *   - An inbox needs a subscription with a literal second token, which clients choose at random. That token is a
  *     secret, so only a person with allow_responses sees reply subjects.
  *

@@ -134,6 +134,7 @@ Test(tokens, person_receives_only_its_own_subjects)
     cr_expect_not(may_subscribe(bob, "user.ann.>"));
     cr_expect_not(may_subscribe(bob, "user.*.mail"));
     cr_expect_not(may_subscribe(bob, "user.ann.mail workers"));
+    cr_expect_not(may_subscribe(bob, "chat archivers"));
     cr_expect_not(may_subscribe(bob, ">"));
     cr_expect_not(may_publish(bob, "user.ann.mail"));
     say(ann, "SUB user.ann.> 1\r\n");
@@ -311,7 +312,7 @@ Test(tokens, nobody_else_reads_a_reply_even_with_the_widest_permissions)
 {
     struct client *ann, *bob, *backend;
 
-    trust("permissions { subscribe: [\">\", \"*.>\"], publish: \">\" }");
+    trust("permissions { subscribe: [\">\", \"*.>\", \"> workers\"], publish: \">\" }");
     ann = person("ann", "");
     bob = person("bob", "");
     backend = join_as(0, "backend");
