@@ -3,8 +3,8 @@
  *     "team.{{teams}}.>"  with  {"teams":["red","a.b"]}  -->  "team.red.>", "team.a%2Eb.>"
  *
  * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject: dots,
- * wildcards, blanks, control bytes and '%' are written as %XX, and so are '$' and '_' at the start of a subject. A claim
- * without such a value gives no entry of "allow", and is an error in "deny". Internal to node/auth.
+ * wildcards, blanks, control bytes and '%' are written as %XX, and so are '$' and '_' at the start of a subject.
+ * A claim without such a value gives no entry of "allow", and is an error in "deny". Internal to node/auth.
  *
  * Threads    Any.
  * Limits     TEMPLATES_ENTRIES_MAX and TEMPLATES_BYTES_MAX for all lists together. */

@@ -10,7 +10,7 @@
 #define SWEEP_PEOPLE_MIN 64
 
 struct person {
-    _Atomic uint32_t users; /* grows only under the lock of struct people */
+    _Atomic uint32_t users; /* grows only in tokens_enter() */
     struct rate_limit rate_limit;
     char name[];
 };
@@ -20,16 +20,15 @@ struct token_user {
     struct user user;
     struct permissions permissions;
     struct token_issuer *issuer;
-    struct person *person; /* NULL: the issuer has no limits */
-    uint32_t rank;         /* 1 for the person's first user */
+    struct person *person; /* NULL: the issuer has no limits, or it has not entered yet */
     enum connection_type type;
     const char *claims;                /* JSON: those that the templates have used */
     struct permission_entry entries[]; /* followed by their texts, the name and the claims */
 };
 
-static const struct token_user *token_user_of(const struct user *user)
+static struct token_user *token_user_of(const struct user *user)
 {
-    return user != NULL && user->kind == AUTH_JWT ? (const struct token_user *)user->owner : NULL;
+    return user != NULL && user->kind == AUTH_JWT ? (struct token_user *)user->owner : NULL;
 }
 
 /* --- people ---------------------------------------------------------------------------------- */
@@ -76,33 +75,28 @@ static struct person *add_person(struct token_issuer *issuer, struct bytes name,
     return person;
 }
 
-/* False when out of memory. */
-static bool join_person(struct token_user *t, uint64_t now_ns)
+enum status tokens_enter(const struct user *user, const struct user *replaced, uint64_t now_ns)
 {
-    struct people *people = &t->issuer->people;
-    struct bytes name = bytes_of_str(t->user.name);
-
-    if (t->issuer->max_connections < 0 && t->user.rate_limit == NULL)
-        return true;
-    pthread_mutex_lock(&people->lock);
-    t->person = table_find(&people->by_name, bytes_hash(name), has_name, name.data);
-    if (t->person == NULL)
-        t->person = add_person(t->issuer, name, now_ns);
-    if (t->person != NULL)
-        t->rank = atomic_fetch_add(&t->person->users, 1) + 1;
-    pthread_mutex_unlock(&people->lock);
-    if (t->person != NULL && t->user.rate_limit != NULL)
-        t->user.rate_limit = &t->person->rate_limit;
-    return t->person != NULL;
-}
-
-bool tokens_exceed_connections(const struct user *user, const struct user *replaced)
-{
-    const struct token_user *t = token_user_of(user);
+    struct token_user *t = token_user_of(user);
     const struct token_user *before = token_user_of(replaced);
+    int64_t max = t->issuer->max_connections;
+    struct bytes name = bytes_of_str(user->name);
+    struct person *person;
 
-    return t != NULL && t->issuer->max_connections >= 0 && t->rank > t->issuer->max_connections &&
-           (before == NULL || before->person != t->person);
+    if (t->person != NULL || (max < 0 && user->rate_limit == NULL))
+        return STATUS_OK;
+    person = table_find(&t->issuer->people.by_name, bytes_hash(name), has_name, user->name);
+    if (person == NULL && (person = add_person(t->issuer, name, now_ns)) == NULL)
+        return STATUS_OUT_OF_MEMORY;
+    if (max >= 0 && atomic_load(&person->users) >= max &&
+        (before == NULL || !has_name(person, replaced->name) ||
+         !tokens_is_same_issuer(before->issuer, t->issuer)))
+        return STATUS_TOO_MANY_CONNECTIONS;
+    atomic_fetch_add(&person->users, 1);
+    t->person = person;
+    if (user->rate_limit != NULL)
+        t->user.rate_limit = &person->rate_limit;
+    return STATUS_OK;
 }
 
 /* --- users ----------------------------------------------------------------------------------- */
@@ -177,10 +171,7 @@ static struct token_user *new_user(const struct token_login *login, struct expan
     t->user.owner = &t->owner;
     t->user.name = memcpy(text + e->text.len, name, name_size);
     t->user.permissions = &t->permissions;
-    if (join_person(t, login->now_ns))
-        return t;
-    free_user(&t->owner);
-    return NULL;
+    return t;
 }
 
 /* Without a token, <claims> are those that a user has kept. Nobody knows the others. */
@@ -219,10 +210,10 @@ bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issu
     return is_same_text(a->issuer, b->issuer) && is_same_text(a->audience, b->audience);
 }
 
-const struct user *tokens_renew(const struct auth *auth, const struct user *user, uint64_t now_ns)
+const struct user *tokens_renew(const struct auth *auth, const struct user *user)
 {
     const struct token_user *before = token_user_of(user);
-    struct token_login login = {.issuer = auth->issuers, .type = before->type, .now_ns = now_ns};
+    struct token_login login = {.issuer = auth->issuers, .type = before->type};
     struct token_user *t;
     const char *reason;
     json_t *claims;

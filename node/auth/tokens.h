@@ -1,26 +1,24 @@
 /* tokens: users that log in with a JWT of their application (authorization.tokens).
  *
- *     tokens_find_issuer()  -->  tokens_log_in()  -->  a user for one connection  --reload-->  tokens_renew()
+ *     tokens_find_issuer()  -->  tokens_log_in()  -->  tokens_enter()  <--  tokens_renew(), after a reload
  *
- * Such a user is named by the claim "sub". It keeps only the claims that its permissions come from (templates.h), never
- * the token. The users with one issuer and one name are a person, and share that person's limits.
+ * Each connection gets a user, named by the claim "sub". It keeps only the claims that its permissions come from
+ * (templates.h), never the token. The users with one issuer and one name are a person, and share its limits.
  * docs/guides/tokens.md explains the settings.
  *
  * Ownership  struct auth owns the issuers, and these own their people. A user has a reference to its struct auth.
- * Threads    Any. A lock protects the people of an issuer.
+ * Threads    Any, but one at a time in tokens_enter(): the caller does the locking.
  * Memory     About 500 bytes for a user with five permissions. People exist only if the issuer has limits. */
 #ifndef NATTER_NODE_AUTH_TOKENS_H
 #define NATTER_NODE_AUTH_TOKENS_H
 
 #include "lib/base/table.h"
+#include "lib/nats/status.h"
 #include "node/auth/user.h"
-
-#include <pthread.h>
 
 struct auth;
 
 struct people {
-    pthread_mutex_t lock;
     struct table by_name;
     uint32_t swept_count; /* of those that the last sweep has left */
 };
@@ -44,7 +42,7 @@ struct token_login {
     const char *token;
     enum connection_type type;
     uint64_t wall_ns; /* since 1970 */
-    uint64_t now_ns;  /* on the clock of rate limits */
+    uint64_t now_ns;  /* when the login began, on the clock of the shard */
 };
 
 /* Returns the first issuer that <token> names, without checking it. Otherwise returns NULL, and sets *reason if <auth>
@@ -60,10 +58,12 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
 
 /* Returns <user>, who is of AUTH_JWT, with the settings that <auth> has for its issuer, and with a reference for the
  * caller. NULL if it has to show its token again: the issuer is gone, or needs a claim that was not kept. */
-const struct user *tokens_renew(const struct auth *auth, const struct user *user, uint64_t now_ns);
+const struct user *tokens_renew(const struct auth *auth, const struct user *user);
 
-/* Whether the new <user> is above its person's max_connections. <replaced> is the connection's user so far, or NULL. */
-bool tokens_exceed_connections(const struct user *user, const struct user *replaced);
+/* Lets a user of AUTH_JWT share the limits of its person, until it is freed. Call it before the connection takes the
+ * user. <replaced> is the connection's user so far, or NULL: the same person may always go on.
+ *   STATUS_TOO_MANY_CONNECTIONS, STATUS_OUT_OF_MEMORY */
+enum status tokens_enter(const struct user *user, const struct user *replaced, uint64_t now_ns);
 
 /* Whether both have the same <issuer> and <audience>. */
 bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b);

@@ -79,7 +79,6 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
                                              .nkey = "",
                                              .account = AUTH_GLOBAL_ACCOUNT,
                                              .place = map->place}};
-    pthread_mutex_init(&issuer->people.lock, NULL);
     for (const struct conf_value *value = map->first; value != NULL; value = value->next)
         read_issuer_field(r, value, issuer);
     issuer->keys = token_keys_read(r, map);
@@ -117,7 +116,6 @@ void tokens_free(struct token_issuer *first)
         for (uint32_t at = 0; (person = table_next(&first->people.by_name, &at)) != NULL;)
             free(person);
         table_fini(&first->people.by_name);
-        pthread_mutex_destroy(&first->people.lock);
         free(first->user.rate_limit);
         free(first);
         first = next;

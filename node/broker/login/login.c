@@ -32,8 +32,8 @@ static const struct user *find_current(struct peer *p, const struct user *user)
 
     if (user == NULL || auth == NULL)
         return NULL;
-    user = user->kind == AUTH_JWT ? tokens_renew(auth, user, p->shard->now_ns)
-                                  : user_ref(auth_find_again(auth, user));
+    user =
+        user->kind == AUTH_JWT ? tokens_renew(auth, user) : user_ref(auth_find_again(auth, user));
     if (if_allowed(login_of(p), user) != NULL)
         return user;
     user_unref(user);
@@ -126,14 +126,28 @@ enum status login_refuse(struct peer *p)
     return refuse_login(p, NULL);
 }
 
+static enum status enter_person(struct peer *p, const struct user *user)
+{
+    struct account_lock *lock = p->shard->broker->address_limits.lock;
+    enum status st;
+
+    if (user == NULL || user->kind != AUTH_JWT)
+        return STATUS_OK;
+    account_lock_write(lock);
+    st = tokens_enter(user, login_of(p)->user, p->shard->now_ns);
+    account_lock_write_end(lock);
+    return st;
+}
+
 /* Accepts <user>, and drops the caller's reference to it. NULL is refused for the <reason>. */
 static enum status admit_user(struct peer *p, const struct user *user, const char *reason)
 {
-    enum status st = STATUS_TOO_MANY_CONNECTIONS;
+    enum status st;
 
     if (user == NULL)
         return refuse_login(p, reason);
-    if (!tokens_exceed_connections(user, login_of(p)->user))
+    st = enter_person(p, user);
+    if (st == STATUS_OK)
         st = p->kind->login->accept(p, user);
     user_unref(user);
     return st;
@@ -349,7 +363,7 @@ enum status login_find_again(struct peer *p, const struct user **user)
         return is_token_user ? STATUS_ACCOUNT_CHANGED : STATUS_NOT_AUTHORIZED;
     if (*user != NULL && login->user != NULL && strcmp((*user)->account, login->user->account) != 0)
         return STATUS_ACCOUNT_CHANGED;
-    return STATUS_OK;
+    return enter_person(p, *user);
 }
 
 void login_end(struct peer *p)

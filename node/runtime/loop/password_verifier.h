@@ -4,8 +4,8 @@
  * the worker that asked. If the client disconnects while its check waits, the check is cancelled. A password that has
  * fitted its hash before is accepted without a new check.
  *
- * Tokens with public keys (node/auth/tokens.h) have a second thread and queue of the same kind. One bcrypt check takes as
- * long as a thousand signatures, so in one queue each would hold up the other.
+ * Tokens with public keys (node/auth/tokens.h) have a second thread and queue of the same kind. One bcrypt check takes
+ * as long as a thousand signatures, so in one queue each would hold up the other.
  *
  * A token with an unknown key id waits for the next fetch of jwks_url (node/runtime/key_sources.h).
  *
