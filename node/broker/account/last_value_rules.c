@@ -16,6 +16,11 @@ bool last_values_is_subscription(const struct subscription *sub)
     return !subscription_has_sid(sub) && subscription_is_plain(sub) && sub->weight == OWN_WEIGHT;
 }
 
+bool last_values_has_keep(const struct subscription *sub)
+{
+    return sub->delivered > 1;
+}
+
 bool last_values_are_kept(const struct account *account)
 {
     return last_values_option_digest(account) != 0;
@@ -144,13 +149,16 @@ static struct store_rule *new_rules(struct account *account, const struct last_v
 
         rule->max_age_ns = max_age_in(option, i);
         rule->grace_ns = grace_of(&option->rules[i]);
+        rule->keep = option->rules[i].keep;
         rule->swept = AGE_KEY_FIRST;
         rule->sweeps = rule->max_age_ns != INT64_MAX;
         for (uint32_t before = 0; before < i; before++)
             rule->sweeps = rule->sweeps && rules[before].max_age_ns != rule->max_age_ns;
         rule->sub = subscription_new(account->all_last_values->peer, &request);
-        if (rule->sub != NULL)
+        if (rule->sub != NULL) {
             rule->sub->weight = OWN_WEIGHT;
+            rule->sub->delivered = rule->keep; /* plans read it without the store's lock */
+        }
         if (rule->sub == NULL || !subscribe_rule(account, rule)) {
             free_rules(account, rules, i + 1);
             return NULL;
@@ -169,6 +177,7 @@ static bool has_rules_of(const struct last_value_store *store,
 
         is_same = rule->is_subscribed && rule->max_age_ns == max_age_in(option, i) &&
                   rule->grace_ns == grace_of(&option->rules[i]) &&
+                  rule->keep == option->rules[i].keep &&
                   bytes_equal_str(subscription_pattern(rule->sub), option->rules[i].pattern);
     }
     return is_same;
@@ -251,6 +260,10 @@ bool last_values_configure(struct account *account, const struct last_value_opti
         return true;
     if (store == NULL && (store = new_store(account)) == NULL)
         return false;
+    for (uint32_t i = 0; i < option->rule_count && store->history == NULL; i++) {
+        if (option->rules[i].keep > 1 && (store->history = history_new()) == NULL)
+            return false;
+    }
     last_values_lock(store->all, 0);
     if (option->rule_count > 0) {
         store->count_max = (uint64_t)option->max_count; /* -1 becomes the largest number */
@@ -301,6 +314,7 @@ void last_values_fini(struct account *account)
         free(v);
     table_fini(&store->by_hash);
     stored_free_presence(store);
+    history_free(store);
     free(store->gone);
     free(store);
     atomic_store(&account->last_values, NULL);

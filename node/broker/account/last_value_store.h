@@ -54,6 +54,7 @@ struct subject_key {
 struct store_rule {
     struct subscription *sub; /* has the pattern */
     bool is_subscribed;
+    uint32_t keep;
     int64_t max_age_ns;   /* INT64_MAX: no limit */
     int64_t grace_ns;     /* 0: its values do not end with their clients */
     bool sweeps;          /* it is the first rule with this limit */
@@ -78,10 +79,13 @@ struct last_value_store {
     struct tree_node *by_subject;
     struct tree_node *values;
     struct tree_node *deletions;
-    struct gone_value *gone;   /* see stored_note_gone(); NULL until there is one */
-    struct presence *presence; /* NULL until a subject is held */
-    size_t notice_bytes;       /* that wait for presence_take_notice() */
-    int64_t merged_ns;         /* the latest time of a merged entry */
+    struct gone_value *gone;         /* see stored_note_gone(); NULL until there is one */
+    struct presence *presence;       /* NULL until a subject is held */
+    size_t notice_bytes;             /* that wait for presence_take_notice() */
+    int64_t merged_ns;               /* the latest time of a merged entry */
+    struct history *_Atomic history; /* NULL until a rule has `keep` */
+    uint64_t kept_count;             /* its messages and notes */
+    uint64_t kept_bytes;             /* its part of stats.bytes */
     struct last_value_stats stats;
     uint32_t digests[LAST_VALUE_BUCKETS];
     bool has_new_patterns; /* since last_values_note_reload() */
@@ -172,5 +176,21 @@ void stored_add_notice(struct last_value_store *store, struct bytes subject, enu
 
 /* Also frees the notices of all accounts. */
 void stored_free_presence(struct last_value_store *store);
+
+/* --- history.c ------------------------------------------------------------------------------- */
+
+/* For history.c. stored_rule_for() returns NULL if the option does not name the subject. */
+const struct store_rule *stored_rule_for(const struct last_value_store *store,
+                                         struct bytes subject);
+bool stored_has_room(const struct last_value_store *store, uint64_t bytes);
+void stored_count_bytes(struct last_value_store *store, uint64_t added, uint64_t removed);
+void stored_evict_some(struct last_value_store *store);
+
+/* In history.c. history_new() returns NULL when out of memory. history_evict() frees the oldest message, and
+ * history_tick() one that has expired; both return false if there is none. */
+struct history *history_new(void);
+bool history_evict(struct last_value_store *store);
+bool history_tick(struct last_value_store *store);
+void history_free(struct last_value_store *store);
 
 #endif

@@ -224,7 +224,7 @@ static uint64_t memory_share(const struct last_values *all, uint64_t share)
 /* Returns the option that limits the store now, or NULL if it is within all limits. */
 static const char *exceeded_limit(const struct last_value_store *store)
 {
-    if (table_count(&store->by_hash) > store->count_max)
+    if (table_count(&store->by_hash) + store->kept_count > store->count_max)
         return "max_last_values";
     if (store->stats.bytes > store->bytes_max)
         return "max_last_value_bytes";
@@ -248,6 +248,10 @@ static bool evict_one(struct last_value_store *store)
         limit = "max_memory";
         if (store->deletions == NULL && store->all->largest->stats.bytes > store->stats.bytes)
             store = store->all->largest;
+    }
+    if (history_evict(store)) {
+        store->stats.evicted++;
+        return true;
     }
     v = stored_by_age(tree_after(store->deletions != NULL ? store->deletions : store->values,
                                  stored_compare_age, &AGE_KEY_FIRST));
@@ -286,6 +290,28 @@ static const char *why_no_room(const struct last_value_store *store, const struc
         (exceeds_memory(all) && store->stats.bytes + bytes > all->largest->stats.bytes / 2))
         return "max_memory";
     return exceeded_limit(store); /* eviction has not caught up with an earlier change */
+}
+
+const struct store_rule *stored_rule_for(const struct last_value_store *store, struct bytes subject)
+{
+    int rule = find_rule(store, subject);
+
+    return rule == NO_RULE ? NULL : &store->rules[rule];
+}
+
+bool stored_has_room(const struct last_value_store *store, uint64_t bytes)
+{
+    return why_no_room(store, NULL, bytes) == NULL;
+}
+
+void stored_count_bytes(struct last_value_store *store, uint64_t added, uint64_t removed)
+{
+    count_bytes(store, added, removed);
+}
+
+void stored_evict_some(struct last_value_store *store)
+{
+    evict_some(store);
 }
 
 /* --- changes --------------------------------------------------------------------------------- */
@@ -601,6 +627,8 @@ static void tick_store(struct last_value_store *store, struct tick *tick)
     struct age_key first = AGE_KEY_FIRST;
 
     review_entries(store, tick);
+    while (store->history != NULL && history_tick(store) && !tick->is_over)
+        count_operation(tick);
     expire_entries(store, &store->deletions, &first, LAST_VALUE_DELETION_NS, tick);
     for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
         struct store_rule *rule = &store->rules[i];
@@ -690,7 +718,8 @@ void last_values_check(const struct account *account)
 
     if (store == NULL)
         return;
-    assert(check_by_age(store, false) + check_by_age(store, true) == store->stats.bytes);
+    assert(check_by_age(store, false) + check_by_age(store, true) + store->kept_bytes ==
+           store->stats.bytes);
     tree_walk_begin(&walk, store->by_subject, stored_compare_subject, &before);
     for (; (node = tree_walk_next(&walk)) != NULL; count++) {
         assert(stored_compare_subject(&before, node) < 0);

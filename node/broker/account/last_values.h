@@ -80,6 +80,9 @@ struct last_values {
  * their peer is of type PEER_INTERNAL and has no shard. Call it while the account is locked for reading. */
 bool last_values_is_subscription(const struct subscription *sub);
 
+/* Whether the rule of such a subscription has `keep`: see history.h. */
+bool last_values_has_keep(const struct subscription *sub);
+
 /* Whether the account has the option. Takes no lock. */
 bool last_values_are_kept(const struct account *account);
 

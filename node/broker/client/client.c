@@ -6,6 +6,7 @@
 #include "node/broker/account/presence.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/client/catch_up.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/closed_clients.h"
@@ -365,6 +366,7 @@ void client_regroup(struct peer *p)
     if (c->waiting != NULL) {
         waiting_follow_client(c);
         replay_follow_client(c);
+        catch_up_follow_client(c);
     }
 }
 
@@ -408,14 +410,16 @@ void client_refill(struct peer *p, enum refill how)
 
     if (c->waiting == NULL)
         return;
-    if (how == REFILL_SOME)
+    if (how == REFILL_SOME) {
         replay_refill(c);
+        catch_up_refill(c);
+    }
     waiting_refill(c, how);
 }
 
 size_t client_waiting_bytes(const struct client *c)
 {
-    return c->waiting == NULL ? 0 : c->waiting->bytes + replay_bytes(c);
+    return c->waiting == NULL ? 0 : c->waiting->bytes + replay_bytes(c) + catch_up_bytes(c);
 }
 
 bool client_send_message(struct subscription *sub, struct bytes subject, struct bytes text,
@@ -453,6 +457,7 @@ void client_drop_waiting(struct client *c)
     if (c->waiting == NULL)
         return;
     replay_forget(c, NULL);
+    catch_up_end(c, NULL);
     waiting_clear(c);
 }
 

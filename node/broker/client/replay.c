@@ -8,6 +8,7 @@
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/client/catch_up.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/shard/shard.h"
@@ -213,9 +214,10 @@ void replay_forget(struct client *c, const struct subscription *sub)
 
 /* --- one message ------------------------------------------------------------------------------ */
 
-/* A message for a subscription. It has no reply subject. */
+/* A message for a subscription. */
 struct stored {
     struct bytes subject;
+    struct bytes reply; /* may be empty */
     struct bytes headers;
     const struct headers_field *added; /* NULL: send <headers> as they are */
     struct bytes body;
@@ -231,8 +233,8 @@ static char *put_word(char *at, struct bytes word)
 /* The line needs the length of the headers, so they are first written behind its room. False when out of memory. */
 static bool send_stored(struct client *c, struct subscription *sub, const struct stored *m)
 {
-    size_t line_room = sizeof "HMSG    \r\n" + m->subject.len + subscription_sid(sub).len +
-                       (size_t)2 * BYTES_U64_MAX;
+    size_t line_room = sizeof "HMSG     \r\n" + m->subject.len + m->reply.len +
+                       subscription_sid(sub).len + (size_t)2 * BYTES_U64_MAX;
     size_t header_room =
         m->added == NULL ? m->headers.len : headers_prepend_room(m->headers, m->added);
     char *text = writer_reserve(&c->peer.shard->writer, line_room + header_room + m->body.len + 2);
@@ -249,6 +251,8 @@ static bool send_stored(struct client *c, struct subscription *sub, const struct
     }
     at = put_word(text, bytes_of_str(headers.len > 0 ? "HMSG" : "MSG"));
     at = put_word(put_word(at, m->subject), subscription_sid(sub));
+    if (m->reply.len > 0)
+        at = put_word(at, m->reply);
     if (headers.len > 0) {
         at += bytes_put_u64(at, headers.len);
         *at++ = ' ';
@@ -271,6 +275,23 @@ static bool send_status(struct client *c, struct subscription *sub, struct bytes
                                         .body = bytes_of("", 0)});
 }
 
+bool replay_send_kept(struct subscription *sub, struct bytes subject, struct bytes reply,
+                      const struct last_value *message)
+{
+    char age[BYTES_U64_MAX];
+    const struct headers_field fields[] = {
+        {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, message->age_ns / CLOCK_NS_A_MS))},
+        {NULL, {0}}};
+
+    return send_stored(
+        client_of(sub->peer), sub,
+        &(struct stored){.subject = subject,
+                         .reply = reply,
+                         .headers = bytes_of(message->payload.data, message->header_len),
+                         .added = fields,
+                         .body = bytes_after(message->payload, message->header_len)});
+}
+
 /* One turn of a replay. */
 struct reading {
     struct client *client;
@@ -280,9 +301,7 @@ struct reading {
     bool has_failed;
 };
 
-/* Returns up to which size the outbox takes stored messages now. They get their share of an outbox that others keep
- * full. */
-static size_t portion_end(const struct client *c)
+size_t replay_portion_end(const struct client *c)
 {
     size_t half = (size_t)c->peer.shard->options->max_pending / 2;
     size_t end = REPLAY_READY_BYTES;
@@ -312,6 +331,8 @@ static bool send_value(void *arg, const struct last_value *value)
     const struct permissions *permissions = reading->client->login.permissions;
 
     if (subject.len == 0 ||
+        (r->reply_len == 0 &&
+         catch_up_replaces_value(reading->client, r->account, value->subject)) ||
         (permissions != NULL && !permissions_may_receive(permissions, subject, bytes_of("", 0))))
         return true;
     reading->has_failed =
@@ -425,7 +446,7 @@ void replay_refill(struct client *c)
     if (c->waiting->replays == NULL)
         return;
     payer = step_set_payer(shard, c->account);
-    c->waiting->replays->pending_max = portion_end(c);
+    c->waiting->replays->pending_max = replay_portion_end(c);
     while (c->waiting->replays != NULL && wait_ns == 0 && visits > 0 && has_room(c) &&
            !c->peer.is_closing)
         sent += take_turn(c, &visits);

@@ -22,6 +22,7 @@
 #include "lib/nats/status.h"
 
 struct client;
+struct last_value;
 struct subscription;
 
 #define REPLAY_REQUEST_SUBJECT "$SYS.REQ.LAST_VALUE"
@@ -44,11 +45,19 @@ enum status replay_begin(struct client *c, struct subscription *sub);
 void replay_request(struct client *c, struct subscription *sub, struct bytes reply,
                     struct bytes pattern);
 
+/* Appends a message of the history, as client_send_message() does. False when out of memory. */
+bool replay_send_kept(struct subscription *sub, struct bytes subject, struct bytes reply,
+                      const struct last_value *message);
+
 /* The functions below need c->waiting. */
 
 /* Sends the next stored messages, if the outbox has room. Removes subscriptions that reach their maximum, so no batch
  * may be pending. May close the client. */
 void replay_refill(struct client *c);
+
+/* Returns up to which size the outbox takes stored messages now. They get their share of an outbox that others keep
+ * full. */
+size_t replay_portion_end(const struct client *c);
 
 /* Ends what is being sent to <sub>, which is about to be freed; NULL: to all its subscriptions. */
 void replay_forget(struct client *c, const struct subscription *sub);

@@ -31,6 +31,7 @@
 struct client;
 struct form;
 struct message;
+struct reader;
 struct replays;
 struct slow_rule;
 struct subscription;
@@ -51,6 +52,7 @@ struct waiting {
     struct waiting_queue *newest;
     struct shard *shard;               /* that has the timers and the blocks of the queues */
     struct replays *replays;           /* belongs to replay.c */
+    struct reader *reader;             /* belongs to catch_up.c */
     struct subscription *unsubscribed; /* see waiting_flush(); NULL: none */
     size_t bytes;                      /* memory for all queues and messages */
     size_t held_bytes;                 /* the part of that for messages without a rule */

@@ -792,6 +792,8 @@ void delivery_publish_stored(struct shard *shard, struct account *account,
         memcpy(text + event.header_len, body.data, body.len);
         event.payload = bytes_of(text, event.header_len + body.len);
         d->current.number = number;
+        if (d->current.plan->is_kept && history_keeps(account, value->subject))
+            d->source.kept.position.source = HISTORY_LOCAL; /* readers learn of the gap instead */
         publish_normalized(shard, &event);
     }
     d->current.plan = NULL;

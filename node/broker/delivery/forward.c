@@ -16,6 +16,7 @@
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* Room for sizes and separators in a line. */
@@ -85,6 +86,20 @@ __attribute__((noinline)) static bool append_version(struct shard *shard, struct
     return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
 }
 
+/* The same for "LVSYNC account AT source previous time". Nodes without `keep` ignore it. */
+__attribute__((noinline)) static bool append_position(struct shard *shard, struct outbox *outbox,
+                                                      size_t *bytes)
+{
+    const struct source *from = &shard->delivery->source;
+    char line[sizeof "LVSYNC  AT   \r\n" + ACCOUNT_NAME_MAX + (size_t)3 * BYTES_U64_MAX];
+    int len = snprintf(line, sizeof line, "LVSYNC %s AT %u %llu %llu\r\n", from->account->name,
+                       from->kept.position.source, (unsigned long long)from->kept.previous_ns,
+                       (unsigned long long)from->kept.position.time_ns);
+
+    *bytes += (size_t)len;
+    return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, (size_t)len));
+}
+
 /* Appends the rendered messages, which have <bytes>, or drops them if the link is full. On a route, accounts take
  * turns: see route_queue.h. */
 static void append_to_link(struct shard *shard, struct link *link, const struct selection *what,
@@ -105,7 +120,9 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
         return;
     }
     if (shard->delivery->source.version.time_ns != 0 && link->values.has_versions &&
-        !append_version(shard, outbox, what, &bytes)) {
+        (!append_version(shard, outbox, what, &bytes) ||
+         (route != NULL && shard->delivery->source.kept.position.time_ns != 0 &&
+          !append_position(shard, outbox, &bytes)))) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
         return;

@@ -256,6 +256,7 @@ static bool collect_without_sid(struct builder *builder, struct subscription *su
     builder->depends_on_subject = true;
     if (last_values_is_subscription(sub)) {
         builder->plan->is_stored = true;
+        builder->plan->is_kept |= last_values_has_keep(sub);
         return true;
     }
     if (client_of(sub->peer) != NULL)
@@ -708,6 +709,7 @@ static void limit_batches(struct plan *p)
     uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
                          (p->has_ending ? p->queue_member_count : 0);
 
+    p->delivers_singly |= p->is_kept;
     p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
     p->batch_visits = 0;
     if (receivers < RECEIVERS_COUNTED_MIN)
@@ -734,7 +736,7 @@ static void plan_clear(struct plan *p)
     p->copies = 0;
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = false;
-    p->is_stored = p->may_wait = p->is_held_back = false;
+    p->is_stored = p->is_kept = p->may_wait = p->is_held_back = false;
     p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = false;
 }

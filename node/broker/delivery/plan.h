@@ -146,6 +146,7 @@ struct plan {
     bool delivers_singly;
     bool has_ending; /* a subscription on this shard ends soon */
     bool is_stored;  /* the node keeps the last value of the subject: see last_values.h */
+    bool is_kept;    /* it may keep more messages: see history.h. Each is a batch of its own */
     bool may_wait;   /* messages may have to wait at a subscription: see waiting.h */
     bool is_special; /* one of these two */
     bool depends_on_left_accounts; /* there are stream imports */

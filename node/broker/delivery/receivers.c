@@ -4,6 +4,7 @@
 #include "node/auth/slow_rules.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/client/catch_up.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/waiting.h"
@@ -228,6 +229,62 @@ static void deliver_or_wait(struct shard *shard, const struct waiting_messages *
         d->results.least_pending = least_pending; /* it does not set the publisher's pace */
 }
 
+static bool is_for_reader(const struct delivery *d, const struct subscription *sub)
+{
+    return d->source.kept.position.source != 0 &&
+           catch_up_reads(client_of(sub->peer), d->source.account);
+}
+
+/* Renders a kept message. It has no reply subject, so its id can end the prefix. False when out of memory. */
+static bool render_with_id(struct shard *shard, const struct plan_group *g,
+                           const struct event_id *id)
+{
+    struct delivery *d = shard->delivery;
+    struct form form = {.headers = g->headers};
+    struct selection all = batch_select_all(&d->batch, &form);
+    size_t len;
+
+    batch_drop_pieces(&d->batch);
+    if (!write_prefix(d, d->current.plan->members[g->member_at], g->name, &form) ||
+        !array_grow(&d->scratch.prefix, &d->scratch.prefix_cap,
+                    form.prefix.len + CATCH_UP_REPLY_MAX + 1, 1))
+        return false;
+    len = form.prefix.len + catch_up_write_reply(id, d->scratch.prefix + form.prefix.len);
+    d->scratch.prefix[len] = ' ';
+    form.prefix = bytes_of(d->scratch.prefix, len + 1);
+    return batch_render(&d->batch, &shard->writer, &form, &all);
+}
+
+/* Gives a kept message to the readers (catch_up.h) in a group. Neighbours with equal ids share the text. */
+static void deliver_to_readers(struct shard *shard, const struct plan_group *g,
+                               const struct history_progress *progress)
+{
+    struct delivery *d = shard->delivery;
+    struct selection all = batch_select_all(&d->batch, &(struct form){.headers = g->headers});
+    struct event_id rendered = {0};
+    struct event_id id;
+
+    for (uint32_t i = next_accepting_member(d, g, 0); i < g->member_count;
+         i = next_accepting_member(d, g, i + 1)) {
+        struct subscription *sub = d->current.plan->members[g->member_at + i];
+
+        if (!is_for_reader(d, sub) || subscription_is_exhausted(sub) ||
+            !catch_up_advance(client_of(sub->peer), d->source.kept.position, progress,
+                              g->rule != NULL, &id))
+            continue;
+        if (d->batch.piece_count > 0 && event_id_equal(&id, &rendered)) {
+            deliver_to_subscriber(shard, sub, &all);
+        } else if (render_with_id(shard, g, &id)) {
+            memcpy(&rendered, &id, event_id_bytes(&id));
+            deliver_to_subscriber(shard, sub, &all);
+        } else {
+            peer_close(sub->peer, STATUS_OUT_OF_MEMORY);
+            delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, sub->peer);
+        }
+    }
+    batch_drop_pieces(&d->batch);
+}
+
 /* The same as deliver_group(), for subscribers that may have a rule, or get stored messages. */
 static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_group *g,
                                       struct block **payloads)
@@ -260,7 +317,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
         if (subscription_is_exhausted(what.sub) ||
             (may_be_replayed(shard) && has_batch_already(d, what.sub)))
             continue;
-        if (!tracing_is_only(shard))
+        if (!tracing_is_only(shard) && !is_for_reader(d, what.sub))
             deliver_or_wait(shard, &what, &passing);
         if (shard->trace != NULL)
             tracing_note_subscriber(shard, what.sub, plan_subject_for(d->current.plan, g->name));
@@ -280,7 +337,7 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     uint32_t count = d->batch.count;
     struct block *payloads[BATCH_MAX];
 
-    *is_delivered = p->may_wait || may_be_replayed(shard);
+    *is_delivered = p->may_wait || p->is_kept || may_be_replayed(shard);
     if (p->is_stored && d->current.rule.is_stored) {
         storable_clean_batch(shard);
         if (!store_batch(shard)) {
@@ -290,6 +347,13 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     }
     if (!*is_delivered)
         return reached;
+    if (d->source.kept.position.source != 0 && p->group_count > 0) {
+        struct history_progress progress;
+
+        history_copy_progress(d->source.account, &progress);
+        for (uint32_t i = 0; i < p->group_count; i++)
+            deliver_to_readers(shard, &p->groups[i], &progress);
+    }
     for (uint32_t i = 0; i < count; i++)
         payloads[i] = NULL;
     for (uint32_t i = 0; i < p->group_count; i++)

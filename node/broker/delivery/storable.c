@@ -223,6 +223,30 @@ bool storable_batch_is_late(struct shard *shard)
                                       broker_wall_ns(shard));
 }
 
+/* Adds the only message of the batch to the history. That precedes its last value: see history_replaces_value(). */
+static void keep_message(struct shard *shard, const struct last_value *value,
+                         const struct last_value_change *change)
+{
+    struct delivery *d = shard->delivery;
+    struct account *account = d->source.account;
+    struct link *link = d->source.peer == NULL ? NULL : link_of(d->source.peer);
+    struct history_entry entry = {0};
+    bool is_withheld = change->may_be_late &&
+                       last_values_have_overtaken(account, value, change->now_ns, change->wall_ns);
+
+    if (link != NULL && link->values.run_subject == value_subject_digest(value->subject)) {
+        entry = link->values.run_kept;
+        link->values.run_kept.position.time_ns = 0;
+    }
+    if (entry.position.time_ns == 0) {
+        entry.position.source = history_source(account, shard->broker->server_id) |
+                                shard->index << HISTORY_SHARD_SHIFT |
+                                ((d->current.rule.plain & TO_NODES) == 0 ? HISTORY_LOCAL : 0);
+    }
+    if (history_add(account, value->subject, is_withheld ? NULL : value, &entry, change))
+        d->source.kept = entry;
+}
+
 bool storable_store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -245,6 +269,8 @@ bool storable_store_batch(struct shard *shard)
     change.raise = is_given ? 0 : end;
     change.may_be_late = is_given && !comes_from_author(&d->source, value.version);
     change.cid = c == NULL ? 0 : c->peer.cid;
+    if (d->current.plan->is_kept)
+        keep_message(shard, &value, &change);
     last_values_put(d->source.account, &value, &change);
     if (c != NULL && change.ends_with_client)
         c->holds_values = true;

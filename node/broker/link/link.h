@@ -13,6 +13,7 @@
 #define NATTER_NODE_BROKER_LINK_LINK_H
 
 #include "node/broker/account/account.h"
+#include "node/broker/account/history.h"
 #include "node/broker/account/value_version.h"
 #include "node/broker/shard/peer.h"
 
@@ -70,7 +71,8 @@ struct link_values {
     struct value_version run_version; /* of the first one; its time is 0 if it is not credible */
     uint64_t run_subject;             /* value_subject_digest() */
     uint64_t run_count;
-    uint64_t run_taken; /* messages that were stored */
+    struct history_entry run_kept; /* of the only message; its time is 0 if none was sent */
+    uint64_t run_taken;            /* messages that were stored */
 
     struct table exchanges; /* by the index of the account */
     uint32_t sending;       /* exchanges that have values to send */

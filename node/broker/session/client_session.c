@@ -7,6 +7,7 @@
 #include "node/auth/permissions.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/client/catch_up.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
@@ -61,6 +62,10 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
 
     (void)holder;
     c->peer.active_ns = c->peer.shard->now_ns;
+    if (catch_up_is_subject(e->subject)) { /* nobody can publish to it, so it needs no permission */
+        client_send_ok(c);
+        return catch_up_begin(c, e->subject, e->sid) ? STATUS_OK : STATUS_OUT_OF_MEMORY;
+    }
     if (is_reserved_queue(e->queue) || !may_subscribe(c, e)) {
         deny_subscription(c, e);
         return STATUS_OK;
@@ -94,6 +99,8 @@ static enum status on_unsubscribe(struct client *c, const struct event *e, struc
     bytes_to_u64(e->args, UINT64_MAX, &max); /* stays 0 if <args> is not a number */
     if (sub != NULL)
         client_limit_subscription(c, sub, max < UINT32_MAX ? (uint32_t)max : UINT32_MAX);
+    else if (max == 0)
+        catch_up_end(c, &e->sid);
     client_send_ok(c);
     return STATUS_OK;
 }
@@ -117,7 +124,7 @@ static bool is_reserved_for(const struct client *c, struct bytes subject)
 static bool is_reserved_reply(struct bytes reply)
 {
     return bytes_start_with(reply, bytes_of("_R_", 3)) || is_reserved_subject(reply) ||
-           jetstream_is_ack(reply);
+           jetstream_is_ack(reply) || catch_up_is_subject(reply);
 }
 
 static bool may_be_reserved(struct bytes subject)
@@ -387,6 +394,7 @@ static enum status on_ping(struct client *c, const struct event *e, struct block
 {
     (void)e;
     (void)holder;
+    catch_up_start(c);
     client_refill(&c->peer, REFILL_SOME); /* a few stored messages arrive before the PONG */
     peer_send(&c->peer, bytes_of_str("PONG\r\n"));
     if (!c->peer.has_ponged) {

@@ -67,7 +67,9 @@ struct value_exchange {
     uint64_t number_max; /* the last change that it covers */
     uint64_t asked_ns;   /* when WANT arrived: ages count from there */
     struct last_value_cursor *cursor;
-    char *patterns; /* that the other side wants */
+    char *patterns;         /* that the other side wants */
+    struct position *heads; /* of the history, from before the fences of the offer */
+    uint32_t head_count;
     bool differs[LAST_VALUE_BUCKETS];
 };
 
@@ -379,6 +381,9 @@ static void end_sending(struct value_exchange *x)
     free(x->patterns);
     x->cursor = NULL;
     x->patterns = NULL;
+    free(x->heads);
+    x->heads = NULL;
+    x->head_count = 0;
 }
 
 /* Values leave room for messages in the link's limit. */
@@ -447,6 +452,33 @@ static void write_digests(const struct account *account, char out[DIGESTS_LEN])
         out[i] = "0123456789abcdef"[digests[i / DIGEST_DIGITS] >> i % DIGEST_DIGITS * 4 & 15];
 }
 
+/* The first one makes this node known, also if it has sent no message. */
+static void copy_heads(struct value_exchange *x)
+{
+    struct peer *p = &x->link->peer;
+
+    if (x->link->account != NULL || !history_exists(x->account))
+        return;
+    x->heads = malloc((1 + HISTORY_SOURCES_MAX) * sizeof *x->heads);
+    if (x->heads == NULL) {
+        peer_close(p, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    x->heads[0] = (struct position){0, history_source(x->account, p->shard->broker->server_id)};
+    x->head_count = 1 + history_copy_heads(x->account, x->heads + 1);
+}
+
+static void send_heads(const struct value_exchange *x)
+{
+    char text[sizeof " HEAD  \r\n" + (size_t)2 * BYTES_U64_MAX];
+
+    for (uint32_t i = 0; i < x->head_count; i++) {
+        snprintf(text, sizeof text, " HEAD %u %llu\r\n", x->heads[i].source,
+                 (unsigned long long)x->heads[i].time_ns);
+        send_line(x->link, account_name(x->account), text);
+    }
+}
+
 static enum status on_want(struct value_exchange *x, struct bytes args)
 {
     struct bytes digests = bytes_take_until(&args, ' ');
@@ -471,6 +503,7 @@ static enum status on_want(struct value_exchange *x, struct bytes args)
     x->asked_ns = x->link->peer.shard->now_ns;
     x->out = OUT_VALUES;
     x->link->values.sending++;
+    send_heads(x);
     if (!differs || args.len == 0) {
         send_line(x->link, account_name(x->account), " END\r\n");
         end_sending(x);
@@ -564,6 +597,7 @@ static bool advance_sending(struct value_exchange *x)
         x->since = x->due == OFFER_ALL ? 0 : x->number_max;
         x->due = OFFER_NOTHING;
         x->out = OUT_FENCED;
+        copy_heads(x);
         x->out_fence = want_fences(all, 2);
         continue_in(p->shard, 0);
     }
@@ -659,6 +693,27 @@ static enum status on_value(struct value_exchange *x, const struct event *m)
     return STATUS_OK;
 }
 
+/* Handles "AT source previous time" and "HEAD source time". Only nodes send them. */
+static enum status on_position(struct value_exchange *x, bool is_head, struct bytes args)
+{
+    uint64_t wall_ns = broker_wall_ns(x->link->peer.shard);
+    struct history_entry entry = {0};
+    uint64_t source;
+
+    if (!bytes_to_u64(bytes_take_until(&args, ' '), UINT32_MAX, &source) || source == 0 ||
+        (!is_head && !bytes_to_u64(bytes_take_until(&args, ' '), INT64_MAX, &entry.previous_ns)) ||
+        !bytes_to_u64(args, INT64_MAX, &entry.position.time_ns))
+        return STATUS_BAD_ARGUMENTS;
+    entry.position.source = (uint32_t)source;
+    if (x->link->account != NULL || !history_exists(x->account))
+        return STATUS_OK;
+    if (is_head)
+        history_note_head(x->account, entry.position, wall_ns);
+    else
+        x->link->values.run_kept = entry;
+    return STATUS_OK;
+}
+
 static enum status on_request(struct value_exchange *x, struct bytes word, struct bytes args)
 {
     enum status st = STATUS_OK;
@@ -708,6 +763,7 @@ enum status value_exchange_handle(struct link *link, const struct route_event *e
         return STATUS_OK;
     if (e->kind == ROUTE_VERSION) {
         values->run_taken = 0;
+        values->run_kept.position.time_ns = 0;
         return bytes_to_u64(bytes_take_until(&args, ' '), UINT32_MAX, &values->run_subject) &&
                        value_rules_read_version(link, args, &values->run_version,
                                                 &values->run_count)
@@ -720,6 +776,8 @@ enum status value_exchange_handle(struct link *link, const struct route_event *e
     if (e->kind == ROUTE_VALUE)
         return x != NULL && x->in == IN_VALUES ? on_value(x, &e->message) : STATUS_OK;
     word = bytes_take_until(&args, ' ');
+    if (x != NULL && (bytes_equal_str(word, "AT") || bytes_equal_str(word, "HEAD")))
+        return on_position(x, bytes_equal_str(word, "HEAD"), args);
     if (!bytes_equal_str(word, "ASK") || (x != NULL && x->option != 0))
         return x == NULL ? STATUS_OK : on_request(x, word, args);
     send_line(link, e->account, " NONE\r\n");

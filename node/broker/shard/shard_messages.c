@@ -16,6 +16,7 @@ struct record_head {
     struct client_ref client_ref;
     uint64_t number;
     struct value_version version;
+    struct history_entry kept;
     uint32_t count; /* messages */
     uint32_t link_count;
     uint32_t subject_len;
@@ -77,6 +78,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     out->source = (struct source){.account = head.account,
                                   .client_ref = head.client_ref,
                                   .version = head.version,
+                                  .kept = head.kept,
                                   .kind = head.source_kind,
                                   .reroutes = head.reroutes};
     out->links = take_part(&at, head.link_count * sizeof(uint64_t));
@@ -239,6 +241,7 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .client_ref = source->client_ref,
                                .number = batch->number,
                                .version = source->version,
+                               .kept = source->kept,
                                .count = count,
                                .link_count = batch->link_count,
                                .subject_len = (uint32_t)batch->subject.len,

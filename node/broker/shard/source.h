@@ -13,6 +13,7 @@
 #define NATTER_NODE_BROKER_SHARD_SOURCE_H
 
 #include "lib/base/bytes.h"
+#include "node/broker/account/history.h"
 #include "node/broker/account/value_version.h"
 
 #include <stdbool.h>
@@ -87,6 +88,8 @@ struct source {
     struct bytes stored_subject;
     /* of the first message, once the batch is stored; each further one has a nanosecond more */
     struct value_version version;
+    /* of a kept message, which is alone in its batch. Source 0: it is none. Time 0: readers must not get it */
+    struct history_entry kept;
     uint8_t kind; /* enum source_kind */
     uint8_t
         reroutes; /* 0; 1 once a server has rerouted it; one more for each leaf connection since */
