@@ -1,6 +1,7 @@
 #include "lib/base/random.h"
 #include "lib/http_nats/http_session.h"
 #include "lib/json/put.h"
+#include "lib/nats/event_id.h"
 #include "lib/nats/headers.h"
 #include "lib/net/http/render.h"
 
@@ -180,10 +181,44 @@ static void put_base64(struct buffer *out, struct bytes payload)
     buffer_commit(out, size);
 }
 
+/* Removes the id from a message: see event_id.h. For server-sent events, writes its line. */
+static struct bytes take_id(const struct http_session *s, struct message *m, struct buffer *out)
+{
+    struct bytes id = m->reply;
+
+    if (!bytes_skip(&id, CATCH_UP_PREFIX))
+        return bytes_of("", 0);
+    m->reply.len = 0;
+    if (!s->is_sse)
+        return id;
+    buffer_put_str(out, "id: ");
+    buffer_put(out, id);
+    buffer_put_str(out, "\n");
+    return bytes_of("", 0);
+}
+
+/* The payload is "live", "gap" or "id". EventSource takes an id without data, and tells the page nothing. */
+static void put_progress(const struct http_session *s, struct message m, struct buffer *out)
+{
+    struct bytes id = take_id(s, &m, out);
+
+    if (s->is_sse && bytes_equal_str(m.payload, "id")) {
+        buffer_put_str(out, "\n");
+        return;
+    }
+    begin_event(s, out,
+                bytes_equal_str(m.payload, "live")  ? "live"
+                : bytes_equal_str(m.payload, "gap") ? "gap"
+                                                    : "id");
+    json_put_text_if(out, "id", id);
+    end_event(s, out);
+}
+
 static void put_message(const struct http_session *s, struct message m, struct buffer *out)
 {
     struct bytes name;
     struct bytes value;
+    struct bytes id = take_id(s, &m, out);
 
     begin_event(s, out, NULL);
     buffer_put_str(out, "\"subject\":");
@@ -200,6 +235,7 @@ static void put_message(const struct http_session *s, struct message m, struct b
         json_put_close(out, '}');
     }
     json_put_text_if(out, "reply", m.reply);
+    json_put_text_if(out, "id", id);
     end_event(s, out);
 }
 
@@ -226,14 +262,6 @@ static bool awaits_stream(const struct http_session *s)
     return s->phase == HTTP_IN_LOGIN && s->exchange->action == HTTP_SUBSCRIBES;
 }
 
-/* The broker has accepted all subscriptions. */
-static void on_subscribed(struct http_session *s, struct buffer *events)
-{
-    s->is_live = true;
-    begin_event(s, events, "live");
-    end_event(s, events);
-}
-
 static void end_stream(struct http_session *s, struct bytes reason)
 {
     if (s->error == NULL)
@@ -250,6 +278,8 @@ static void on_message(struct http_session *s, struct message m, struct buffer *
         begin_stream(s);
     if (s->exchange != NULL)
         on_reply(s, m);
+    else if (bytes_equal_str(m.sid, HTTP_CATCH_UP_SID))
+        put_progress(s, m, events);
     else if (!put_deletion(s, m, events))
         put_message(s, m, events);
 }
@@ -285,7 +315,7 @@ static void on_sent(struct http_session *s)
     }
 }
 
-static void on_pong(struct http_session *s, struct buffer *events)
+static void on_pong(struct http_session *s)
 {
     if (s->exchange != NULL && --s->exchange->pongs_due > 0)
         return; /* it belongs to a request whose reply came first */
@@ -293,8 +323,6 @@ static void on_pong(struct http_session *s, struct buffer *events)
         on_logged_in(s);
     else if (s->phase == HTTP_IN_SENT)
         on_sent(s);
-    if (s->phase == HTTP_IN_STREAM && !s->is_live)
-        on_subscribed(s, events);
 }
 
 /* PINGs keep a stream alive, and are the clock for all time limits. */
@@ -380,7 +408,7 @@ struct bytes http_from_nats(struct http_session *s, struct bytes text, struct bu
                 break;
             on_message(s, message, events);
         } else if (bytes_skip(&line, "PONG")) {
-            on_pong(s, events);
+            on_pong(s);
         } else if (bytes_skip(&line, "PING")) {
             on_ping(s, events);
         } else if (bytes_skip(&line, "-ERR '")) {

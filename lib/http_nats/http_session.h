@@ -14,6 +14,8 @@
 /* HTTP headers that begin so are headers of the message, in both directions. */
 #define HTTP_MESSAGE_HEADER "Nats-Header-"
 
+#define HTTP_CATCH_UP_SID "0" /* the subscriptions of a reader count from 1 */
+
 /* For the next request, a body or a line to arrive. Proxies reuse an idle connection for 60 s. */
 #define HTTP_IDLE_NS (75 * CLOCK_NS_A_SECOND)
 
@@ -60,8 +62,7 @@ struct http_session {
     struct buffer out;              /* text of HTTP that was not written yet */
     char *error;                    /* the first -ERR of this request or stream; or NULL */
     enum http_phase phase;
-    bool is_sse;  /* server-sent events, and not lines of JSON */
-    bool is_live; /* the event "live" was sent */
+    bool is_sse; /* server-sent events, and not lines of JSON */
 };
 
 /* --- http_to_nats.c --- */

@@ -3,6 +3,7 @@
 #include "lib/json/put.h"
 #include "lib/json/read.h"
 #include "lib/json/scan.h"
+#include "lib/nats/event_id.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 
@@ -258,6 +259,25 @@ static bool hold_presence(struct http_session *s, const struct http_request *req
     return status == 0 || refuse(s, status, http_reason(status));
 }
 
+/* The header wins, since EventSource reconnects with the same URL. The broker answers an invalid id with "gap". */
+static void begin_catching_up(struct http_session *s, const struct http_request *request)
+{
+    char text[EVENT_ID_TEXT_MAX + 1] = "";
+    bool is_valid = true;
+    struct event_id read;
+    struct bytes id;
+
+    if (!http_request_header(request, "Last-Event-ID", &id)) {
+        is_valid = http_request_parameter(request, "last_event_id", text, sizeof text) !=
+                   HTTP_PARAMETER_BAD;
+        id = bytes_of_str(is_valid ? text : "");
+    }
+    if (!is_valid || (id.len > 0 && !event_id_read(id, &read)))
+        id = bytes_of_str("-");
+    buffer_printf(&s->to_broker, "SUB %s%.*s " HTTP_CATCH_UP_SID "\r\n",
+                  id.len > 0 ? CATCH_UP_PREFIX : CATCH_UP_SUBJECT, BYTES_ARG(id));
+}
+
 /* GET /subscribe */
 static bool begin_subscribe(struct http_session *s, const struct http_request *request)
 {
@@ -270,6 +290,7 @@ static bool begin_subscribe(struct http_session *s, const struct http_request *r
     if (http_request_parameter(request, "queue", queue, sizeof queue) == HTTP_PARAMETER_BAD ||
         !bytes_is_word(bytes_of_str(queue)) || strlen(queue) > UINT8_MAX)
         return refuse(s, 400, "invalid queue");
+    begin_catching_up(s, request);
     if (!hold_presence(s, request))
         return false;
     for (struct bytes rest = request->query; rest.len > 0;) {
@@ -277,7 +298,7 @@ static bool begin_subscribe(struct http_session *s, const struct http_request *r
         if (http_request_parameter(&one, "subject", subject, sizeof subject) ==
             HTTP_PARAMETER_MISSING)
             continue;
-        if (!bytes_is_word(bytes_of_str(subject)) ||
+        if (!bytes_is_word(bytes_of_str(subject)) || catch_up_is_subject(bytes_of_str(subject)) ||
             subject_check_subscription(bytes_of_str(subject)) != STATUS_OK)
             return refuse(s, 400, "invalid subject");
         buffer_printf(&s->to_broker, "SUB %s %s%s%u\r\n", subject, queue, queue[0] ? " " : "",

@@ -19,6 +19,12 @@
 #define EVENT_ID_SOURCES_MAX 32
 #define EVENT_ID_TEXT_MAX (11 + 17 * EVENT_ID_SOURCES_MAX)
 
+static inline bool catch_up_is_subject(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str(CATCH_UP_PREFIX)) ||
+           bytes_equal_str(subject, CATCH_UP_SUBJECT);
+}
+
 /* The place of a message. */
 struct position {
     uint64_t time_ns; /* since 1970 */

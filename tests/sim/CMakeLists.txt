@@ -35,7 +35,7 @@ if(NOT NATTER_SANITIZE)
     include(mutations.cmake)
 endif()
 
-foreach(test cluster joining leafnodes lookupd presence)
+foreach(test catch_up cluster joining leafnodes lookupd presence)
     add_executable(test_sim_${test} test_${test}.c)
     target_link_libraries(test_sim_${test} PRIVATE natter_sim natter_broker natter_registry
         natter_flags PkgConfig::CRITERION)

@@ -358,7 +358,7 @@ bool catch_up_begin(struct client *c, struct bytes subject, struct bytes sid)
 
 static void add_account(struct reader *r, struct account *account, const struct subscription *sub)
 {
-    if (!history_exists(account) || has_account(r, account) ||
+    if (!subscription_is_plain(sub) || !history_exists(account) || has_account(r, account) ||
         !last_values_overlap(account, subscription_pattern(sub)))
         return;
     if (r->account_count == CATCH_UP_ACCOUNTS_MAX)
@@ -367,11 +367,13 @@ static void add_account(struct reader *r, struct account *account, const struct 
         r->accounts[r->account_count++] = account;
 }
 
-/* Removes the sources of other clusters and of nodes that this one has never heard of. False if there were any. */
-static bool keep_known_sources(const struct reader *r, struct event_id *id)
+/* False if the id is from another cluster, or has the local source of another node, which is then removed. If this node
+ * knows only some sources, it will hear of the others, and notice a hole then. */
+static bool check_sources(const struct reader *r, struct event_id *id)
 {
     const char *server_id = r->client->peer.shard->broker->server_id;
     uint32_t count = id->count;
+    bool knows_any = count == 0;
 
     id->count = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -381,10 +383,11 @@ static bool keep_known_sources(const struct reader *r, struct event_id *id)
         for (uint32_t a = 0; a < r->account_count && !is_known; a++)
             is_known = source == history_source(r->accounts[a], server_id) ||
                        history_knows(r->accounts[a], source);
-        if (is_known)
+        knows_any |= is_known;
+        if (is_known || (source & HISTORY_LOCAL) == 0)
             id->last[id->count++] = id->last[i];
     }
-    return id->count == count;
+    return knows_any && id->count == count;
 }
 
 void catch_up_start(struct client *c)
@@ -404,7 +407,7 @@ void catch_up_start(struct client *c)
         add_account(r, imported->account, imported->sub);
     load_id(&r->reached, &id);
     /* A recent floor shows that the id had no room for all sources. */
-    r->has_gap |= !keep_known_sources(r, &id) || id.floor_ns > wall_ago(r, SILENT_NS / 2);
+    r->has_gap |= !check_sources(r, &id) || id.floor_ns > wall_ago(r, SILENT_NS / 2);
     if (r->account_count == 0)
         return;
     for (uint32_t i = 0; !r->has_id && i < r->account_count; i++)

@@ -25,12 +25,6 @@
 #define CATCH_UP_ACCOUNTS_MAX 8
 #define CATCH_UP_REPLY_MAX (sizeof CATCH_UP_PREFIX + EVENT_ID_TEXT_MAX)
 
-static inline bool catch_up_is_subject(struct bytes subject)
-{
-    return bytes_start_with(subject, bytes_of_str(CATCH_UP_PREFIX)) ||
-           bytes_equal_str(subject, CATCH_UP_SUBJECT);
-}
-
 /* Handles a SUB to such a subject. It replaces the client's former one. The id may be any bytes. False when out of
  * memory. */
 bool catch_up_begin(struct client *c, struct bytes subject, struct bytes sid);

@@ -216,3 +216,30 @@ describe('the end of a stream', () => {
         await until(() => reader.closed);
     });
 });
+
+describe('catching up over HTTP', () => {
+    let server;
+    before(async () => { server = await start('no_tls: true', 'last_value: [ { subject: "chat.>", keep: 3 } ]'); });
+    after(() => server.stop());
+
+    async function visit(query, ...fields) {
+        const reader = await subscribe(server, `subject=chat.*${query}`, ...fields);
+        await until(() => /live.*}\n/s.test(reader.text));
+        reader.destroy();
+        return reader;
+    }
+    const names = (reader) => reader.events().map((event) => event.event ?? event.data);
+
+    it('resumes with Last-Event-ID or the parameter, and reports a gap', async () => {
+        const first = await visit('', 'Accept: text/event-stream');
+        const [, id] = first.text.match(/\nid: ([\w-]+)\nevent: live\ndata: {}\n\n/);
+        await server.post('/publish/chat.a', 'one');
+        await server.post('/publish/chat.b', 'two');
+        const second = await visit('&last_event_id=ignored', `Last-Event-ID: ${id}`);
+        assert.deepEqual(names(second), ['one', 'two', 'live']);
+        assert.equal(second.events()[0].reply, undefined);
+        assert.deepEqual(names(await visit(`&last_event_id=${second.events()[0].id}`)), ['two', 'live']);
+        assert.deepEqual(names(await visit('&last_event_id=a%0d%0aPUB')), ['gap', 'one', 'two', 'live']);
+        assert.equal((await fetch(`${server.url}/subscribe?subject=$SYS.CATCH_UP`)).status, 400);
+    });
+});

@@ -1,0 +1,215 @@
+/* Readers change nodes while clients at all nodes publish. A reader never gets a message twice, misses none unless it
+ * was told of a gap, and is not told of one in ordinary cases. */
+#include "lib/base/conf.h"
+#include "lib/nats/event_id.h"
+#include "node/auth/auth.h"
+#include "tests/sim/sim.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#define SEEDS 12
+#define NODES 4 /* the first three have publishers, unless they are down */
+#define PUBLISHERS 6
+#define READERS 4
+#define MESSAGES_MAX 4000
+
+struct reader {
+    struct sim_client *client;
+    char id[sizeof CATCH_UP_PREFIX + EVENT_ID_TEXT_MAX]; /* the subject to resume with */
+    bool has[MESSAGES_MAX];
+    unsigned gaps;
+    unsigned budget; /* its connection breaks after so many further events; 0: it is broken */
+};
+
+static struct world {
+    struct sim *sim;
+    struct conf *conf;
+    struct auth *auth;
+    struct sim_client *publishers[PUBLISHERS];
+    struct reader readers[READERS];
+    unsigned count;
+    bool is_wanted[MESSAGES_MAX];
+    unsigned node_of[MESSAGES_MAX];
+    bool is_closed[NODES]; /* for new clients */
+} w;
+
+static void receive(struct sim_client *c, const struct sim_received *m)
+{
+    struct reader *r = w.readers;
+    uint64_t number;
+
+    while (r < w.readers + READERS && r->client != c)
+        r++;
+    if (r == w.readers + READERS || r->budget == 0)
+        return;
+    r->budget--;
+    if (m->reply.len > 0)
+        snprintf(r->id, sizeof r->id, "%.*s", BYTES_ARG(m->reply));
+    r->gaps += bytes_equal_str(m->payload, "gap");
+    if (bytes_equal_str(m->subject, CATCH_UP_SUBJECT))
+        return;
+    cr_assert(bytes_to_u64(m->payload, w.count - 1, &number) && w.is_wanted[number]);
+    cr_assert(!r->has[number], "seed %d: %d twice", (int)w.sim->options.seed, (int)number);
+    r->has[number] = true;
+}
+
+static bool is_open(unsigned node)
+{
+    return sim_node_runs(&w.sim->nodes[node]) && !w.is_closed[node];
+}
+
+/* Two of the patterns overlap. */
+static void reconnect(struct reader *r, unsigned budget)
+{
+    unsigned node;
+
+    if (r->client != NULL && !r->client->is_gone)
+        sim_client_leave(r->client);
+    do {
+        node = sim_below(w.sim, NODES);
+    } while (!is_open(node));
+    r->client = sim_client_new(w.sim, node);
+    r->client->receive = receive;
+    r->budget = budget;
+    sim_client_sayf(r->client, "SUB %s 9\r\nSUB chat.*.x 1\r\nSUB chat.0.* 2\r\nPING\r\n",
+                    r->id[0] == '\0' ? CATCH_UP_SUBJECT : r->id);
+}
+
+static void publish(void)
+{
+    unsigned i = sim_below(w.sim, PUBLISHERS);
+    unsigned room = sim_below(w.sim, 3);
+    char kind = sim_below(w.sim, 2) == 0 ? 'x' : 'y';
+
+    if (!is_open(i % 3))
+        return;
+    if (w.publishers[i] == NULL || w.publishers[i]->is_gone)
+        w.publishers[i] = sim_client_new(w.sim, i % 3);
+    cr_assert_lt(w.count, MESSAGES_MAX);
+    w.is_wanted[w.count] = room == 0 || kind == 'x';
+    w.node_of[w.count++] = i % 3;
+    sim_client_sayf(w.publishers[i], "PUB chat.%u.%c 4\r\n%04u\r\n", room, kind, w.count - 1);
+}
+
+static void chat(unsigned messages, uint64_t pause_ms)
+{
+    while (messages-- > 0) {
+        publish();
+        sim_run(w.sim, sim_between(w.sim, 0, pause_ms * SIM_MS_NS));
+        for (struct reader *r = w.readers; r < w.readers + READERS; r++) {
+            if (r->client->is_gone || (r->budget == 0 && sim_below(w.sim, 8) == 0))
+                reconnect(r, 1 + sim_below(w.sim, 30));
+        }
+    }
+}
+
+static void start(unsigned node)
+{
+    sim_node_start(&w.sim->nodes[node]);
+    sim_node_reload(&w.sim->nodes[node], w.auth);
+}
+
+static void begin(uint64_t seed, unsigned keep)
+{
+    struct conf_error error;
+    char text[100];
+
+    snprintf(text, sizeof text, "last_value: [ { subject: \"chat.>\", keep: %u } ]", keep);
+    w = (struct world){.conf = conf_read_text(bytes_of_str(text), NULL, &error)};
+    w.auth =
+        auth_build(&(struct auth_sources){.last_value = conf_find(conf_root(w.conf), "last_value")},
+                   &(struct auth_listener){0});
+    w.sim = sim_new(&(struct sim_options){.nodes = NODES,
+                                          .seed = seed,
+                                          .joining = JOIN_ALL,
+                                          .shards = 1 + (unsigned)(seed % 3),
+                                          .latency_ns = (1 + seed % 4 * 10) * SIM_MS_NS,
+                                          .is_unchecked = true,
+                                          .is_down = true});
+    for (unsigned i = 0; i < NODES; i++)
+        start(i);
+    sim_run_seconds(w.sim, 5);
+    for (unsigned i = 0; i < READERS; i++)
+        reconnect(&w.readers[i], 5);
+    sim_run_seconds(w.sim, 0.1);
+}
+
+/* A message must arrive unless it has left only with node <lost>. Returns the number of readers with a gap. */
+static unsigned end(unsigned lost)
+{
+    unsigned with_gap = 0;
+
+    for (unsigned i = 0; i < READERS; i++)
+        reconnect(&w.readers[i], UINT32_MAX);
+    sim_run_seconds(w.sim, 30);
+    for (unsigned n = 0; n < w.count; n++) {
+        bool is_owed = w.is_wanted[n] && w.node_of[n] != lost;
+
+        for (unsigned i = 0; i < READERS; i++) {
+            cr_assert(!is_owed || w.readers[i].has[n] || w.readers[i].gaps > 0,
+                      "seed %d: reader %u misses %u", (int)w.sim->options.seed, i, n);
+        }
+    }
+    for (unsigned i = 0; i < READERS; i++)
+        with_gap += w.readers[i].gaps > 0;
+    sim_free(w.sim);
+    auth_free(w.auth);
+    conf_free(w.conf);
+    return with_gap;
+}
+
+Test(sim_catch_up, readers_change_nodes_and_survive_a_killed_one_without_a_gap)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        begin(seed, 1000);
+        chat(300, 5);
+        sim_node_crash(&w.sim->nodes[3]);
+        chat(300, 5);
+        cr_assert_eq(end(NODES), 0, "seed %d", (int)seed);
+    }
+}
+
+/* Each reader gets a recent id within seven seconds, so a node needs no older messages. */
+Test(sim_catch_up, rolling_restart_gives_no_gap)
+{
+    for (uint64_t seed = 1; seed <= SEEDS / 2; seed++) {
+        begin(seed, 1000);
+        for (unsigned node = 0; node < NODES; node++) {
+            w.is_closed[node] = true;
+            chat(20, 50);
+            sim_run_seconds(w.sim, 0.2);
+            sim_node_stop(&w.sim->nodes[node]);
+            chat(20, 50);
+            start(node);
+            for (unsigned i = 0; i < READERS; i++)
+                reconnect(&w.readers[i], UINT32_MAX);
+            chat(60, 400);
+            w.is_closed[node] = false;
+        }
+        cr_assert_eq(end(NODES), 0, "seed %d", (int)seed);
+    }
+}
+
+Test(sim_catch_up, reader_misses_nothing_unnoticed_with_partitions_kills_and_small_histories)
+{
+    unsigned with_gap = 0;
+
+    for (uint64_t seed = 1; seed <= 2 * SEEDS; seed++) {
+        begin(seed, seed % 4 == 0 ? 3 : 1000);
+        chat(100, 5);
+        if (seed % 4 == 1) {
+            sim_partition(w.sim, NODE_A, NODE_B);
+            chat(60, 600);
+            sim_heal(w.sim);
+        } else if (seed % 4 == 2) {
+            sim_node_crash(&w.sim->nodes[3]);
+            start(3);
+        } else if (seed % 4 == 3) {
+            sim_node_crash(&w.sim->nodes[0]);
+        }
+        chat(100, 5);
+        with_gap += end(seed % 4 == 3 ? 0 : NODES);
+    }
+    cr_assert_gt(with_gap, 0);
+}

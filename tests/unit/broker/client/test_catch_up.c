@@ -1,0 +1,314 @@
+/* Readers of kept messages at one node, with other nodes played by the test. tests/sim has whole clusters. */
+#include "node/broker/client/catch_up.h"
+#include "node/broker/session/turn.h"
+#include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_route.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#define CHAT "last_value: [ { subject: \"c.>\", keep: 3, max_age: 1m }, \"p.>\" ]\n"
+#define OF_B 1280u /* a source at another node */
+
+static struct client *feed;
+static char id[CATCH_UP_REPLY_MAX]; /* the last one that events() has seen */
+static uint64_t start_ns;
+
+static void begin(const char *configuration)
+{
+    cluster_open(2);
+    configure(configuration);
+    feed = join_as(0, "ann");
+    strcpy(id, CATCH_UP_SUBJECT);
+    fixture.broker.wall_offset_ns = broker_wall_ns(fixture.shards[0]);
+    fixture.broker.system_hooks.wall_ns = NULL; /* it stands still */
+    start_ns = broker_wall_ns(fixture.shards[0]);
+}
+
+TestSuite(catch_up, .fini = fixture_close);
+
+/* Publishes each letter as a message. */
+static void publish(const char *subject, const char *letters)
+{
+    const char *text = "";
+
+    for (; *letters != '\0'; letters++)
+        text = text_of("%sPUB %s 1\r\n%c\r\n", text, subject, *letters);
+    say(feed, text);
+}
+
+/* Returns the bodies that the client has received, each followed by a blank. */
+static const char *events(struct client *c)
+{
+    struct bytes text = heard_bytes(c);
+    const char *bodies = "";
+
+    while (text.len > 0) {
+        struct bytes line = bytes_take_until(&text, '\n');
+        bool has_headers = line.data[0] == 'H';
+        uint64_t sizes[2] = {0};
+        struct bytes word;
+
+        if (!bytes_start_with(bytes_after(line, has_headers), bytes_of_str("MSG ")))
+            continue;
+        for (line.len--; bytes_take_word(&line, &word);) {
+            if (bytes_start_with(word, bytes_of_str(CATCH_UP_PREFIX)))
+                snprintf(id, sizeof id, "%.*s", BYTES_ARG(word));
+            sizes[0] = has_headers ? sizes[1] : 0;
+            bytes_to_u64(word, UINT32_MAX, &sizes[1]);
+        }
+        bodies = text_of("%s%.*s ", bodies, (int)(sizes[1] - sizes[0]), text.data + sizes[0]);
+        text = bytes_after(text, sizes[1] + 2);
+    }
+    return bodies;
+}
+
+static struct client *resume(const char *pattern)
+{
+    struct client *c = join_as(1, "bob");
+
+    sayf(c, "SUB %s 0\r\nSUB %s 1\r\nPING\r\n", id, pattern);
+    return c;
+}
+
+/* Connects, reads and leaves. */
+static const char *visit(const char *pattern)
+{
+    struct client *c = resume(pattern);
+    const char *text = events(c);
+
+    leave(c);
+    return text;
+}
+
+static struct fake_route *keeping_node(void)
+{
+    struct fake_route *n = fake_route_connects("b");
+
+    n->version = NATTER_VERSION;
+    n->more = ",\"value_versions\":true";
+    fake_route_introduces_itself(n);
+    return n;
+}
+
+/* Message number <at> of OF_B. */
+static void arrive(struct fake_route *n, unsigned at, char letter)
+{
+    unsigned long long time_ns = start_ns + at;
+
+    fake_route_sayf(n, "LVER %u %llu 8 1\r\nLVSYNC $G AT %u %llu %llu\r\nRMSG $G c.a 1\r\n%c\r\n",
+                    value_subject_digest(bytes_of_str("c.a")), time_ns, OF_B,
+                    at == 1 ? 0 : time_ns - 1, time_ns, letter);
+}
+
+static void set_id(unsigned at)
+{
+    struct event_id had = {0};
+
+    event_id_add(&had, (struct position){start_ns + at, OF_B});
+    id[catch_up_write_reply(&had, id)] = '\0';
+}
+
+Test(catch_up, new_reader_gets_the_kept_messages_and_a_plain_subscription_only_the_last)
+{
+    struct client *plain;
+
+    begin(CHAT);
+    publish("c.a", "1234");
+    publish("c.b", "5");
+    publish("p.a", "67");
+    cr_assert_str_eq(visit("*.*"), "7 2 3 4 5 live ");
+    plain = join_as(1, "bob");
+    say(plain, "SUB c.a 1\r\n");
+    publish("c.a", "8");
+    cr_assert_str_eq(strstr(heard(plain), "\r\n\r\n"), "\r\n\r\n4\r\nMSG c.a 1 1\r\n8\r\n");
+}
+
+Test(catch_up, subscriber_learns_that_there_are_no_stored_messages)
+{
+    struct client *c;
+
+    begin("");
+    c = resume("x");
+    cr_assert(bytes_start_with(heard_bytes(c),
+                               bytes_of_str("MSG $SYS.CATCH_UP 0 4\r\nlive\r\nPONG\r\n")));
+    cr_assert_eq(client_waiting_bytes(c), 0);
+}
+
+Test(catch_up, reader_gets_what_it_has_missed_and_then_a_burst_beyond_keep)
+{
+    struct client *c;
+
+    begin(CHAT);
+    cr_assert_str_eq(visit("c.*"), "live ");
+    publish("c.a", "12");
+    cr_assert_str_eq(visit("c.*"), "1 2 live ");
+    publish("c.b", "3");
+    c = resume("c.*");
+    say(c, "SUB c.a 2\r\n");
+    publish("c.a", "45678");
+    cr_assert_str_eq(events(c), "3 live 4 5 6 7 8 ");
+    cr_assert_str_eq(visit("c.*"), "live ");
+}
+
+Test(catch_up, keep_gives_a_gap_only_to_readers_of_that_subject)
+{
+    const char *before;
+
+    begin(CHAT);
+    visit("c.*");
+    before = text_of("%s", id);
+    publish("c.a", "12345");
+    cr_assert_str_eq(visit("c.b"), "live ");
+    strcpy(id, before);
+    cr_assert_str_eq(visit("c.a"), "gap 3 4 5 live ");
+}
+
+Test(catch_up, expiry_gives_a_gap_but_not_to_an_idle_reader_that_was_connected)
+{
+    struct last_value_stats stats = {0};
+    struct client *c;
+
+    begin(CHAT);
+    c = resume("c.b");
+    publish("c.a", "1");
+    pass(70);
+    cr_assert_str_eq(events(c), "live id ");
+    cr_assert_str_eq(visit("c.b"), "live ");
+    publish("c.b", "2");
+    pass(70);
+    cr_assert_str_eq(visit("c.b"), "gap live ");
+    last_values_add_stats(&fixture.broker.global, &stats);
+    cr_assert_eq(stats.bytes, 0);
+}
+
+Test(catch_up, kept_messages_count_in_the_limits_and_are_evicted_first)
+{
+    begin("accounts { A { " CHAT "limits { max_last_values: 4 }\n"
+          "users: [ {user: ann, password: x}, {user: bob, password: x} ] } }");
+    publish("p.a", "0");
+    visit("c.*");
+    publish("c.a", "123");
+    cr_assert_str_eq(visit("*.*"), "0 gap 2 3 live ");
+}
+
+Test(catch_up, node_that_is_behind_leaves_out_what_the_id_covers)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(CHAT);
+    b = keeping_node();
+    arrive(b, 1, '1');
+    set_id(3);
+    c = resume("c.*");
+    arrive(b, 2, '2');
+    arrive(b, 3, '3');
+    arrive(b, 4, '4');
+    cr_assert_str_eq(events(c), "live 4 ");
+}
+
+Test(catch_up, hole_gives_a_gap_unless_the_id_covers_it)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(CHAT);
+    b = keeping_node();
+    arrive(b, 5, '5');
+    set_id(3);
+    cr_assert_str_eq(visit("c.*"), "gap 5 live ");
+    set_id(4);
+    c = resume("c.*");
+    arrive(b, 7, '7');
+    cr_assert_str_eq(events(c), "5 live gap 7 ");
+    fake_route_sayf(b, "LVSYNC $G HEAD %u %llu\r\n", OF_B, (unsigned long long)start_ns + 8);
+    pass(6);
+    cr_assert(strstr(events(c), "gap ") != NULL);
+    cr_assert_str_eq(visit("c.*"), "live ");
+}
+
+Test(catch_up, messages_of_a_nats_server_have_ids_for_this_node_only)
+{
+    struct fake_route *z;
+
+    begin(CHAT);
+    arrive(keeping_node(), 1, '1');
+    z = fake_route_dials_in("z");
+    fake_route_say(z, "RMSG $G c.a 1\r\n2\r\n");
+    cr_assert_str_eq(visit("c.*"), "1 2 live ");
+    fake_route_say(z, "RMSG $G c.a 1\r\n3\r\n");
+    cr_assert_str_eq(visit("c.*"), "3 live ");
+    set_id(1);
+    cr_assert_str_eq(visit("c.*"), "gap live ");
+}
+
+Test(catch_up, forged_and_foreign_ids_give_one_gap)
+{
+    begin(CHAT);
+    publish("c.a", "1");
+    set_id(9);
+    cr_assert_str_eq(visit("c.*"), "gap 1 live ");
+    cr_assert_str_eq(visit("c.*"), "live ");
+    for (int len = 1; len < 500; len += 27) {
+        snprintf(id, sizeof id, CATCH_UP_PREFIX "%0*d", len, 0);
+        cr_assert_str_eq(visit("c.*"), "gap 1 live ");
+    }
+    say(feed, "PUB x " CATCH_UP_PREFIX "1 0\r\n\r\n");
+    cr_assert(strstr(heard(feed), "Permissions Violation") != NULL);
+}
+
+Test(catch_up, id_stays_short_while_sources_come_and_go)
+{
+    struct fake_route *b;
+
+    begin(CHAT);
+    b = keeping_node();
+    for (unsigned i = 1; i < 2 * HISTORY_SOURCES_MAX; i++)
+        fake_route_sayf(b, "LVSYNC $G HEAD %u %llu\r\n", i << HISTORY_NODE_SHIFT,
+                        (unsigned long long)start_ns + i);
+    fake_route_leaves(b);
+    pass(3700);
+    visit("c.*");
+    cr_assert_eq(strlen(id), strlen(CATCH_UP_PREFIX) + 28);
+    publish("c.a", "1");
+    cr_assert_str_eq(visit("c.*"), "1 live ");
+}
+
+Test(catch_up, one_id_covers_imports_and_permissions_apply)
+{
+    struct client *own;
+
+    begin("accounts { A { " CHAT
+          "exports: [ {stream: \"c.>\"} ], users: [ {user: ann, password: x} ] }\n"
+          "B { " CHAT "imports: [ {stream: {account: A, subject: \"c.>\"}, prefix: a} ]\n"
+          "users: [ {user: cy, password: x}\n"
+          "{user: bob, password: x, permissions: {subscribe: {deny: \"a.c.secret\"}}} ] } }");
+    own = join_as(0, "cy");
+    publish("c.a", "1");
+    cr_assert_str_eq(visit(">"), "1 live ");
+    publish("c.secret", "2");
+    publish("c.a", "3");
+    say(own, "PUB c.a 1\r\n4\r\n");
+    cr_assert_str_eq(visit(">"), "4 3 live ");
+    cr_assert_str_eq(visit(">"), "live ");
+}
+
+Test(catch_up, long_history_comes_in_portions_and_a_slow_reader_with_a_rule_is_told_of_its_gap)
+{
+    const char *text;
+    struct client *c;
+
+    begin("last_value: [ { subject: \"c.>\", keep: 50 } ]\nslow_subscribers: [ { subject: \"c.>\", "
+          "keep: latest } ]");
+    for (int i = 0; i < 50; i++)
+        say_large(feed, "c.a", 'x', 10000);
+    c = resume("c.*");
+    cr_assert_lt(c->peer.outbox.pending, 200000);
+    cr_assert_eq(strlen(events(c)), 50 * 10001 + strlen("live "));
+    for (int i = 0; i < 100; i++)
+        say_large(feed, "c.a", 'x', 10000);
+    publish("c.a", "!");
+    text = events(c);
+    cr_assert(strstr(text, " gap ") != NULL && strstr(text, " ! id ") != NULL);
+}
