@@ -311,14 +311,14 @@ bool history_add(struct account *account, struct bytes subject, const struct las
 
 static bool is_owed(const struct history_reading *r, struct position p)
 {
-    return !event_id_covers(r->reached, p) &&
-           (r->excused == NULL || !event_id_covers(r->excused, p));
+    return !event_id_covers(r->reached, p) && !event_id_covers(r->excused, p);
 }
 
 /* Whether a message is gone whose subject is unknown. */
 static bool has_lost(const struct history *h, const struct history_reading *r)
 {
-    bool has_lost = r->excused == NULL && r->reached->floor_ns < h->forgotten_ns;
+    bool has_lost =
+        r->excused->floor_ns < h->forgotten_ns && r->reached->floor_ns < h->forgotten_ns;
 
     for (uint32_t i = 0; i < h->source_count && !has_lost; i++)
         has_lost = is_owed(r, (struct position){h->sources[i].lost_ns, h->sources[i].head.source});
@@ -351,14 +351,14 @@ static bool read_one(const struct last_value_store *store, const struct kept *k,
                                  .header_len = k->header_len,
                                  .age_ns = (uint64_t)(store->all->now_ns - k->stored_ns)};
     /* The reader may have received it at another node, with another position. */
-    bool is_unsure = (k->position.source & HISTORY_LOCAL) != 0 && r->excused == NULL &&
+    bool is_unsure = (k->position.source & HISTORY_LOCAL) != 0 && r->is_resuming &&
                      event_id_find(r->reached, k->position.source) == NULL;
     bool is_wanted = !event_id_covers(r->reached, k->position) && r->wants(r, message.subject);
     const struct store_rule *rule = is_wanted ? keeping_rule(store, message.subject) : NULL;
     bool is_sent = rule != NULL && !is_unsure && k->payload != NULL &&
                    message.age_ns < (uint64_t)rule->max_age_ns;
 
-    r->has_gap = is_wanted && !is_sent && !r->knows_of_gap && is_owed(r, k->position);
+    r->has_gap = is_wanted && !is_sent && is_owed(r, k->position);
     if (!is_unsure)
         event_id_add(r->reached, k->position);
     return is_sent ? r->take(r, &message) : !r->has_gap;
@@ -373,7 +373,7 @@ bool history_read(struct account *account, uint64_t *cursor, uint64_t now_ns,
     struct tree_walk walk;
     bool goes_on;
 
-    r->has_gap = !r->knows_of_gap && has_lost(h, r);
+    r->has_gap = has_lost(h, r);
     goes_on = !r->has_gap;
     if (*cursor == 0)
         *cursor = find_start(h, r->reached);

@@ -70,12 +70,11 @@ void history_cover_all(const struct account *account, struct event_id *id);
 
 /* The state of a reader, for history_read(). */
 struct history_reading {
-    struct event_id *reached; /* grows with each message */
-    const struct event_id
-        *excused;      /* it is no gap if these messages are gone; NULL: it has come with an id */
-    uint32_t visits;   /* that are left */
-    bool has_gap;      /* set if a message that it wants may be missing; reading then pauses */
-    bool knows_of_gap; /* so further ones do not count */
+    struct event_id *reached;       /* grows with each message */
+    const struct event_id *excused; /* it is no gap if these messages are gone */
+    uint32_t visits;                /* that are left */
+    bool is_resuming;               /* <reached> may come from another node */
+    bool has_gap; /* set if a message that it wants may be missing; reading then pauses */
     bool (*wants)(struct history_reading *reading, struct bytes subject);
     bool (*take)(struct history_reading *reading,
                  const struct last_value *message); /* false: pause */

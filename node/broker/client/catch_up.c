@@ -8,6 +8,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #define VISITS_MAX 2000                      /* of one refill */
@@ -37,9 +38,8 @@ struct reader {
     uint8_t account_count;
     uint8_t state; /* enum reader_state */
     bool has_id;
-    bool has_gap;      /* "gap" is due */
-    bool knows_of_gap; /* it has got "gap" since it fell behind */
-    bool was_live;     /* it has got "live" */
+    bool has_gap;  /* "gap" is due */
+    bool was_live; /* it has got "live" */
     uint16_t sid_len;
     char sid[];
 };
@@ -83,9 +83,7 @@ static void send_event(struct reader *r, const char *word, const struct event_id
     char line[CATCH_UP_REPLY_MAX + 32] = " ";
     size_t len = id == NULL ? 0 : 1 + catch_up_write_reply(id, line + 1);
 
-    line[len++] = ' ';
-    len += bytes_put_u64(line + len, strlen(word));
-    len = (size_t)(stpcpy(stpcpy(stpcpy(line + len, "\r\n"), word), "\r\n") - line);
+    len += (size_t)snprintf(line + len, sizeof line - len, " %zu\r\n%s\r\n", strlen(word), word);
     peer_send(p, bytes_of_str("MSG " CATCH_UP_SUBJECT " "));
     peer_send(p, bytes_of(r->sid, r->sid_len));
     peer_send(p, bytes_of(line, len));
@@ -106,7 +104,7 @@ static uint64_t wall_ago(const struct reader *r, uint64_t ns)
 
 /* --- live ------------------------------------------------------------------------------------- */
 
-/* Lets the id cover the messages to other subjects, too. Otherwise it would be too old for a node that has lost these. */
+/* Lets the id cover other subjects, too. Otherwise it would be too old for a node that has lost their messages. */
 static void follow_progress(struct reader *r, const struct history_progress *progress,
                             struct event_id *id)
 {
@@ -180,7 +178,6 @@ bool catch_up_advance(struct client *c, struct position position,
         return false;
     if (has_rule && c->peer.outbox.pending > WAITING_PASS_BYTES) {
         r->state = READER_BEHIND;
-        r->knows_of_gap = false;
         memset(r->cursors, 0, sizeof r->cursors);
         return false;
     }
@@ -259,9 +256,9 @@ static bool send_portion(struct reader *r, struct event_id *id)
     struct account *payer = step_set_payer(shard, c->account);
     struct event_id had;
     struct portion p = {.reading = {.reached = id,
-                                    .excused = r->has_id && !r->was_live ? NULL : &had,
+                                    .excused = &had,
                                     .visits = VISITS_MAX,
-                                    .knows_of_gap = r->knows_of_gap,
+                                    .is_resuming = r->has_id && !r->was_live,
                                     .wants = wants,
                                     .take = take},
                         .client = c,
@@ -283,6 +280,21 @@ static bool send_portion(struct reader *r, struct event_id *id)
     step_count(shard, VISITS_MAX - p.reading.visits);
     step_set_payer(shard, payer);
     return is_done;
+}
+
+/* The reader is new, or has just got "gap". So it does not count on any message so far. */
+static void excuse_all(struct reader *r)
+{
+    struct event_id had = {0};
+
+    for (uint32_t i = 0; i < r->account_count; i++)
+        history_cover_all(r->accounts[i], &had);
+    save_id(r, &r->had, &had);
+}
+
+static bool has_too_many_subscriptions(const struct client *c)
+{
+    return table_count(&c->subs) + table_count(&c->stream_imports) > CATCH_UP_SUBSCRIPTIONS_MAX;
 }
 
 static void go_live(struct reader *r, struct event_id *id)
@@ -312,13 +324,17 @@ void catch_up_refill(struct client *c)
     if (r == NULL || r->state != READER_BEHIND || c->waiting->replays != NULL || c->peer.is_closing)
         return;
     wait_ns = work_budget_throttled_ns(&c->account->work_budget, c->peer.shard->now_ns);
+    if (r->account_count > 0 && has_too_many_subscriptions(c)) {
+        r->account_count = 0;
+        r->has_gap = true;
+    }
     load_id(&r->reached, &id);
     if (wait_ns == 0 && !r->has_gap)
         is_done = send_portion(r, &id);
     if (r->has_gap) {
         send_event(r, "gap", NULL);
         r->has_gap = false;
-        r->knows_of_gap = true;
+        excuse_all(r);
         is_done = wait_ns == 0 && send_portion(r, &id);
     }
     if (is_done) {
@@ -395,12 +411,12 @@ void catch_up_start(struct client *c)
     struct reader *r = reader_of(c);
     const struct stream_import *imported;
     const struct subscription *sub;
-    struct event_id had = {0};
     struct event_id id;
 
     if (r == NULL || r->state != READER_SUBSCRIBING)
         return;
     r->state = READER_BEHIND;
+    step_count(c->peer.shard, table_count(&c->subs) + table_count(&c->stream_imports));
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
         add_account(r, c->account, sub);
     for (uint32_t at = 0; (imported = table_next(&c->stream_imports, &at)) != NULL;)
@@ -410,12 +426,11 @@ void catch_up_start(struct client *c)
     r->has_gap |= !check_sources(r, &id) || id.floor_ns > wall_ago(r, SILENT_NS / 2);
     if (r->account_count == 0)
         return;
-    for (uint32_t i = 0; !r->has_id && i < r->account_count; i++)
-        history_cover_all(r->accounts[i], &had);
+    if (!r->has_id)
+        excuse_all(r);
     r->issuer = history_source(r->accounts[0], c->peer.shard->broker->server_id);
     event_id_shorten(&id, 0, r->issuer);
     save_id(r, &r->reached, &id);
-    save_id(r, &r->had, &had);
 }
 
 bool catch_up_replaces_value(const struct client *c, const struct account *account,

@@ -13,8 +13,8 @@
  *
  * Ownership  The client's struct waiting owns the reader. It is freed at "live" if no subject can have a history.
  * Threads    The client's shard.
- * Limits     Kept messages of CATCH_UP_ACCOUNTS_MAX accounts; with more, each start is a gap. The client's account is
- *            charged for the messages that are looked at. */
+ * Limits     CATCH_UP_ACCOUNTS_MAX accounts with kept messages, and CATCH_UP_SUBSCRIPTIONS_MAX subscriptions, imported
+ *            ones included. With more, each start is a gap. The client's account pays for looking at messages. */
 #ifndef NATTER_NODE_BROKER_CLIENT_CATCH_UP_H
 #define NATTER_NODE_BROKER_CLIENT_CATCH_UP_H
 
@@ -23,6 +23,7 @@
 #include "node/broker/client/waiting.h"
 
 #define CATCH_UP_ACCOUNTS_MAX 8
+#define CATCH_UP_SUBSCRIPTIONS_MAX 1000
 #define CATCH_UP_REPLY_MAX (sizeof CATCH_UP_PREFIX + EVENT_ID_TEXT_MAX)
 
 /* Handles a SUB to such a subject. It replaces the client's former one. The id may be any bytes. False when out of

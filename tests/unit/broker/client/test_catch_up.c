@@ -19,7 +19,7 @@ static void begin(const char *configuration)
     cluster_open(2);
     configure(configuration);
     feed = join_as(0, "ann");
-    strcpy(id, CATCH_UP_SUBJECT);
+    snprintf(id, sizeof id, CATCH_UP_SUBJECT);
     fixture.broker.wall_offset_ns = broker_wall_ns(fixture.shards[0]);
     fixture.broker.system_hooks.wall_ns = NULL; /* it stands still */
     start_ns = broker_wall_ns(fixture.shards[0]);
@@ -160,7 +160,7 @@ Test(catch_up, keep_gives_a_gap_only_to_readers_of_that_subject)
     before = text_of("%s", id);
     publish("c.a", "12345");
     cr_assert_str_eq(visit("c.b"), "live ");
-    strcpy(id, before);
+    snprintf(id, sizeof id, "%s", before);
     cr_assert_str_eq(visit("c.a"), "gap 3 4 5 live ");
 }
 
@@ -268,7 +268,9 @@ Test(catch_up, id_stays_short_while_sources_come_and_go)
         fake_route_sayf(b, "LVSYNC $G HEAD %u %llu\r\n", i << HISTORY_NODE_SHIFT,
                         (unsigned long long)start_ns + i);
     fake_route_leaves(b);
+    leave(feed);
     pass(3700);
+    feed = join_as(0, "ann");
     visit("c.*");
     cr_assert_eq(strlen(id), strlen(CATCH_UP_PREFIX) + 28);
     publish("c.a", "1");
@@ -311,4 +313,34 @@ Test(catch_up, long_history_comes_in_portions_and_a_slow_reader_with_a_rule_is_t
     publish("c.a", "!");
     text = events(c);
     cr_assert(strstr(text, " gap ") != NULL && strstr(text, " ! id ") != NULL);
+}
+
+Test(catch_up, reader_is_told_again_of_messages_that_it_loses_after_a_gap)
+{
+    const char *text;
+    struct client *c;
+
+    begin(CHAT);
+    visit("c.*");
+    for (int i = 0; i < 4; i++)
+        say_large(feed, "c.a", 'x', 100000);
+    c = resume("c.*");
+    publish("c.a", "1234");
+    text = events(c);
+    cr_assert(strncmp(text, "gap x", 5) == 0);
+    cr_assert_str_eq(strrchr(text, 'x'), "x gap 2 3 4 live ");
+}
+
+Test(catch_up, reader_with_too_many_subscriptions_gets_a_gap_and_plain_messages)
+{
+    struct client *c;
+
+    begin(CHAT);
+    c = join_as(1, "bob");
+    say(c, "SUB " CATCH_UP_SUBJECT " a\r\n");
+    for (int i = 0; i <= CATCH_UP_SUBSCRIPTIONS_MAX; i++)
+        sayf(c, "SUB c.%d %d\r\n", i, i);
+    say(c, "PING\r\n");
+    publish("c.1", "1");
+    cr_assert_str_eq(events(c), "gap live 1 ");
 }
