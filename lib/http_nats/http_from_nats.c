@@ -124,10 +124,11 @@ static void on_reply(struct http_session *s, struct message m)
     }
     while (take_header(&m.headers, &name, &value) &&
            x->fields.len + name.len + value.len < REPLY_FIELDS_MAX) {
-        if (http_put_header(&x->fields, HTTP_MESSAGE_HEADER, name, value))
+        if (http_put_header(&x->fields, HTTP_MESSAGE_HEADER, name, value)) {
             buffer_printf(&x->fields,
                           "Access-Control-Expose-Headers: " HTTP_MESSAGE_HEADER "%.*s\r\n",
                           BYTES_ARG(name));
+        }
     }
     respond(s, 200, m.payload);
 }
@@ -319,9 +320,9 @@ static void on_pong(struct http_session *s)
 {
     if (s->exchange != NULL && --s->exchange->pongs_due > 0)
         return; /* it belongs to a request whose reply came first */
-    if (s->phase == HTTP_IN_LOGIN)
+    if (s->exchange != NULL && s->phase == HTTP_IN_LOGIN)
         on_logged_in(s);
-    else if (s->phase == HTTP_IN_SENT)
+    else if (s->exchange != NULL && s->phase == HTTP_IN_SENT)
         on_sent(s);
 }
 

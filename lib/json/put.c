@@ -59,8 +59,8 @@ static size_t copy_plain(struct bytes text, char *out)
     memcpy(&w, text.data, sizeof w);
     memcpy(out, &w, sizeof w);
     w = le64toh(w);
-    /* Sets the high bit of a byte from 0x7f on, below the blank, or equal to a quote or a backslash. Carries change only
-     * the bytes behind such a one. */
+    /* Sets the high bit of a byte from 0x7f on, below the blank, or equal to a quote or a backslash. Carries change
+     * only the bytes behind such a one. */
     w = (w | (w + ones) | (w - ones * ' ') | ((w ^ ones * '"') - ones) |
          ((w ^ ones * '\\') - ones)) &
         ones * 0x80;

@@ -4,6 +4,7 @@
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
+const { createHmac } = require('node:crypto');
 const fs = require('node:fs');
 const net = require('node:net');
 const os = require('node:os');
@@ -59,7 +60,7 @@ describe('HTTP without a login', () => {
     let server;
     let nc;
     before(async () => {
-        server = await start('no_tls: true, ping_interval: "200ms"');
+        server = await start('no_tls: true, ping_interval: "50ms"', 'ping_max: 1000');
         nc = await connect({ servers: server.address });
     });
     after(async () => { await nc.close(); await server.stop(); });
@@ -102,7 +103,7 @@ describe('HTTP without a login', () => {
     });
 
     it('answers 413 although the client goes on sending', async () => {
-        assert.deepEqual(statuses(await tcpResponse(server.httpPort, post('/publish/a', 'x'.repeat(1_200_000)))), [413]);
+        await open(server, post('/publish/a', 'x'.repeat(1_200_000))).has('HTTP/1.1 413 ');
     });
 
     it('lets any page send requests, but without cookies', async () => {
@@ -203,8 +204,31 @@ describe('the end of a stream', () => {
         assert.deepEqual(reader.events().at(-1), { event: 'closed', reason: 'Slow Consumer (Pending Bytes)' });
     });
 
+    it('tells a reader that its token has expired, and takes long tokens from cookies and Bearer', async (t) => {
+        const secret = 's'.repeat(32);
+        fs.writeFileSync(file('secret'), secret);
+        const server = await start('no_tls: true, token_cookie: t',
+            `authorization { timeout: 45, tokens: [ { secret_file: "${file('secret')}", permissions { subscribe: "{{sub}}" } } ] }`);
+        t.after(() => server.stop());
+        const token = (seconds) => {
+            const text = [{ alg: 'HS256' }, { sub: 'ann', exp: Math.floor(Date.now() / 1000) + seconds, more: 'x'.repeat(1500) }]
+                .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+            return `${text}.${createHmac('sha256', secret).update(text).digest('base64url')}`;
+        };
+        const { messages } = await webSocketConversation(
+            new WebSocket(`ws://127.0.0.1:${server.httpPort}`, { headers: { Authorization: `Bearer ${token(600)}` } }),
+            (socket) => socket.send('CONNECT {}\r\nEND\r\n'));
+        assert.match(messages.join(''), /\+OK/);
+        const text = await until(async () => { // on a slow machine, the token can expire before the login
+            const answer = await tcpResponse(server.httpPort, head('GET /subscribe?subject=ann', `Cookie: t=${token(2)}`));
+            return answer.includes('"live"') && answer;
+        });
+        assert.match(text, /{"event":"closed","reason":"User Authentication Expired"}\n$/);
+    });
+
     it('sends readers elsewhere in lame duck mode, also with TLS', async (t) => {
-        execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]);
+        execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-subj', '/CN=x',
+            '-keyout', file('server.key'), '-out', file('server.pem')], { stdio: 'ignore' });
         const server = await start(`tls { cert_file: "${file('server.pem')}", key_file: "${file('server.key')}" }`, USERS);
         t.after(() => server.kill());
         const reader = open(server, post('/publish/a', '', `Authorization: ${basic('all')}`) +
