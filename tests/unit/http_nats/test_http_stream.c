@@ -54,7 +54,7 @@ static const char *last_words(void)
 static void subscribe(const char *request)
 {
     client_says(request);
-    broker_says("PONG\r\n");
+    broker_says("PONG\r\nMSG progress 0 4\r\nlive\r\n");
     expect_in(client_reads(), "live");
 }
 
