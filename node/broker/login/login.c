@@ -189,10 +189,11 @@ static enum status check_token(struct peer *p, struct token_issuer *issuer, cons
     const char *reason = NULL;
     const struct user *user;
 
-    if (tokens_are_slow(issuer))
+    if (tokens_are_slow(issuer)) {
         return start_verification(
             p, &(struct credentials_result){
                    .user = &issuer->user, .hash = "", .given = text, .token = &token});
+    }
     user = tokens_log_in(&token, &reason);
     return admit_user(p, user, reason);
 }
