@@ -250,6 +250,8 @@ static bool evict_one(struct last_value_store *store)
             store = store->all->largest;
     }
     if (history_evict(store)) {
+        log_ratelimited(LOG_WARN, "last_value.history_evicted", "account=\"%s\" limit=%s",
+                        store->account->name, limit);
         store->stats.evicted++;
         return true;
     }

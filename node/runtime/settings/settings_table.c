@@ -207,7 +207,7 @@ static const struct option options_table[] = {
     {"last_value", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(last_value),
      .default_label = "none", .is_reloadable = true,
      .help = "Subjects of the account $G whose newest message the node keeps in memory for new "
-             "subscribers: a list of subjects, or of blocks with subject, max_age, "
+             "subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
              "ends_with_client and grace. See [the "
              "accounts guide](../guides/accounts.md#limit-last-values)"},
     {"slow_subscribers", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(slow_subscribers),
