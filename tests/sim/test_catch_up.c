@@ -30,7 +30,6 @@ static struct world {
     struct reader readers[READERS];
     unsigned count;
     bool is_wanted[MESSAGES_MAX];
-    unsigned node_of[MESSAGES_MAX];
     bool is_closed[NODES]; /* for new clients */
 } w;
 
@@ -87,8 +86,7 @@ static void publish(void)
     if (w.publishers[i] == NULL || w.publishers[i]->is_gone)
         w.publishers[i] = sim_client_new(w.sim, i % 3);
     cr_assert_lt(w.count, MESSAGES_MAX);
-    w.is_wanted[w.count] = room == 0 || kind == 'x';
-    w.node_of[w.count++] = i % 3;
+    w.is_wanted[w.count++] = room == 0 || kind == 'x';
     sim_client_sayf(w.publishers[i], "PUB chat.%u.%c 4\r\n%04u\r\n", room, kind, w.count - 1);
 }
 
@@ -135,8 +133,8 @@ static void begin(uint64_t seed, unsigned keep)
     sim_run_seconds(w.sim, 0.1);
 }
 
-/* A message must arrive unless it has left only with node <lost>. Returns the number of readers with a gap. */
-static unsigned end(unsigned lost)
+/* Checks what the readers have. Returns the number of readers with a gap. */
+static unsigned end(void)
 {
     unsigned with_gap = 0;
 
@@ -144,10 +142,8 @@ static unsigned end(unsigned lost)
         reconnect(&w.readers[i], UINT32_MAX);
     sim_run_seconds(w.sim, 30);
     for (unsigned n = 0; n < w.count; n++) {
-        bool is_owed = w.is_wanted[n] && w.node_of[n] != lost;
-
         for (unsigned i = 0; i < READERS; i++) {
-            cr_assert(!is_owed || w.readers[i].has[n] || w.readers[i].gaps > 0,
+            cr_assert(!w.is_wanted[n] || w.readers[i].has[n] || w.readers[i].gaps > 0,
                       "seed %d: reader %u misses %u", (int)w.sim->options.seed, i, n);
         }
     }
@@ -166,7 +162,7 @@ Test(sim_catch_up, readers_change_nodes_and_survive_a_killed_one_without_a_gap)
         chat(300, 5);
         sim_node_crash(&w.sim->nodes[3]);
         chat(300, 5);
-        cr_assert_eq(end(NODES), 0, "seed %d", (int)seed);
+        cr_assert_eq(end(), 0, "seed %d", (int)seed);
     }
 }
 
@@ -187,7 +183,7 @@ Test(sim_catch_up, rolling_restart_gives_no_gap)
             chat(60, 400);
             w.is_closed[node] = false;
         }
-        cr_assert_eq(end(NODES), 0, "seed %d", (int)seed);
+        cr_assert_eq(end(), 0, "seed %d", (int)seed);
     }
 }
 
@@ -206,10 +202,13 @@ Test(sim_catch_up, reader_misses_nothing_unnoticed_with_partitions_kills_and_sma
             sim_node_crash(&w.sim->nodes[3]);
             start(3);
         } else if (seed % 4 == 3) {
+            sim_cut_one_way(w.sim, NODE_A, NODE_B); /* its last messages reach only the others */
+            chat(30, 5);
+            sim_run_seconds(w.sim, 0.2);
             sim_node_crash(&w.sim->nodes[0]);
         }
         chat(100, 5);
-        with_gap += end(seed % 4 == 3 ? 0 : NODES);
+        with_gap += end();
     }
     cr_assert_gt(with_gap, 0);
 }

@@ -503,10 +503,11 @@ bool history_tick(struct last_value_store *store)
 
 void history_free(struct last_value_store *store)
 {
+    if (store->history == NULL)
+        return;
     store->all->largest = store; /* other stores may be gone */
     while (history_evict(store))
         continue;
-    if (store->history != NULL)
-        table_fini(&store->history->subjects);
+    table_fini(&store->history->subjects);
     free(store->history);
 }
