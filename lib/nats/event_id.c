@@ -98,13 +98,13 @@ size_t event_id_write(const struct event_id *id, char out[EVENT_ID_TEXT_MAX])
     return (size_t)(at - out);
 }
 
-/* Other bytes than digits count as 0. */
+/* Other bytes than digits give a number that is written differently. */
 static uint64_t take_number(struct bytes *text, int count)
 {
     uint64_t number = 0;
 
     for (; count > 0 && text->len > 0; count--, *text = bytes_after(*text, 1)) {
-        const char *digit = memchr(digits, text->data[0], 64);
+        const char *digit = strchr(digits, text->data[0]);
 
         number = number << 6 | (digit == NULL ? 0 : (uint64_t)(digit - digits));
     }

@@ -215,8 +215,6 @@ static void push_out(struct last_value_store *store, struct kept_subject *subjec
 
     while (former != NULL && former->position.source != k->position.source)
         former = former->older;
-    if (former != NULL || subject->notes.count == NOTES_MAX)
-        remove_kept(store, former != NULL ? former : subject->notes.oldest, former == NULL);
     QUEUE_REMOVE(&subject->messages, k);
     QUEUE_ADD(&subject->notes, k);
     subject->messages.count--;
@@ -225,6 +223,8 @@ static void push_out(struct last_value_store *store, struct kept_subject *subjec
     free(k->payload);
     k->payload = NULL;
     k->payload_len = 0;
+    if (former != NULL || subject->notes.count > NOTES_MAX)
+        remove_kept(store, former != NULL ? former : subject->notes.oldest, former == NULL);
 }
 
 /* Returns NULL when out of memory. */

@@ -59,8 +59,7 @@ static void load_id(const struct small_id *small, struct event_id *id)
 static void save_id(struct reader *r, struct small_id *small, const struct event_id *id)
 {
     size_t len = event_id_bytes(id);
-    void *bytes =
-        len == small->len && small->bytes != NULL ? small->bytes : realloc(small->bytes, len);
+    void *bytes = len == small->len ? small->bytes : realloc(small->bytes, len);
 
     if (bytes == NULL)
         peer_close(&r->client->peer, STATUS_OUT_OF_MEMORY);
