@@ -135,6 +135,8 @@ static void put_facts(struct buffer *out, const json_t *c, const char *node, con
         json_put_number(out, "waiting_bytes", json_read_number(c, "waiting_bytes"));
         json_put_number(out, "dropped_msgs", json_read_number(c, "dropped_msgs"));
     }
+    if (json_read_text(c, "type")[0] != '\0')
+        put_text(out, "type", json_read_text(c, "type"));
     if (json_read_text(c, "tls_version")[0] != '\0')
         put_text(out, "tls", json_read_text(c, "tls_version"));
     if (json_read_text(c, "stop")[0] != '\0') {

@@ -12,7 +12,13 @@ const POLL_MS = 2000;
 const TRAFFIC_POLL_MS = 10_000;
 const SUBSCRIPTIONS_SHOWN = 200;
 
-export const nameOf = (client) => client.name || `client ${client.cid}`;
+export const nameOf = (client) => client.name || `${client.type === 'http' ? 'HTTP client' : 'client'} ${client.cid}`;
+
+const TYPES = { nats: 'NATS', websocket: 'WebSocket', http: 'HTTP', mqtt: 'MQTT' };
+export const typeOf = ({ type }) => TYPES[type] ?? type;
+
+// HTTP clients have none. The daemon's own connections speak NATS, but convert from HTTP.
+export const libraryOf = ({ lang, version }) => (lang === 'http' ? '' : `${lang} ${version}`.trim());
 
 // The name of a node, with its cluster if there are several.
 export const nodeOf = ({ node_id: id, node: name }) => fullName(cluster.nodes.find((node) => node.id === id) ?? { name });
@@ -27,13 +33,14 @@ const REASONS = [
     [/^Slow Consumer/, 'It accepted no data for write_deadline. The waiting messages were lost.'],
     [/^Stale Connection/, 'It did not answer the pings of the node.'],
     [/^(Read|Write) Error/, 'The connection broke.'],
+    [/^Authentication Expired/, 'Its token has expired. It can connect again with a new one.'],
     [/^Authentication/, 'It did not log in with valid credentials.'],
     [/^Out Of Memory/, 'The node was short of memory, and this client used much of it.'],
     [/^Kicked/, 'The node closed it, to move it to another node or because an operator asked for that.'],
     [/^Server Shutdown/, 'The node was shutting down.'],
 ];
 
-const isCutOff = (client) => !['Client Closed', 'Kicked', 'Server Shutdown'].includes(client.reason);
+const isCutOff = (client) => !['Client Closed', 'Kicked', 'Server Shutdown', 'Authentication Expired'].includes(client.reason);
 
 export function stateOf(client) {
     if (!client.closed) return state(client.slow ? 'slow' : 'ok');
@@ -93,7 +100,7 @@ const about = (client) => h('section', { class: 'card' }, h('h2', {}, 'Connectio
     ['Node', linkToNode(client.node_id, nodeOf(client))],
     ['Account', h('a', { href: addressOf('clients', '', { account: client.account }) }, bdi(client.account))], ['User', bdi(client.user)],
     ['Address', `${client.ip}:${client.port}`], ['Encryption', client.tls ? `TLS ${client.tls}` : 'none'],
-    ['Library', bdi(`${client.lang} ${client.version}`.trim())], ['Round trip', client.rtt_ms > 0 ? milliseconds(client.rtt_ms) : null],
+    ['Protocol', typeOf(client)], ['Library', bdi(libraryOf(client))], ['Round trip', client.rtt_ms > 0 ? milliseconds(client.rtt_ms) : null],
     ['Connected', moment(client.connected)], ['Closed', moment(client.closed)], ['Idle', client.closed ? null : duration(client.idle_s)], ['Id on its node', client.cid]]));
 
 const sorting = sortBy('msgs', true);

@@ -38,11 +38,16 @@ const watchNode = watchedEvery(POLL_MS);
 
 const sub = (text) => h('span', { class: 'sub' }, h('bdi', {}, text));
 
+function libraryOf(c) {
+    const [first = '–', second] = [client.libraryOf(c), c.type !== 'nats' && client.typeOf(c)].filter(Boolean);
+    return [h('bdi', { class: 'main' }, first), second && sub(second)];
+}
+
 const columns = [
-    { key: 'name', title: 'Client', show: (c) => [h('span', { class: 'main' }, linkToClient(c.node_id, c.cid, c.name)), sub(`${c.ip}:${c.port}`)] },
+    { key: 'name', title: 'Client', show: (c) => [h('span', { class: 'main' }, linkToClient(c.node_id, c.cid, client.nameOf(c))), sub(`${c.ip}:${c.port}`)] },
     { key: 'state', title: 'State', show: client.stateOf },
     { key: 'reason', title: 'Closed', show: (c) => (c.closed ? [h('span', { class: 'main' }, c.reason), sub(ago(c.closed))] : null) },
-    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main' }, c.user || '–'), c.account !== GLOBAL_ACCOUNT && sub(c.account)] },
+    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main', title: c.user }, c.user || '–'), c.account !== GLOBAL_ACCOUNT && sub(c.account)] },
     { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, client.nodeOf(c)) },
     { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.closed ? null : client.waitingOf(c)) },
     { key: 'rule', title: 'Slow rule', show: (c) => (c.slow_rule ? [h('bdi', { class: 'main', title: c.slow_rule }, c.slow_rule), sub(`${short(c.dropped_msgs)} dropped`)] : null) },
@@ -50,7 +55,7 @@ const columns = [
     { key: 'out', title: 'Received', isNumber: true, show: (c) => short(c.out_msgs) },
     { key: 'subs', title: 'Subs', isNumber: true, isLess: true, isOnPhone: true, show: (c) => whole(c.subscriptions) },
     { key: 'rtt', title: 'Round trip', isNumber: true, isLess: true, show: (c) => milliseconds(c.rtt_ms || null) },
-    { key: 'library', title: 'Library', isLess: true, show: (c) => h('bdi', {}, [c.lang, c.version].filter(Boolean).join(' ') || '–') },
+    { key: 'library', title: 'Library', isLess: true, show: (c) => libraryOf(c) },
     { key: 'since', title: 'Connected', isLess: true, show: (c) => ago(c.connected) },
 ];
 

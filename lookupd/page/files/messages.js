@@ -75,9 +75,10 @@ function takeLine(mine, line) {
     const data = JSON.parse(line);
     if (data.event === 'dropped') mine.dropped += data.count;
     if (data.event === 'closed') mine.error = `No more messages: ${data.reason}`;
-    if (data.event === undefined) {
+    if (data.event === undefined || data.event === 'deleted') {
         const bytes = data.base64 === undefined ? new TextEncoder().encode(data.data) : bytesOf(atob(data.base64));
-        mine.messages = [{ ...messageOf(data.subject, bytes, headersOf(line)), reply: data.reply, number: ++mine.count }, ...mine.messages].slice(0, SHOWN_MAX);
+        const message = { ...messageOf(data.subject, bytes, headersOf(line)), reply: data.reply, deleted: data.reason, number: ++mine.count };
+        mine.messages = [message, ...mine.messages].slice(0, SHOWN_MAX);
     }
     redraw();
 }
@@ -116,7 +117,7 @@ export function stopListening(kept) {
     listening.isOver = true;
 }
 
-const payload = (message) => (message.payload === '' ? h('em', {}, 'empty') : message.payload);
+const payload = (message) => (message.payload === '' ? h('em', {}, message.deleted ? `value deleted: ${message.deleted}` : 'empty') : message.payload);
 
 function messageRow(message) {
     return h('li', { key: message.number },

@@ -181,9 +181,9 @@ class Cluster {
         return isAwaited ? daemon.isUp() : daemon;
     }
 
-    // Starts a node that knows only the addresses of <daemons>. <hasWebsocket> gives it a WebSocket port, and <config>
-    // is the text of its configuration file.
-    async node({ name, args = [], zone, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, config = '',
+    // Starts a node that knows only the addresses of <daemons>. <hasWebsocket> gives it a WebSocket port, with the options
+    // <websocket>. <config> is the text of its configuration file.
+    async node({ name, args = [], zone, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, websocket = '', config = '',
         isAwaited = true } = {}) {
         const defaultName = `n${this.namesGiven++}`; // before the first await, because several nodes may start at once
         const ports = [await freePort(), ...(hasWebsocket ? [await freePort()] : [])]; // isUp() waits for these
@@ -191,7 +191,7 @@ class Cluster {
         this.nodes.push(node);
         if (hasWebsocket) {
             [, node.websocketPort] = ports;
-            config += `\nwebsocket { listen: "127.0.0.1:${node.websocketPort}", no_tls: true }\n`;
+            config += `\nwebsocket { listen: "127.0.0.1:${node.websocketPort}", no_tls: true, ${websocket} }\n`;
         }
         if (config !== '') {
             const file = path.join(node.folder, 'node.conf');

@@ -131,6 +131,17 @@ test('listener in another account gets a hint, and stops when another subject is
     await until(async () => await listeners() === 0, 'the listener has left');
 });
 
+test('person with a token appears by name, and with the protocol HTTP', async () => {
+    const stream = await scene.read('ann@example.com', 'news.today');
+    await page.goTo('clients?account=WEB');
+    await page.sees(/HTTP client \d+[^]*ann@example\.com/, '.clients');
+    const [{ node_id: node, cid }] = (await scene.daemon.json('/clients?search=ann@')).clients;
+    await page.goTo(`clients/${node}/${cid}`);
+    await page.sees(/User\s+ann@example\.com[^]*Protocol\s+HTTP/, '.facts');
+    await page.sees('news.today', '.subscriptions');
+    await stream.body.cancel();
+});
+
 test('node lists its clients, and filters stay in the address', async () => {
     await page.goTo('nodes/b');
     await page.sees('flood', '.node-clients');

@@ -1,12 +1,21 @@
 'use strict';
 // tenants: two nodes with three accounts and little traffic. The users shop, store and web have the password "sesame".
 
+const fs = require('node:fs');
+const { createHmac } = require('node:crypto');
 const net = require('node:net');
 const { connect } = require('nats');
 const { until } = require('../lookupd/cluster');
 
 const TICK_MS = 100;
 const CONFIG = `max_pending: 2MB, slow_subscribers: [ { subject: "rates.>", keep: latest, every: 1s } ], accounts { ${['shop', 'store', 'web'].map((user) => `${user.toUpperCase()} { users: [ { user: ${user}, password: sesame } ] }`).join(', ')} }`;
+
+const SECRET = 'a secret of more than thirty-two bytes';
+
+function tokenOf(sub) {
+    const text = [{ alg: 'HS256' }, { sub, exp: Math.round(Date.now() / 1000) + 3600 }].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+    return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
+}
 
 async function serveStock(client) {
     const stock = (await client.services.add({ name: 'stock', version: '1.4.0' })).addGroup('stock');
@@ -17,7 +26,9 @@ async function serveStock(client) {
 
 async function startTenants(cluster) {
     const daemon = await cluster.daemon();
-    const [a, b] = await Promise.all(['a', 'b'].map((name) => cluster.node({ name, config: CONFIG })));
+    fs.writeFileSync(`${daemon.folder}/secret`, SECRET);
+    const config = `${CONFIG}, authorization { tokens: [ { secret_file: "${daemon.folder}/secret", account: WEB, permissions { subscribe: "news.>" } } ] }`;
+    const [a, b] = await Promise.all(['a', 'b'].map((name) => cluster.node({ name, config, hasWebsocket: true, websocket: 'http: true' })));
     await until(async () => (await daemon.readyNodes()).length === 2, 'both nodes are ready');
     const clients = await Promise.all([[a, 'shop', 'checkout'], [a, 'shop', 'invoices-1'], [b, 'shop', 'audit'], [a, 'store', 'stock-1'], [b, 'web', 'flood']]
         .map(([node, user, name]) => connect({ servers: node.url, user, pass: 'sesame', name })));
@@ -32,6 +43,8 @@ async function startTenants(cluster) {
     return {
         daemon,
         connect: (user, name) => connect({ servers: a.url, user, pass: 'sesame', name }),
+        // Opens a stream of a person with a token.
+        read: (person, subject) => fetch(`http://127.0.0.1:${a.websocketPort}/subscribe?subject=${subject}`, { headers: { authorization: `Bearer ${tokenOf(person)}` } }),
         // Sends three messages to "audit", whose rule lets only one pass at once.
         async hurryAudit() {
             audit.subscribe('rates.>', { callback: () => {} });
@@ -56,4 +69,4 @@ async function startTenants(cluster) {
     };
 }
 
-module.exports = { startTenants };
+module.exports = { startTenants, tokenOf };
