@@ -1,8 +1,11 @@
 #include "lookupd/server/gate_frames.h"
 
 #include "lib/base/log.h"
+#include "lib/http_nats/http_session.h"
+#include "lib/net/http/render.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 /* Bytes that the gate has not used yet, plus new input. */
 #define UNREAD_MAX ((size_t)64 << 10)
@@ -36,6 +39,74 @@ static void send_gate_output(struct gate_frames *frames)
     frames->is_closing = frames->gate.is_closing || frames->out.has_failed;
 }
 
+/* --- the HTTP of nodes ------------------------------------------------------------------------ */
+
+static bool is_for_a_node(const struct http_request *request)
+{
+    struct bytes path = request->path;
+
+    return !http_stream_is_upgrade(request) &&
+           (bytes_skip(&path, "/subscribe") || bytes_skip(&path, "/publish") ||
+            bytes_skip(&path, "/request/"));
+}
+
+/* A page may read this response, which has nothing secret. The node checks the origin again. */
+static void allow_page(const struct http_request *request, struct buffer *fields)
+{
+    struct bytes value;
+
+    if (http_request_header(request, "Origin", &value))
+        http_put_header(fields, "", bytes_of_str("Access-Control-Allow-Origin"), value);
+    if (http_request_header(request, "Access-Control-Request-Headers", &value))
+        http_put_header(fields, "", bytes_of_str("Access-Control-Allow-Headers"), value);
+    buffer_put_str(fields, "Access-Control-Allow-Credentials: true\r\n");
+}
+
+/* The location has no scheme, so the client keeps its own, as a WebSocket client does. */
+static void redirect_request(struct gate_frames *frames, const struct http_request *request)
+{
+    struct http_head head = {.status = 204, .connection = "close"};
+    struct buffer fields = {.max = GATE_FRAMES_OUT_MAX};
+    const char *text = "";
+    const char *url;
+    char *lines;
+
+    if (!origin_is_allowed(&frames->upgrade.policy, request)) {
+        head.status = 403;
+        text = "this origin is not allowed; see websocket.allowed_origins\n";
+    } else if (request->method != HTTP_OPTIONS) {
+        url = gate_choose_http(frames->registry, frames->ip, request->method == HTTP_GET);
+        head.status = url == NULL ? 503 : 307;
+        if (url == NULL)
+            text = "no node serves HTTP; see websocket.http\n";
+        else
+            buffer_printf(&fields, "Location: //%s%.*s%s%.*s\r\n", url, BYTES_ARG(request->path),
+                          request->query.len > 0 ? "?" : "", BYTES_ARG(request->query));
+    }
+    if (head.status != 403)
+        allow_page(request, &fields);
+    head.fields = lines = buffer_finish(&fields);
+    head.content_type = text[0] == '\0' ? NULL : "text/plain; charset=utf-8";
+    head.length = strlen(text);
+    http_render_head(&frames->out, &head);
+    buffer_put_str(&frames->out, text);
+    free(lines);
+    frames->is_closing = true;
+}
+
+static void read_head(struct gate_frames *frames, struct bytes in)
+{
+    struct http_request request;
+    enum http_parse_result result = http_parse_head(frames->head, &in, &request);
+
+    if (result == HTTP_PARSE_MORE)
+        return;
+    if (result == HTTP_PARSE_WHOLE && is_for_a_node(&request))
+        redirect_request(frames, &request);
+    http_parse_free(frames->head);
+    frames->head = NULL;
+}
+
 /* --- the HTTP upgrade ------------------------------------------------------------------------- */
 
 bool gate_frames_open(struct gate_frames *frames, struct registry *registry, const char *ip,
@@ -45,7 +116,12 @@ bool gate_frames_open(struct gate_frames *frames, struct registry *registry, con
     snprintf(frames->ip, sizeof frames->ip, "%s", ip);
     buffer_init(&frames->unread, UNREAD_MAX);
     buffer_init(&frames->out, GATE_FRAMES_OUT_MAX);
-    return websocket_upgrade_init(&frames->upgrade, policy);
+    if (!websocket_upgrade_init(&frames->upgrade, policy))
+        return false;
+    frames->head = http_parse_new();
+    if (frames->head == NULL)
+        websocket_upgrade_fini(&frames->upgrade);
+    return frames->head != NULL;
 }
 
 /* Rejects a connection that never became a WebSocket client. No gate has counted it. */
@@ -126,6 +202,8 @@ void gate_frames_input(struct gate_frames *frames, struct bytes in)
     struct websocket_event event;
     enum status st;
 
+    if (!frames->is_closing && frames->head != NULL)
+        read_head(frames, in);
     if (!frames->is_closing && !frames->has_gate) {
         read_upgrade(frames, in);
         return;
@@ -155,6 +233,7 @@ void gate_frames_expire(struct gate_frames *frames)
 
 void gate_frames_fini(struct gate_frames *frames)
 {
+    http_parse_free(frames->head);
     websocket_upgrade_fini(&frames->upgrade);
     if (frames->has_gate)
         gate_fini(&frames->gate);

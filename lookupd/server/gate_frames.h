@@ -9,6 +9,8 @@
  * frames. The gate opens after the upgrade, so a connection that never completes it is not
  * counted on any node.
  *
+ * Requests for the HTTP of nodes (/subscribe, /publish, /request) get a redirect as soon as their head has arrived.
+ *
  * Ownership  Owns the gate and its buffers. The runtime owns the frames.
  * Threads    The registry's thread.
  * Limits     Those of the gate and of lib/websocket/websocket_upgrade.h. Memory grows with the bytes
@@ -28,6 +30,7 @@ struct gate_frames {
     char ip[64];
     uint16_t port;
     struct websocket_upgrade upgrade;
+    struct http_parse *head; /* reads the head beside <upgrade>, which would wait for the body */
     struct websocket_reader reader;
     bool has_gate; /* the upgrade is complete */
     struct gate gate;

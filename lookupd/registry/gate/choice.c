@@ -91,7 +91,8 @@ static bool is_eligible(const struct registry *registry, const struct choice_req
     if (like != NULL ? !member_may_meet(like, member)
                      : !bytes_equal_str(wish->cluster, member_cluster(member)))
         return false;
-    return choice_is_open(registry, member) && is_reachable(member, wish->websocket);
+    return choice_is_open(registry, member) && is_reachable(member, wish->websocket) &&
+           (!wish->http || member->info.ws_http);
 }
 
 /* Inserts <added> into the sorted array <best> of at most <max> nodes. Returns the new count. */

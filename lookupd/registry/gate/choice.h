@@ -22,6 +22,7 @@ struct choice_request {
     struct bytes zone;    /* empty: unknown */
     struct bytes cluster; /* empty: the largest cluster */
     bool websocket;       /* the client needs a WebSocket URL */
+    bool http;            /* and it must serve HTTP */
     size_t count;         /* nodes to return at most, up to CHOICE_MAX */
 };
 

@@ -63,20 +63,37 @@ static bool send_info(struct gate *gate, struct member *const *nodes, size_t cou
 
 /* --- choosing a node -------------------------------------------------------------------------- */
 
+static struct choice_request wish_of(const struct registry *registry, const char *ip, size_t count)
+{
+    const char *zone = zones_find(&registry->options->zones, ip);
+    const char *cluster = registry->options->cluster;
+
+    return (struct choice_request){.zone = bytes_of_str(zone == NULL ? "" : zone),
+                                   .cluster = bytes_of_str(cluster == NULL ? "" : cluster),
+                                   .count = count};
+}
+
 static size_t choose_nodes(const struct gate *gate, size_t count, bool is_taken,
                            struct member *best[CHOICE_MAX])
 {
-    struct registry *registry = gate->registry;
-    const char *zone = zones_find(&registry->options->zones, gate->ip);
-    const char *cluster = registry->options->cluster;
-    struct choice_request wish = {
-        .zone = bytes_of_str(zone == NULL ? "" : zone),
-        .cluster = bytes_of_str(cluster == NULL ? "" : cluster),
-        .websocket = gate->port.by_websocket,
-        .count = count,
-    };
+    struct choice_request wish = wish_of(gate->registry, gate->ip, count);
 
-    return choice_make(registry, &wish, is_taken, best);
+    wish.websocket = gate->port.by_websocket;
+    return choice_make(gate->registry, &wish, is_taken, best);
+}
+
+const char *gate_choose_http(struct registry *registry, const char *ip, bool is_taken)
+{
+    struct choice_request wish = wish_of(registry, ip, 1);
+    struct member *best[CHOICE_MAX];
+    const char *url = NULL;
+
+    wish.websocket = wish.http = true;
+    if (choice_make(registry, &wish, is_taken, best) > 0)
+        client_url_gather(&best[0]->info.ws_connect_urls, &url, 0, 1);
+    registry->counts.gate_greeted++;
+    *(url != NULL ? &registry->counts.gate_sent_on : &registry->counts.gate_empty) += 1;
+    return url;
 }
 
 /* Tells the chosen node's counter that this client will not connect. */

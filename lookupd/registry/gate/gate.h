@@ -74,4 +74,8 @@ void gate_refuse(struct gate *gate, enum status status);
 
 void gate_fini(struct gate *gate);
 
+/* Chooses a node for an HTTP request from <ip>, and returns its first URL, "host:port". That is valid until the
+ * registry changes. NULL: no node serves HTTP. <is_taken>: the client will stay there, so count it. */
+const char *gate_choose_http(struct registry *registry, const char *ip, bool is_taken);
+
 #endif

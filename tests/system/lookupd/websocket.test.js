@@ -111,3 +111,28 @@ describe('the gate\'s WebSocket port', () => {
         assert.equal((await conversation(daemon.websocketPort, `CONNECT ${'x'.repeat(70_000)}`)).code, 1008);
     }));
 });
+
+describe('an HTTP client that knows only a lookup daemon', () => {
+    it('is redirected to a node that serves HTTP, with its body', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ websocket: 'no_tls: true, allowed_origins: ["https://app.example"]' });
+        const send = (path, options) => fetch(`http://127.0.0.1:${daemon.websocketPort}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS), ...options });
+        await cluster.node({ hasWebsocket: true });
+        await waitForNodes(daemon, 1);
+        assert.equal((await send('/subscribe?subject=a')).status, 503);
+        const node = await cluster.node({ hasWebsocket: true, websocket: 'http: true' });
+        await waitForNodes(daemon, 2);
+
+        const reader = (await send('/subscribe?subject=a.%2A')).body.pipeThrough(new TextDecoderStream()).getReader();
+        assert.equal((await send('/publish/a.b', { method: 'POST', body: 'tea' })).status, 204);
+        for (let text = ''; !text.includes('"data":"tea"');) text += (await reader.read()).value ?? assert.fail(text);
+        await reader.cancel();
+
+        const headers = { Origin: 'https://app.example', 'Access-Control-Request-Headers': 'nats-header-shop' };
+        const redirect = await send('/request/a?timeout_ms=5', { method: 'POST', headers, redirect: 'manual' });
+        assert.deepEqual([redirect.status, redirect.headers.get('Location'), redirect.headers.get('Access-Control-Allow-Origin')],
+            [307, `//127.0.0.1:${node.websocketPort}/request/a?timeout_ms=5`, 'https://app.example']);
+        const preflight = await send('/publish/a', { method: 'OPTIONS', headers });
+        assert.deepEqual([preflight.status, preflight.headers.get('Access-Control-Allow-Headers')], [204, 'nats-header-shop']);
+        assert.equal((await send('/subscribe?subject=a', { headers: { Origin: 'https://evil.example' } })).status, 403);
+    }));
+});
