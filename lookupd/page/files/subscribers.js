@@ -23,7 +23,7 @@ const watchAccounts = watchedEvery(CLIENTS_POLL_MS);
 function names(clients, subject, queue) {
     const found = clients.filter((client) => client.subscriptions_list.some((one) => one.subject === subject && one.queue === queue))
         .sort((a, b) => compareNames(a.name, b.name));
-    return found.length > 0 && [': ', found.slice(0, NAMES_MAX).map((client, i) => [i > 0 && ', ', linkToClient(client.node_id, client.cid, client.name)]),
+    return found.length > 0 && [': ', found.slice(0, NAMES_MAX).map((client, i) => [i > 0 && ', ', linkToClient(client.node_id, client.cid, client.name || (client.type === 'http' && client.user))]),
         found.length > NAMES_MAX && ' and others'];
 }
 

@@ -69,4 +69,4 @@ async function startTenants(cluster) {
     };
 }
 
-module.exports = { startTenants, tokenOf };
+module.exports = { startTenants };
