@@ -181,8 +181,8 @@ class Cluster {
         return isAwaited ? daemon.isUp() : daemon;
     }
 
-    // Starts a node that knows only the addresses of <daemons>. <hasWebsocket> gives it a WebSocket port, with the options
-    // <websocket>. <config> is the text of its configuration file.
+    // Starts a node that knows only the addresses of <daemons>. <hasWebsocket> gives it a WebSocket port, with the
+    // options <websocket>. <config> is the text of its configuration file.
     async node({ name, args = [], zone, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, websocket = '', config = '',
         isAwaited = true } = {}) {
         const defaultName = `n${this.namesGiven++}`; // before the first await, because several nodes may start at once
