@@ -271,10 +271,11 @@ static void renew_quota(struct relay *relay)
     uint64_t fitting = average == 0 ? RELAY_READ_A_SECOND : RELAY_READ_BYTES_A_SECOND / average;
     bool is_over = relay->received >= relay->received_max || relay->received == relay->former_max;
 
-    if (relay->hidden > 0 || is_over)
+    if (relay->hidden > 0 || is_over) {
         buffer_printf(&relay->session.out,
                       "{\"event\":\"dropped\",\"count\":%" PRIu32 ",\"or_more\":%s}\n",
                       relay->hidden, is_over ? "true" : "false");
+    }
     if (is_over) {
         buffer_printf(&relay->session.to_broker, "UNSUB %" PRIu64 "\r\nSUB %s %" PRIu64 "\r\n",
                       relay->sid, relay->subject, relay->sid + 1);
