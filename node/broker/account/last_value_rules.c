@@ -261,7 +261,10 @@ bool last_values_configure(struct account *account, const struct last_value_opti
     if (store == NULL && (store = new_store(account)) == NULL)
         return false;
     for (uint32_t i = 0; i < option->rule_count && store->history == NULL; i++) {
-        if (option->rules[i].keep > 1 && (store->history = history_new()) == NULL)
+        if (option->rules[i].keep <= 1)
+            continue;
+        store->history = history_new();
+        if (store->history == NULL)
             return false;
     }
     last_values_lock(store->all, 0);
