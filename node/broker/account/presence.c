@@ -189,7 +189,7 @@ static void count_hold(struct last_value_store *store, const struct holder *hold
     struct presence *p = store->presence;
 
     p->bytes = is_held ? p->bytes + HOLD_BYTES : p->bytes - HOLD_BYTES;
-    for (int d = holder->direction; d < HOLD_DIRECTIONS; d++) {
+    for (unsigned d = holder->direction; d < HOLD_DIRECTIONS; d++) {
         if (is_held ? h->holders[d]++ > 0 : --h->holders[d] > 0)
             continue;
         take_place(p, &p->changed[d], &h->changed[d], 0);
