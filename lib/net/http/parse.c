@@ -62,6 +62,7 @@ struct http_parse {
     int status;         /* to reject the request with; 0: none */
     size_t phase_bytes; /* received in this phase, as sent */
     char last_two[2];   /* the last bytes parsed */
+    bool is_in_chunk;   /* the line with its size has ended */
     struct scan scan;
     struct http_response_format manner;
     struct span target;
@@ -435,13 +436,17 @@ static enum http_parse_result parse_head(struct http_parse *parse, struct bytes 
 static void parse_body(struct http_parse *parse, struct bytes *in)
 {
     while (parse->phase == PHASE_BODY && parse->status == 0 && in->len > 0) {
-        bool has_stopped;
+        struct bytes taken = run_parser(parse, in, CHUNKED_BYTES_MAX - parse->phase_bytes);
+        bool has_stopped = HTTP_PARSER_ERRNO(&parse->library) == HPE_PAUSED;
+        bool is_chunked = (parse->library.flags & F_CHUNKED) != 0;
 
-        run_parser(parse, in, CHUNKED_BYTES_MAX - parse->phase_bytes);
-        has_stopped = HTTP_PARSER_ERRNO(&parse->library) == HPE_PAUSED;
-        if (has_stopped && (parse->library.flags & F_CHUNKED) &&
-            memcmp(parse->last_two, "\r\n", 2) != 0)
+        if (has_stopped && is_chunked && memcmp(parse->last_two, "\r\n", 2) != 0)
             reject_request(parse, 400);
+        /* The library skips a bare LF in an extension, but for some proxies it ends the line. */
+        if (is_chunked && !parse->is_in_chunk && taken.len > has_stopped &&
+            memchr(taken.data, '\n', taken.len - has_stopped) != NULL)
+            reject_request(parse, 400);
+        parse->is_in_chunk ^= has_stopped && is_chunked;
         if (has_stopped)
             http_parser_pause(&parse->library, 0);
         if (parse->phase == PHASE_BODY && parse->phase_bytes == CHUNKED_BYTES_MAX)

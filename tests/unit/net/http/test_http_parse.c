@@ -311,6 +311,13 @@ Test(http_parse, rejects_ambiguous_body_lengths)
                      "refused 400\n", "HTTP/1.0 has no chunks");
 }
 
+Test(http_parse, rejects_a_bare_line_feed_in_the_extension_of_a_chunk)
+{
+    cr_expect_str_eq(parse_text("POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
+                                "1\r\n\n\r\n1;x\nyy\r\na\r\n0\r\n\r\n"),
+                     "refused 400\n");
+}
+
 Test(http_parse, rejects_invalid_chunks)
 {
     const char *bodies[] = {"x\r\n",  "-1\r\n", "5\r\nhelloworld\r\n", "fffffffffffffffff\r\n",
