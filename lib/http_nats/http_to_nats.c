@@ -14,6 +14,8 @@
 #define WORD_SIZE 4096 /* a subject or another parameter, and a NUL */
 #define TIMEOUT_MS 5000
 #define TIMEOUT_MS_MAX 55000 /* proxies give up after 60 s */
+#define JSON_HEADERS_MAX                                                                           \
+    ((size_t)64 << 10) /* bytes in one line; decoding more would delay other clients */
 
 bool http_exchange_begin(struct http_session *s, struct bytes received)
 {
@@ -160,6 +162,8 @@ static int publish_line(struct http_session *s, struct bytes line)
     if (line.len == 0 || bytes_equal_str(line, "\r"))
         return 0;
     json_scan_members(line, names, m);
+    if (m[HEADERS].len > JSON_HEADERS_MAX)
+        return 413;
     if (read_string(m[SUBJECT], &holder, &text) && add_subject(x, text) &&
         (m[REPLY].len == 0 || (read_string(m[REPLY], &holder, &text) && add_subject(x, text))) &&
         add_json_headers(x, m[HEADERS])) {

@@ -134,6 +134,19 @@ Test(http_stream, line_cannot_inject_protocol_text)
     }
 }
 
+Test(http_stream, headers_of_a_line_are_limited)
+{
+    static char chunk[70000];
+
+    fixture.terms.payload_max = sizeof chunk;
+    client_says(CHUNKED("/publish"));
+    broker_says("PONG\r\n");
+    snprintf(chunk, sizeof chunk,
+             "20000\r\n{\"subject\":\"a\",\"data\":\"\",\"headers\":{%66000s}}\n", "");
+    cr_expect_str_empty(client_says(chunk));
+    expect_in(last_words(), "line 1 is too large");
+}
+
 Test(http_stream, invalid_request_reaches_no_broker)
 {
     static const char *const cases[][2] = {
