@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
+#include "lib/http_nats/http_stream.h"
 #include "lib/net/tls/stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
@@ -222,11 +223,18 @@ void connection_drop_unsent(struct worker *worker)
 {
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         next = conn->next;
-        if (conn->ending != NULL && conn->ending->unsent.outbox.pending >= UNSENT_BYTES_KEPT) {
+        if (conn->ending != NULL &&
+            conn->ending->unsent.outbox.pending + connection_http_bytes(conn) >=
+                UNSENT_BYTES_KEPT) {
             conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
             connection_abort(conn);
         }
     }
+}
+
+size_t connection_http_bytes(const struct connection *conn)
+{
+    return http_stream_is(&conn->stream) ? stream_memory_bytes(&conn->stream) : 0;
 }
 
 size_t connection_memory_bytes(const struct connection *conn)

@@ -83,6 +83,9 @@ void connection_abort(struct connection *connection);
 /* Estimated memory for the connection, without subscriptions: unfinished input, waiting output, buffers. */
 size_t connection_memory_bytes(const struct connection *connection);
 
+/* The part of this that HTTP holds outside of blocks: a body, or a converted message. 0 for other transports. */
+size_t connection_http_bytes(const struct connection *connection);
+
 /* Implements has_write_progress of struct shard. */
 bool connection_has_write_progress(struct peer *peer);
 

@@ -362,7 +362,7 @@ static uint64_t rank_of(const struct pressure_end *end, struct connection *conn,
 
     if (p == NULL || peer_is_closing(p))
         return 0;
-    held_bytes = p->outbox.pending + conn->cut_len +
+    held_bytes = p->outbox.pending + conn->cut_len + connection_http_bytes(conn) +
                  (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p)));
     if (held_bytes < HELD_BYTES_MIN && !(is_any_slow && p->blocked_ns != 0))
         return 0;
@@ -394,15 +394,19 @@ static struct connection *find_largest(const struct pressure_end *end, struct wo
     return largest;
 }
 
-/* Closing also frees what the kernel holds. The next sample measures it; until then, subtract it. */
+static void subtract(_Atomic uint64_t *sum, uint64_t bytes)
+{
+    uint64_t before = atomic_load(sum);
+
+    while (!atomic_compare_exchange_weak(sum, &before, before > bytes ? before - bytes : 0))
+        continue;
+}
+
+/* Closing also frees what the kernel and HTTP hold. The next sample measures it; until then, subtract it. */
 static void close_connection(struct pressure *pressure, struct connection *conn)
 {
-    uint64_t unsent = tcp_socket_unsent_bytes(conn->stream.fd);
-    uint64_t before = atomic_load(&pressure->kernel_bytes);
-
-    while (!atomic_compare_exchange_weak(&pressure->kernel_bytes, &before,
-                                         before > unsent ? before - unsent : 0))
-        continue;
+    subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
+    subtract(&pressure->besides_bytes, connection_http_bytes(conn));
     if (conn->cut_len > conn->peer->outbox.pending) {
         log_ratelimited(LOG_WARN, "memory.unfinished", "cid=%llu ip=%s account=\"%s\" bytes=%u",
                         (unsigned long long)conn->peer->cid, conn->peer->ip,
