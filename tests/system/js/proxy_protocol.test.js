@@ -101,11 +101,13 @@ describe('proxy_protocol', { concurrency: true }, () => {
         browser.terminate();
     });
 
-    it('gives an HTTP reader its real address', async (t) => {
+    it('gives an HTTP reader its real address, which no second header changes', async (t) => {
         const server = await start(t, OPTIONS, 'no_tls: true, http: true');
         await send(t, server.websocketPort, `${header('192.0.2.1')}GET /subscribe?subject=a HTTP/1.1\r\nHost: a\r\n`
             + 'Authorization: Bearer secret\r\n\r\n').hears(/^HTTP\/1.1 200/);
         assert.ok(await hasClient(server, '192.0.2.1'));
+        await send(t, server.websocketPort, `${header('192.0.2.1')}${header('192.0.2.2')}GET /subscribe?subject=a HTTP/1.1\r\n`
+            + 'Host: a\r\nAuthorization: Bearer secret\r\n\r\n').hears(/^HTTP\/1.1 400/);
     });
 
     it('names a leaf node that connects over WebSocket by its real address', async (t) => {
