@@ -585,9 +585,12 @@ void client_free(struct peer *p)
         struct shard_stats traffic = peer_traffic(p);
 
         usage_gather(&c->account->past, &traffic);
-        account_leave(c->account);
+        if (!c->login.is_turned_away)
+            account_leave(c->account);
     }
-    atomic_fetch_sub(&p->shard->broker->connections, 1);
+    atomic_fetch_sub(c->login.is_turned_away ? &p->shard->broker->turned_away
+                                             : &p->shard->broker->connections,
+                     1);
     login_end(p);
     peer_fini(p);
     connect_fini(&c->connect);

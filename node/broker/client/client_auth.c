@@ -173,6 +173,8 @@ void client_auth_options_changed(struct client *c)
     enum status st;
 
     client_set_checked(c);
+    if (c->login.is_turned_away)
+        peer_close(p, STATUS_TOO_MANY_CONNECTIONS);
     if (p->is_closing || (!c->login.is_admitted && login_is_required(p)))
         return;
     st = login_find_again(p, &user);

@@ -43,6 +43,7 @@ struct login {
     bool has_credentials;            /* it has sent some, needed or not */
     bool has_failed;                 /* it was refused */
     bool is_counted_by_address;      /* see login_enter_node() */
+    bool is_turned_away;             /* see client_session_turn_away() */
 };
 
 /* The part of a login that differs between the kinds of connection. */

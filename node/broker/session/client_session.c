@@ -372,7 +372,8 @@ static enum status read_connect(struct client *c, struct bytes json)
 
 static enum status on_connect(struct client *c, const struct event *e, struct block *holder)
 {
-    enum status st = read_connect(c, e->args);
+    enum status st =
+        c->login.is_turned_away ? STATUS_TOO_MANY_CONNECTIONS : read_connect(c, e->args);
 
     (void)holder;
     estimate_rtt(&c->peer);
@@ -673,7 +674,27 @@ struct client *client_session_begin(const struct peer_setup *setup)
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);
     if (st != STATUS_KICKED && !login_enter_node(&c->peer))
         st = STATUS_TOO_MANY_CONNECTIONS;
-    if (st != STATUS_OK)
+    if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL)
+        client_session_turn_away(c, st);
+    else if (st != STATUS_OK)
         peer_close(&c->peer, st);
     return c;
+}
+
+void client_session_turn_away(struct client *c, enum status why)
+{
+    struct shard *shard = c->peer.shard;
+
+    if (c->login.is_turned_away)
+        return;
+    if (c->port_kind != PORT_WEBSOCKET || !shard->options->websocket_http) {
+        peer_close(&c->peer, why);
+        return;
+    }
+    c->login.is_turned_away = true;
+    if (atomic_fetch_add(&shard->broker->turned_away, 1) >= CLIENTS_TURNED_AWAY_MAX)
+        peer_close(&c->peer, why);
+    atomic_fetch_sub(&shard->broker->connections, 1);
+    if (c->login.is_admitted) /* as the default user */
+        account_leave(c->account);
 }

@@ -85,6 +85,7 @@ struct broker {
     _Atomic uint64_t used_shards; /* one bit for each shard that has had peers since the start */
     _Atomic uint64_t last_cid;
     _Atomic uint32_t connections; /* connected clients */
+    _Atomic uint32_t turned_away; /* further ones: see client_session_turn_away() */
     _Atomic uint32_t leaf_logins; /* leaf nodes that have logged in, and are still connected */
     _Atomic uint64_t total_connections; /* clients since the start */
     _Atomic bool has_system_changes;    /* other shards have some: see struct shard */

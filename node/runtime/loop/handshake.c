@@ -11,6 +11,7 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_cert_auth.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/session/client_session.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -150,6 +151,10 @@ static bool continue_upgrade(struct connection *conn)
     struct http_opening *opening = &conn->handshake->opening;
     ssize_t result = opening->parse == NULL ? 0 : http_opening_read(opening, conn);
 
+    if (result == 0 && websocket_stream_is(&conn->stream) && login_of(conn->peer)->is_turned_away) {
+        peer_close(conn->peer, STATUS_TOO_MANY_CONNECTIONS);
+        return false;
+    }
     if (result == 0 && websocket_stream_is(&conn->stream))
         result = websocket_stream_accept(&conn->stream);
     if (result == STREAM_AGAIN)
@@ -366,7 +371,7 @@ static bool read_proxy_header(struct connection *conn)
                   p->ip, p->port);
     }
     if (header != PROXY_HEADER_LOCAL && !login_enter_address(p, address_network(p->ip)))
-        peer_close(p, STATUS_TOO_MANY_CONNECTIONS);
+        client_session_turn_away(client_of(p), STATUS_TOO_MANY_CONNECTIONS);
     return is_plain ? finish_handshake(conn) : !peer_is_closing(p);
 }
 
