@@ -51,6 +51,7 @@ packages_full=(
     python3-jwt python3-cryptography # tokens of another library
     haproxy nginx         # load balancers that find services
     libnginx-mod-stream   # nginx with the PROXY protocol
+    libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system

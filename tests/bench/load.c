@@ -30,6 +30,8 @@ static const struct {
     {"handshake", mode_handshake, "logins one after another: --tls, --resumed"},
     {"idle", mode_idle, "the broker's memory for each of --connections"},
     {"subscriptions", mode_subscriptions, "the broker's memory for each of --subscriptions"},
+    {"readers", mode_readers,
+     "--connections browsers: memory, deliveries, reconnecting: -- [FILE OF TOKENS]"},
     {"interest", mode_interest,
      "time from a new subscription to its first message, across two nodes"},
     {"join", mode_join, "time until a joining node knows --subscriptions of another: -- COMMAND"},

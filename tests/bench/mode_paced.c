@@ -1,5 +1,7 @@
 #include <inttypes.h>
 #include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,7 +30,9 @@ struct pace {
     uint64_t begun_ns;
     uint64_t rate;
     uint64_t sent;
-    uint64_t warmup; /* number of messages that are not measured */
+    uint64_t warmup;  /* number of messages that are not measured */
+    pthread_t thread; /* of paced_start() */
+    atomic_bool is_stopped;
     char buffer[PEER_READ_BYTES];
 };
 
@@ -78,12 +82,13 @@ static void publish_at_rate(struct pace *pace, uint64_t messages)
     uint64_t give_up_ns;
 
     pace->begun_ns = clock_now_ns();
-    while (pace->sent < messages) {
+    while (pace->sent < messages && (pace->sent == 0 || !pace->is_stopped)) {
         if (clock_now_ns() >= due_ns(pace))
             send_one(pace);
         else
             read_messages(pace, due_ns(pace));
     }
+    messages = pace->sent;
     give_up_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_A_SECOND;
     while (pace->subscriber.frames < messages) {
         read_messages(pace, give_up_ns);
@@ -111,16 +116,58 @@ static void open_peers(struct pace *pace, const struct load_options *options)
     }
 }
 
-void mode_paced(const struct load_options *options)
+static struct pace *pace_new(const struct load_options *options)
 {
     struct pace *pace = must_alloc(1, sizeof *pace);
-    uint64_t messages, cpu_ns;
 
     pace->rate = options->numbers[LOAD_RATE];
     pace->latency = must_alloc(1, sizeof *pace->latency);
+    open_peers(pace, options);
+    return pace;
+}
+
+static void pace_free(struct pace *pace)
+{
+    peer_abort(&pace->publisher);
+    peer_abort(&pace->subscriber);
+    frame_block_fini(&pace->block);
+    free(pace->latency);
+    free(pace);
+}
+
+static void *publish_until_stopped(void *pace)
+{
+    publish_at_rate(pace, UINT64_MAX);
+    return NULL;
+}
+
+struct pace *paced_start(const struct load_options *options)
+{
+    struct pace *pace = pace_new(options);
+
+    if (pthread_create(&pace->thread, NULL, publish_until_stopped, pace) != 0)
+        fail("cannot start a thread");
+    return pace;
+}
+
+uint64_t paced_stop(struct pace *pace, unsigned per_mille)
+{
+    uint64_t latency_ns;
+
+    pace->is_stopped = true;
+    pthread_join(pace->thread, NULL);
+    latency_ns = histogram_quantile(pace->latency, per_mille);
+    pace_free(pace);
+    return latency_ns;
+}
+
+void mode_paced(const struct load_options *options)
+{
+    struct pace *pace = pace_new(options);
+    uint64_t messages, cpu_ns;
+
     pace->warmup = pace->rate * options->numbers[LOAD_WARMUP_MS] / 1000;
     messages = pace->warmup + pace->rate * options->numbers[LOAD_DURATION_MS] / 1000;
-    open_peers(pace, options);
     prctl(PR_SET_TIMERSLACK, 1UL); /* by default timers may be 50 us late */
 
     cpu_ns = probe_cpu_ns(options);
@@ -131,9 +178,5 @@ void mode_paced(const struct load_options *options)
            pace->latency->count, histogram_quantile(pace->latency, 500),
            histogram_quantile(pace->latency, 900), histogram_quantile(pace->latency, 990),
            histogram_quantile(pace->latency, 999), (double)cpu_ns / (double)messages);
-    peer_abort(&pace->publisher);
-    peer_abort(&pace->subscriber);
-    frame_block_fini(&pace->block);
-    free(pace->latency);
-    free(pace);
+    pace_free(pace);
 }

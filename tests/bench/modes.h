@@ -27,6 +27,15 @@ void mode_request(const struct load_options *options);
 /* LOAD_RATE messages a second to one subscriber: latency. */
 void mode_paced(const struct load_options *options);
 
+/* The same in a thread of its own, during another measurement. paced_stop() frees it, and returns a quantile of the
+ * latency in nanoseconds. */
+struct pace *paced_start(const struct load_options *options);
+uint64_t paced_stop(struct pace *pace, unsigned per_mille);
+
+/* LOAD_CONNECTIONS readers at LOAD_WEB_PORT: memory for each, deliveries a second, and the time until all are back when
+ * they reconnect at once. They log in with the tokens of the file after "--", if there is one. */
+void mode_readers(const struct load_options *options);
+
 /* Latency of one account while a client of another does its worst (attacks.h). The broker knows the users of "run". */
 void mode_neighbour(const struct load_options *options);
 

@@ -19,6 +19,8 @@ enum load_number {
     LOAD_FAR_PID,       /* the second node's pid, whose processor time is added */
     LOAD_LOOKUP_PORT,   /* HTTP port of the nodes' lookup daemon; 0: none */
     LOAD_LEAF_PORT,     /* the broker's port for leaf nodes; 0: none */
+    LOAD_WEB_PORT,      /* the broker's port for HTTP and WebSocket */
+    LOAD_READER,        /* enum load_reader */
     LOAD_PUBS,          /* publishers */
     LOAD_SUBS,          /* subscribers */
     LOAD_SIZE,          /* payload in bytes */
@@ -26,7 +28,7 @@ enum load_number {
     LOAD_WARMUP_MS,     /* not measured, before LOAD_DURATION_MS */
     LOAD_COUNT,         /* number of messages; 0: use LOAD_DURATION_MS */
     LOAD_PAIRS,         /* of a requester and a responder */
-    LOAD_OUTSTANDING,   /* open requests of each pair */
+    LOAD_OUTSTANDING,   /* open requests of each pair; messages of a burst */
     LOAD_RATE,          /* messages a second */
     LOAD_CONNECTIONS,   /* connections to open */
     LOAD_SUBSCRIPTIONS, /* subscriptions to make */
@@ -42,6 +44,8 @@ enum load_number {
     LOAD_RELAY,   /* the broker is natter-relay */
     LOAD_NUMBERS
 };
+
+enum load_reader { READER_EVENTS, READER_WEBSOCKET, READER_NCHAN };
 
 struct load_options {
     uint64_t numbers[LOAD_NUMBERS];

@@ -1,0 +1,403 @@
+/* Thousands of readers as browsers are: each has one connection, with server-sent events or a WebSocket.
+ *
+ * Each payload ends with a MARK, which occurs nowhere else in what a server sends, except in the heads of WebSocket
+ * frames. So a reader counts its messages without parsing them, and all servers cost the load generator the same. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "lib/base/clock.h"
+#include "lib/load/fail.h"
+#include "lib/load/peer.h"
+#include "tests/bench/modes.h"
+#include "tests/bench/probe.h"
+
+#define SUBJECT "bench.news"
+#define MARK '^'
+#define TIMEOUT_S 60
+#define EVENTS_MAX 256
+#define OPENING_MAX 100 /* readers that connect at a time, unless all do */
+#define ADDRESSES 16    /* of the readers: connect() is slow when one address has few ports left */
+#define RETRY_MS 1000   /* for readers that the server has closed before they were subscribed */
+
+enum reader_state { CLOSED, CONNECTING, IN_HEAD, SUBSCRIBING, LIVE };
+
+struct reader {
+    int fd;
+    enum reader_state state;
+    unsigned matched;    /* bytes of the text that ends this state */
+    uint64_t messages;   /* since it has connected */
+    uint64_t frame_left; /* WebSocket: unread payload of the current frame */
+    unsigned head_len;   /* WebSocket: bytes in <head> */
+    uint8_t head[10];
+};
+
+struct crowd {
+    const struct load_options *options;
+    enum load_reader kind;
+    struct reader *readers;
+    unsigned count;
+    unsigned live;
+    unsigned retries;
+    uint64_t published;
+    uint64_t deliveries;
+    int epoll;
+    FILE *tokens; /* one on each line; NULL: readers do not log in */
+    struct load_broker web;
+    struct peer publisher;
+    char buffer[PEER_READ_BYTES];
+};
+
+/* --- one reader --- */
+
+static void watch(struct crowd *crowd, struct reader *reader, int operation, uint32_t events)
+{
+    struct epoll_event event = {.events = events, .data.ptr = reader};
+
+    if (epoll_ctl(crowd->epoll, operation, reader->fd, &event) != 0)
+        fail_errno("epoll_ctl");
+}
+
+static void open_reader(struct crowd *crowd, struct reader *reader)
+{
+    uint32_t address = INADDR_LOOPBACK + (uint32_t)(reader - crowd->readers) % ADDRESSES;
+    struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(address)};
+    struct linger reset = {.l_onoff = 1}; /* leaves no port in TIME_WAIT */
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) != 0 ||
+        setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &(int){1}, sizeof(int)) != 0 ||
+        bind(fd, (struct sockaddr *)&from, sizeof from) != 0 ||
+        (connect(fd, &crowd->web.at.any, sizeof crowd->web.at) != 0 && errno != EINPROGRESS))
+        fail_errno("a reader cannot connect");
+    *reader = (struct reader){.fd = fd, .state = CONNECTING};
+    watch(crowd, reader, EPOLL_CTL_ADD, EPOLLOUT);
+}
+
+static void close_reader(struct reader *reader)
+{
+    close(reader->fd);
+    reader->state = CLOSED;
+}
+
+/* Each connection takes the next token, so that a server gains nothing by remembering tokens. */
+static void read_token(FILE *tokens, char *token, int size)
+{
+    if (fgets(token, size, tokens) == NULL &&
+        (fseek(tokens, 0, SEEK_SET) != 0 || fgets(token, size, tokens) == NULL))
+        fail("the file has no tokens");
+    token[strcspn(token, "\n")] = '\0';
+}
+
+/* If sending fails, the next read says so. */
+static void send_request(struct crowd *crowd, struct reader *reader)
+{
+    static const char events[] =
+        "GET /subscribe?subject=" SUBJECT " HTTP/1.1\r\nAccept: text/event-stream";
+    static const char upgrade[] =
+        "GET / HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+        "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
+    char token[2048] = "";
+    int len;
+
+    if (crowd->tokens != NULL)
+        read_token(crowd->tokens, token, sizeof token);
+    len = snprintf(crowd->buffer, sizeof crowd->buffer, "%s\r\nHost: 127.0.0.1%s%s\r\n\r\n",
+                   crowd->kind == READER_WEBSOCKET ? upgrade : events,
+                   token[0] != '\0' ? "\r\nAuthorization: Bearer " : "", token);
+    (void)send(reader->fd, crowd->buffer, (size_t)len, 0);
+    reader->state = IN_HEAD;
+    watch(crowd, reader, EPOLL_CTL_MOD, EPOLLIN);
+}
+
+static void send_subscription(const struct reader *reader)
+{
+    static const char text[] = "CONNECT {\"verbose\":false}\r\nSUB " SUBJECT " 1\r\nPING\r\n";
+    uint8_t frame[6 + sizeof text - 1] = {0x82, 0x80 | (sizeof text - 1)}; /* the mask is 0 */
+
+    memcpy(frame + 6, text, sizeof text - 1);
+    (void)send(reader->fd, frame, sizeof frame, 0);
+}
+
+/* Takes bytes from <rest> up to the end of <text>, which may have begun in an earlier read. False: not found yet. */
+static bool skip_past(struct reader *reader, struct bytes *rest, const char *text)
+{
+    while (rest->len > 0 && text[reader->matched] != '\0') {
+        char byte = rest->data[0];
+
+        reader->matched = byte == text[reader->matched] ? reader->matched + 1 : byte == text[0];
+        *rest = bytes_after(*rest, 1);
+    }
+    if (text[reader->matched] != '\0')
+        return false;
+    reader->matched = 0;
+    return true;
+}
+
+static void take_text(struct crowd *crowd, struct reader *reader, struct bytes text)
+{
+    static const char *const subscribed[] = {
+        [READER_EVENTS] = "live\n", [READER_WEBSOCKET] = "PONG\r", [READER_NCHAN] = ": hi"};
+    const char *mark;
+
+    if (reader->state == SUBSCRIBING && skip_past(reader, &text, subscribed[crowd->kind])) {
+        reader->state = LIVE;
+        crowd->live++;
+    }
+    while ((mark = memchr(text.data, MARK, text.len)) != NULL) {
+        reader->messages++;
+        crowd->deliveries++;
+        text = bytes_after(text, (size_t)(mark - text.data) + 1);
+    }
+}
+
+/* RFC 6455, section 5.2. Frames of servers have no mask. */
+static void take_frame_head(struct reader *reader, uint8_t byte)
+{
+    unsigned len;
+
+    reader->head[reader->head_len++] = byte;
+    len = reader->head[1];
+    if (reader->head_len < (len == 127 ? 10 : len == 126 ? 4 : 2))
+        return;
+    reader->frame_left = len < 126 ? len : 0;
+    for (unsigned i = 2; i < reader->head_len; i++)
+        reader->frame_left = reader->frame_left << 8 | reader->head[i];
+    reader->head_len = 0;
+}
+
+static void take_frames(struct crowd *crowd, struct reader *reader, struct bytes rest)
+{
+    while (rest.len > 0) {
+        size_t taken = reader->frame_left < rest.len ? (size_t)reader->frame_left : rest.len;
+
+        if (taken == 0) {
+            take_frame_head(reader, (uint8_t)rest.data[taken++]);
+        } else {
+            take_text(crowd, reader, bytes_of(rest.data, taken));
+            reader->frame_left -= taken;
+        }
+        rest = bytes_after(rest, taken);
+    }
+}
+
+static void read_reader(struct crowd *crowd, struct reader *reader)
+{
+    ssize_t len = recv(reader->fd, crowd->buffer, sizeof crowd->buffer, 0);
+    struct bytes rest = bytes_of(crowd->buffer, len > 0 ? (size_t)len : 0);
+
+    if (len < 0 && (errno == EAGAIN || errno == EINTR))
+        return;
+    if (len <= 0 && reader->state == LIVE)
+        fail("the server closed a reader after %" PRIu64 " messages", reader->messages);
+    /* A browser does not try again after an error status. */
+    if (reader->state == IN_HEAD && len > 12 && memcmp(rest.data, "HTTP/1.1 ", 9) == 0 &&
+        rest.data[9] > '2')
+        fail("the server refused a reader: %.*s", (int)len, rest.data);
+    if (len <= 0) {
+        close_reader(reader);
+        crowd->retries++;
+        return;
+    }
+    if (reader->state == IN_HEAD && skip_past(reader, &rest, "\r\n\r\n")) {
+        reader->state = SUBSCRIBING;
+        if (crowd->kind == READER_WEBSOCKET)
+            send_subscription(reader);
+    }
+    if (crowd->kind == READER_WEBSOCKET)
+        take_frames(crowd, reader, rest);
+    else
+        take_text(crowd, reader, rest);
+}
+
+/* --- all readers --- */
+
+static void serve(struct crowd *crowd, int wait_ms, uint64_t begun_ns)
+{
+    struct epoll_event events[EVENTS_MAX];
+    int count = epoll_wait(crowd->epoll, events, EVENTS_MAX, wait_ms);
+
+    for (int i = 0; i < count; i++) {
+        struct reader *reader = events[i].data.ptr;
+
+        if (reader->state == CONNECTING)
+            send_request(crowd, reader);
+        else
+            read_reader(crowd, reader);
+    }
+    if (clock_now_ns() - begun_ns > TIMEOUT_S * CLOCK_NS_A_SECOND) {
+        fail("after %d s, %u of %u readers are subscribed, and %" PRIu64 " of %" PRIu64
+             " messages have arrived",
+             TIMEOUT_S, crowd->live, crowd->count, crowd->deliveries,
+             crowd->published * crowd->count);
+    }
+}
+
+/* Returns when the first <count> readers are subscribed. */
+static void connect_readers(struct crowd *crowd, unsigned count)
+{
+    uint64_t begun_ns = clock_now_ns();
+
+    while (crowd->live < count) {
+        uint64_t retry_ns;
+
+        for (unsigned i = 0; i < count; i++) {
+            if (crowd->readers[i].state != CLOSED)
+                continue;
+            open_reader(crowd, &crowd->readers[i]);
+            if (i % OPENING_MAX == 0)
+                serve(crowd, 0, begun_ns);
+        }
+        retry_ns = clock_now_ns() + RETRY_MS * CLOCK_NS_A_MS;
+        while (crowd->live < count && clock_now_ns() < retry_ns)
+            serve(crowd, RETRY_MS, begun_ns);
+    }
+}
+
+static void close_readers(struct crowd *crowd)
+{
+    for (unsigned i = 0; i < crowd->count; i++)
+        close_reader(&crowd->readers[i]);
+    crowd->live = 0;
+}
+
+/* --- publishing --- */
+
+static void open_publisher(struct crowd *crowd)
+{
+    int fd;
+
+    if (crowd->kind != READER_NCHAN) {
+        peer_open(&crowd->publisher, "publisher", &crowd->options->broker);
+        return;
+    }
+    fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0 || connect(fd, &crowd->web.at.any, sizeof crowd->web.at) != 0)
+        fail_errno("the publisher cannot connect");
+    crowd->publisher = (struct peer){.fd = fd, .name = "publisher"};
+}
+
+/* Publishes <burst> messages in one write, and waits until all readers have them. */
+static void publish(struct crowd *crowd, unsigned burst)
+{
+    size_t size = (size_t)crowd->options->numbers[LOAD_SIZE];
+    bool is_http = crowd->kind == READER_NCHAN;
+    uint64_t begun_ns = clock_now_ns();
+    struct buffer text;
+
+    memset(crowd->buffer, 'x', size);
+    crowd->buffer[size - 1] = MARK;
+    buffer_init(&text, SIZE_MAX);
+    for (unsigned i = 0; i < burst; i++) {
+        buffer_printf(&text,
+                      is_http ? "POST /publish/" SUBJECT " HTTP/1.1\r\nHost: 127.0.0.1\r\n"
+                                "Content-Length: %zu\r\n\r\n%.*s"
+                              : "PUB " SUBJECT " %zu\r\n%.*s\r\n",
+                      size, (int)size, crowd->buffer);
+    }
+    peer_send(&crowd->publisher, buffer_bytes(&text).data, buffer_bytes(&text).len);
+    buffer_fini(&text);
+    crowd->published += burst;
+    while (crowd->deliveries < crowd->published * crowd->count)
+        serve(crowd, RETRY_MS, begun_ns);
+    (void)recv(crowd->publisher.fd, crowd->buffer, sizeof crowd->buffer, MSG_DONTWAIT);
+}
+
+/* --- the measurements --- */
+
+/* nginx has two processes. The proportional size counts their shared memory once. */
+static double memory_bytes(const struct load_options *options)
+{
+    uint64_t bytes = probe_memory_at_rest(options->broker.pid).pss_bytes;
+
+    return (double)(bytes + (options->far.pid != 0 ? probe_memory(options->far.pid).pss_bytes : 0));
+}
+
+static void measure_memory(struct crowd *crowd)
+{
+    double before;
+
+    connect_readers(crowd, 1); /* it costs more: not measured */
+    before = memory_bytes(crowd->options);
+    while (crowd->live < crowd->count) {
+        unsigned next = crowd->live + OPENING_MAX;
+
+        connect_readers(crowd, next < crowd->count ? next : crowd->count);
+    }
+    publish(crowd, 1); /* a server may allocate with the first message */
+    printf("reader_bytes=%.0f", (memory_bytes(crowd->options) - before) / (crowd->count - 1));
+}
+
+static void measure_deliveries(struct crowd *crowd, const char *name, unsigned burst)
+{
+    uint64_t duration_ns = crowd->options->numbers[LOAD_DURATION_MS] * CLOCK_NS_A_MS;
+    uint64_t before = crowd->deliveries;
+    uint64_t cpu_ns = probe_cpu_ns(crowd->options);
+    uint64_t begun_ns = clock_now_ns();
+    double deliveries;
+
+    do
+        publish(crowd, burst);
+    while (clock_now_ns() - begun_ns < duration_ns);
+    deliveries = (double)(crowd->deliveries - before) * CLOCK_NS_A_SECOND;
+    printf(" %s_per_s=%.0f", name, deliveries / (double)(clock_now_ns() - begun_ns));
+    printf(" %s_per_cpu_s=%.0f", name,
+           deliveries / (double)(probe_cpu_ns(crowd->options) - cpu_ns));
+    for (unsigned i = 0; i < crowd->count; i++) {
+        if (crowd->readers[i].messages != crowd->published)
+            fail("a reader has %" PRIu64 " of %" PRIu64 " messages", crowd->readers[i].messages,
+                 crowd->published);
+    }
+}
+
+static void measure_return(struct crowd *crowd)
+{
+    struct pace *others = crowd->kind == READER_NCHAN ? NULL : paced_start(crowd->options);
+    uint64_t begun_ns = clock_now_ns();
+
+    close_readers(crowd);
+    connect_readers(crowd, crowd->count);
+    printf(" back_ns=%" PRIu64 " retries=%u", clock_now_ns() - begun_ns, crowd->retries);
+    if (others != NULL)
+        printf(" others_p99_ns=%" PRIu64, paced_stop(others, 990));
+}
+
+void mode_readers(const struct load_options *options)
+{
+    const uint64_t *numbers = options->numbers;
+    struct crowd *crowd = must_alloc(1, sizeof *crowd);
+
+    if (numbers[LOAD_CONNECTIONS] < 2 || numbers[LOAD_PID] == 0 || numbers[LOAD_WEB_PORT] == 0 ||
+        numbers[LOAD_SIZE] == 0 || numbers[LOAD_SIZE] > sizeof crowd->buffer)
+        fail("readers needs two connections, --pid, --web-port and a payload of 1 to %zu bytes",
+             sizeof crowd->buffer);
+    crowd->options = options;
+    crowd->kind = (enum load_reader)numbers[LOAD_READER];
+    crowd->count = (unsigned)numbers[LOAD_CONNECTIONS];
+    crowd->readers = must_alloc(crowd->count, sizeof *crowd->readers);
+    crowd->web = options->broker;
+    crowd->web.at.v4.sin_port = htons((uint16_t)numbers[LOAD_WEB_PORT]);
+    crowd->epoll = epoll_create1(EPOLL_CLOEXEC);
+    if (options->command[0] != NULL && (crowd->tokens = fopen(options->command[0], "re")) == NULL)
+        fail_errno("%s", options->command[0]);
+    open_publisher(crowd);
+
+    measure_memory(crowd);
+    measure_deliveries(crowd, "single", 1);
+    measure_deliveries(crowd, "burst", (unsigned)numbers[LOAD_OUTSTANDING]);
+    measure_return(crowd);
+    printf("\n");
+
+    close_readers(crowd);
+    peer_abort(&crowd->publisher);
+    close(crowd->epoll);
+    if (crowd->tokens != NULL)
+        fclose(crowd->tokens);
+    free(crowd->readers);
+    free(crowd);
+}
