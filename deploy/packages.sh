@@ -47,7 +47,7 @@ packages_full=(
     chromium fonts-inter pngquant # the web page in a real browser, and its pictures
     tmux                  # recordings of the command line for the documentation
     prometheus            # promtool, and a real Prometheus
-    python3               # the web servers of deploy/discovery
+    python3               # the web servers of deploy/discovery and deploy/chat
     python3-jwt python3-cryptography # tokens of another library
     haproxy nginx         # load balancers that find services
     libnginx-mod-stream   # nginx with the PROXY protocol

@@ -269,6 +269,9 @@ if(NOT NATTER_SANITIZE)
     natter_add_test(system/page/prices LABELS system docs slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run prices.test.js)
+    natter_add_test(system/page/chat LABELS system docs slow
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+            ${CMAKE_CURRENT_SOURCE_DIR}/page/run chat.test.js)
     natter_add_test(system/page/clients LABELS system lookupd slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>

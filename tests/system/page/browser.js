@@ -107,9 +107,9 @@ async function openBrowser({ hasScrollbars = true } = {}) {
         args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--font-render-hinting=none'],
     });
     const looks = [];
-    async function newLook(expected) {
-        await looks.at(-1)?.page.close();
-        const page = await browser.newPage();
+    async function newLook(expected, profile) {
+        if (!profile) await looks.at(-1)?.page.close();
+        const page = await (profile ?? browser).newPage();
         await page.bringToFront(); // hidden pages do not poll
         const look = new Look(page, []);
         look.expectErrors(expected);
@@ -128,6 +128,11 @@ async function openBrowser({ hasScrollbars = true } = {}) {
             await look.resize(1280);
             await look.page.goto(url, { timeout: TIMEOUT_MS });
             return look;
+        },
+        // Returns a function that opens an empty tab beside all others. Its tabs share cookies only with each other.
+        async newProfile(expected) {
+            const profile = await browser.createBrowserContext();
+            return () => newLook(expected, profile);
         },
         async look(daemon, view = '', { width = 1280, theme, user = OPERATOR, expected } = {}) {
             const look = await newLook(expected);
