@@ -109,6 +109,16 @@ static inline bool bytes_is_word(struct bytes b)
     return true;
 }
 
+/* Ask this before sodium_base642bin(): where char has a sign, libsodium 1.0.18 takes bytes above 127 for digits. */
+static inline bool bytes_are_ascii(struct bytes b)
+{
+    for (size_t i = 0; i < b.len; i++) {
+        if ((unsigned char)b.data[i] > 127)
+            return false;
+    }
+    return true;
+}
+
 /* Reads an unsigned decimal: digits only, no sign or blanks, at most <max>. Returns false and
  * leaves *out unchanged if <text> is anything else. */
 bool bytes_to_u64(struct bytes text, uint64_t max, uint64_t *out);

@@ -141,8 +141,9 @@ static int publish_base64(struct http_session *s, struct bytes text)
     int status = payload == NULL ? 503 : 400;
     size_t len;
 
-    if (payload != NULL && sodium_base642bin(payload, text.len, text.data, text.len, NULL, &len,
-                                             NULL, sodium_base64_VARIANT_ORIGINAL) == 0)
+    if (payload != NULL && bytes_are_ascii(text) &&
+        sodium_base642bin(payload, text.len, text.data, text.len, NULL, &len, NULL,
+                          sodium_base64_VARIANT_ORIGINAL) == 0)
         status = publish(s, bytes_of((const char *)payload, len));
     free(payload);
     return status;

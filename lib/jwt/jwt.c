@@ -29,12 +29,8 @@ const char *jwt_result_text(enum jwt_result result)
 
 bool jwt_decode(struct bytes text, uint8_t *out, size_t size, size_t *len)
 {
-    /* Where char has a sign, libsodium 1.0.18 takes bytes above 127 for '_'. */
-    for (size_t i = 0; i < text.len; i++) {
-        if ((unsigned char)text.data[i] > 127)
-            return false;
-    }
-    return sodium_base642bin(out, size, text.data, text.len, NULL, len, NULL,
+    return bytes_are_ascii(text) &&
+           sodium_base642bin(out, size, text.data, text.len, NULL, len, NULL,
                              sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0;
 }
 

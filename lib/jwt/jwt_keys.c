@@ -107,7 +107,8 @@ static const char *read_pem(struct jwt_keys *keys, struct bytes text)
         if (keys->count++ == JWT_KEYS_TRIED_MAX)
             return "more than 8 keys";
         encoded = bytes_take_until(&text, '-');
-        if (sodium_base642bin(der, sizeof der, encoded.data, encoded.len, " \t\r\n", &len, NULL,
+        if (bytes_are_ascii(encoded) &&
+            sodium_base642bin(der, sizeof der, encoded.data, encoded.len, " \t\r\n", &len, NULL,
                               sodium_base64_VARIANT_ORIGINAL) == 0)
             set_public(key, libcrypto.d2i_PUBKEY(NULL, &at, (long)len));
         if (key->algorithm == UNSUPPORTED)

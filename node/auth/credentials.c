@@ -45,7 +45,8 @@ static bool read_signature(const char *text, uint8_t out[crypto_sign_BYTES])
     for (size_t i = 0; i < sizeof variants / sizeof variants[0]; i++) {
         size_t len = 0;
 
-        if (sodium_base642bin(out, crypto_sign_BYTES, text, strlen(text), NULL, &len, NULL,
+        if (bytes_are_ascii(bytes_of_str(text)) &&
+            sodium_base642bin(out, crypto_sign_BYTES, text, strlen(text), NULL, &len, NULL,
                               variants[i]) == 0 &&
             len == crypto_sign_BYTES)
             return true;

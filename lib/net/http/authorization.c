@@ -44,7 +44,8 @@ static enum http_credentials_kind read_basic(struct bytes text, struct http_cred
     size_t len = 0;
     enum http_credentials_kind kind = HTTP_CREDENTIALS_BAD;
 
-    if (sodium_base642bin((unsigned char *)pair, sizeof pair, text.data, text.len, NULL, &len, NULL,
+    if (bytes_are_ascii(text) &&
+        sodium_base642bin((unsigned char *)pair, sizeof pair, text.data, text.len, NULL, &len, NULL,
                           sodium_base64_VARIANT_ORIGINAL) == 0)
         kind = read_pair(bytes_of(pair, len), out);
     explicit_bzero(pair, sizeof pair);
