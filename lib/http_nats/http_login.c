@@ -8,8 +8,12 @@ bool http_login_trusts_page(const struct origin_policy *origins, const struct ht
     bool has_policy = origins->is_same || (origins->allowed != NULL && origins->allowed[0] != '\0');
     struct bytes origin;
 
-    return has_policy && origin_of(request, &origin) ? origin_is_allowed(origins, request)
-                                                     : origin_is_own(request);
+    if (!origin_of(request, &origin))
+        return origin_is_own(request);
+    if (has_policy)
+        return origin_is_allowed(origins, request);
+    /* Anybody on the way can forge a page without TLS, also under this host's name. */
+    return origin_is_own(request) && !(origins->is_encrypted && bytes_skip(&origin, "http:"));
 }
 
 /* The value of the first cookie with this name, or nothing (RFC 6265, 4.2). */

@@ -121,6 +121,7 @@ Test(http_stream, line_cannot_inject_protocol_text)
         "\"subject\":\"a.*\",\"data\":\"\"",
         "\"subject\":\"a\",\"data\":{}",
         "\"subject\":\"a\",\"base64\":\"?\"",
+        "\"subject\":\"a\",\"base64\":\"\\u00ff\\u00ff\"",
         "\"subject\":\"a\""};
     char chunk[200];
 
@@ -159,6 +160,7 @@ Test(http_stream, invalid_request_reaches_no_broker)
         {HEAD("GET /subscribe", ""), " 400 "},
         {POST("/publish/a", "Transfer-Encoding: chunked\r\n"), " 400 "},
         {POST("/publish/a", "Authorization: Basic ?\r\n"), " 401 "},
+        {POST("/publish/a", "Authorization: Basic YTp\xff\r\n"), " 401 "},
         {POST("/publish/a", "Origin: http://evil\r\nCookie: token=t\r\n"), " 403 "},
         {POST("/publish/a", "Origin: http://evil\r\nAuthorization: Basic YTpi\r\n"), " 403 "},
         {HEAD("GET /subscribe?subject=a", "Sec-Fetch-Site: cross-site\r\nCookie: token=t\r\n"),
@@ -231,6 +233,19 @@ Test(http_stream, allowed_origin_gets_a_preflight_and_may_use_cookies)
     fixture.terms.login.origins.allowed = "https://app";
     client_says(POST("/publish/a", "Origin: https://evil\r\n"));
     expect_in(last_words(), " 403 ");
+}
+
+Test(http_stream, page_without_tls_is_foreign_to_a_port_with_tls)
+{
+    fixture.terms.login.origins.is_encrypted = true;
+    cr_expect_str_empty(client_says(
+        "POST /publish/a HTTP/1.1\r\nHost: app\r\nOrigin: http://app\r\nCookie: token=t\r\n\r\n"));
+    expect_in(last_words(), " 403 ");
+    begin();
+    fixture.terms.login.origins.is_encrypted = true;
+    expect_in(client_says("POST /publish/a HTTP/1.1\r\nHost: app\r\nOrigin: https://app\r\n"
+                          "Cookie: token=t\r\n\r\n"),
+              "auth_token");
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */
