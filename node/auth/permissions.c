@@ -1,5 +1,6 @@
 #include "node/auth/permissions.h"
 
+#include "lib/nats/server_info.h"
 #include "lib/nats/subject.h"
 
 #include <stdlib.h>
@@ -137,15 +138,25 @@ static enum subscribe_verdict check_denied(const struct permission_list *list, s
     return verdict;
 }
 
+/* Its second token is the daemon's id, which is no secret. */
+static bool is_inbox_of_lookupd(struct bytes pattern)
+{
+    return subject_covers(bytes_of_str("_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"), pattern);
+}
+
 static bool is_allowed_for_person(const struct permissions *p, struct bytes pattern,
                                   struct bytes queue)
 {
-    struct bytes rest = pattern;
-
-    if (!bytes_skip(&rest, "_INBOX."))
+    if (!is_inbox(pattern))
         return is_allowed(p, pattern, queue);
-    return !subject_has_wildcard(bytes_take_until(&rest, '.')) &&
+    return permissions_name_inbox(pattern) && !is_inbox_of_lookupd(pattern) &&
            ((p->has_any_inbox && queue.len == 0) || is_allowed(p, pattern, queue));
+}
+
+bool permissions_name_inbox(struct bytes pattern)
+{
+    return bytes_skip(&pattern, "_INBOX.") &&
+           !subject_has_wildcard(bytes_take_until(&pattern, '.'));
 }
 
 bool permissions_list_inboxes(const struct permissions *p)

@@ -91,6 +91,9 @@ static inline bool permissions_hide_replies(const struct permissions *p)
     return p != NULL && p->is_personal && !p->has_responses;
 }
 
+/* Whether <pattern> is below "_INBOX.", and has a literal second token. */
+bool permissions_name_inbox(struct bytes pattern);
+
 /* Whether an entry allows subscriptions below "_INBOX." by name. <p> may be NULL. */
 bool permissions_list_inboxes(const struct permissions *p);
 

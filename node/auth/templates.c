@@ -160,7 +160,7 @@ static void expand(struct expansion *e, int index, struct buffer *entry, struct 
 }
 
 /* Adds one list of {"publish":[...],"subscribe":{"allow":[...],"deny":[...]}}. Its entries name no queue groups. */
-static void add_claimed(struct expansion *e, int index, const json_t *claim)
+static void add_claimed(struct expansion *e, int index, const json_t *claim, bool has_open_inboxes)
 {
     const json_t *list = json_object_get(claim, index < SUBSCRIBE_ALLOW ? "publish" : "subscribe");
     bool is_deny = index == PUBLISH_DENY || index == SUBSCRIBE_DENY;
@@ -174,6 +174,8 @@ static void add_claimed(struct expansion *e, int index, const json_t *claim)
         if (subject.len == 0 || strlen(subject.data) != subject.len || !bytes_is_word(subject) ||
             subject_check_subscription(subject) != STATUS_OK)
             e->error = "invalid subject in the claim with permissions";
+        else if (index == SUBSCRIBE_ALLOW && has_open_inboxes && permissions_name_inbox(subject))
+            e->error = "the claim with permissions names an inbox that others may choose";
         else
             add_entry(e, index, subject);
     }
@@ -192,7 +194,7 @@ void templates_expand(const struct token_issuer *issuer, struct expansion *e)
 
             expand(e, index, &entry, text_of(&list_at(templates, index)->entries[i]));
         }
-        add_claimed(e, index, claimed);
+        add_claimed(e, index, claimed, issuer->has_open_inboxes);
     }
     if (e->text.has_failed)
         e->error = TOO_MANY;

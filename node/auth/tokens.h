@@ -33,6 +33,7 @@ struct token_issuer {
     struct user user;
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */
     int64_t max_connections;       /* of one person at this node; -1: no limit */
+    bool has_open_inboxes;         /* some people in its account may choose any inbox */
     struct people people;
 };
 

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
+
 static void read_person_limits(struct auth_reading *r, const struct conf_value *block,
                                struct token_issuer *issuer)
 {
@@ -84,13 +86,38 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
     issuer->keys = token_keys_read(r, map);
     check_issuer(r, issuer);
     if (issuer->user.connection_types == 0)
-        issuer->user.connection_types =
-            ~(unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET);
+        issuer->user.connection_types = ~LEAF_TYPES;
     for (; *end != NULL; end = &(*end)->next) {
         if (tokens_is_same_issuer(*end, issuer))
             auth_report(r, map->place, "tokens: another entry has this issuer and audience");
     }
     *end = issuer;
+}
+
+static bool offers_any_inbox(const struct token_issuer *issuer)
+{
+    const struct permissions *p = issuer->user.permissions;
+
+    return (issuer->user.connection_types & ~LEAF_TYPES) != 0 &&
+           (p == NULL || (!p->has_responses && !permissions_list_inboxes(p)));
+}
+
+/* An inbox with a known name is not private in an account whose people may choose any inbox. */
+static void check_inboxes(struct auth_reading *r, struct token_issuer *issuer)
+{
+    const struct permissions *p = issuer->user.permissions;
+
+    for (const struct token_issuer *other = r->auth->issuers; other != NULL; other = other->next)
+        issuer->has_open_inboxes |=
+            offers_any_inbox(other) && strcmp(other->user.account, issuer->user.account) == 0;
+    for (uint32_t i = 0; issuer->has_open_inboxes && p != NULL && i < p->subscribe_allow.count;
+         i++) {
+        if (permissions_name_inbox(p->subscribe_allow.entries[i].subject)) {
+            auth_report(r, issuer->user.place,
+                        "tokens: people of another entry may subscribe to any inbox in this "
+                        "account. Use a prefix such as _INBOX_{{sub}}, or another account");
+        }
+    }
 }
 
 void tokens_read(struct auth_reading *r, const struct conf_value *list)
@@ -105,6 +132,8 @@ void tokens_read(struct auth_reading *r, const struct conf_value *list)
         else
             auth_error(r, map, "tokens", "a map for each issuer");
     }
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next)
+        check_inboxes(r, issuer);
 }
 
 void tokens_free(struct token_issuer *first)

@@ -288,14 +288,15 @@ __attribute__((noinline)) static bool on_sampled_publish(struct client *c, struc
 }
 
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
- * does. */
+ * does. A person with a token may not trace: it would learn the names and subscriptions of others. */
 static bool may_trace(struct client *c, const struct event *e)
 {
+    const struct permissions *p = c->login.permissions;
     struct bytes dest = trace_headers_read(bytes_of(e->payload.data, e->header_len)).dest;
 
     if (subject_check_publish(dest) != STATUS_OK ||
         (!is_reserved_for(c, dest) &&
-         (c->login.permissions == NULL || permissions_may_publish(c->login.permissions, dest))))
+         (p == NULL || (!p->is_personal && permissions_may_publish(p, dest)))))
         return true;
     deny_publish(c, "Publish to", dest);
     return false;

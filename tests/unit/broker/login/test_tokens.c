@@ -378,6 +378,48 @@ Test(tokens, listed_inboxes_are_the_only_ones)
     cr_expect_not(may_subscribe(person("eve", ""), "_INBOX.ann.>"));
 }
 
+Test(tokens, claim_names_no_inbox_that_others_could_choose)
+{
+    const char *claim = ",\"nats\":{\"subscribe\":\"_INBOX.ann.>\"}";
+
+    trust("permissions_claim: nats");
+    expect_refusal(token_of("ann", claim), "names an inbox");
+    trust("permissions_claim: nats, permissions { allow_responses: true }");
+    cr_expect(may_subscribe(person("ann", claim), "_INBOX.ann.>"));
+}
+
+Test(tokens, inbox_of_a_lookup_daemon_is_closed_although_its_id_is_public)
+{
+    struct client *eve;
+
+    trust(OWN);
+    eve = person("eve", "");
+    cr_expect_not(may_publish(eve, "ask _INBOX.ID.lookupd.1"));
+    say(eve, "SUB _INBOX.ID.> 1\r\nSUB _INBOX.ID.*.* 2\r\n");
+    say(join_as(0, "backend"), "PUB _INBOX.ID.lookupd.1 0\r\n\r\n");
+    cr_expect_str_eq(heard(eve), "");
+}
+
+Test(tokens, inbox_with_another_prefix_is_private)
+{
+    trust("permissions { subscribe: [\">\", \"_INBOX_{{sub}}.>\"]\n"
+          "publish: [ask, \"_INBOX_{{sub}}.>\"] }");
+    cr_expect(may_subscribe(person("ann", ""), "_INBOX_ann.*"));
+    cr_expect(may_publish(person("ann", ""), "ask _INBOX_ann.1"));
+    cr_expect_not(may_subscribe(person("eve", ""), "_INBOX_ann.*"));
+}
+
+Test(tokens, person_cannot_trace_who_else_listens)
+{
+    const char *headers = "NATS/1.0\r\nNats-Trace-Dest: chat\r\n\r\n";
+    struct client *eve;
+
+    trust(OWN);
+    eve = person("eve", "");
+    cr_expect_not(is_accepted(
+        eve, text_of("HPUB chat %zu %zu\r\n%s\r\n", strlen(headers), strlen(headers), headers)));
+}
+
 Test(tokens, reply_subject_cannot_make_a_service_publish_elsewhere)
 {
     struct client *bob;
@@ -489,4 +531,8 @@ Test(tokens, unsafe_configurations_are_errors)
     expect_error(issuer_with("permissions { subscribe: \"a.{{ sub}}\" }"), "at most one");
     expect_error(issuer_with(OWN ", account: NONE"), "account");
     expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(OWN)), "another entry");
+    expect_error(text_of("{ secret_file: \"/proc/self/fd/%d\", issuer: services\n"
+                         "permissions { subscribe: \"_INBOX.{{sub}}.>\" } }, %s",
+                         secret_fd, issuer_with(OWN)),
+                 "any inbox");
 }
