@@ -294,6 +294,15 @@ void http_stream_end_session(struct stream *stream)
     http_state_of(stream)->session.host = NULL;
 }
 
+void http_stream_drop_output(struct stream *stream)
+{
+    struct http_state *state = http_state_of(stream);
+
+    buffer_fini(&state->partial);
+    buffer_fini(&state->session.out);
+    state->session.out.has_failed = true;
+}
+
 bool http_stream_hand_on(struct stream *stream, struct buffer *received)
 {
     struct http_state *state = http_state_of(stream);

@@ -57,6 +57,9 @@ struct stream *http_stream_below(struct stream *stream);
 /* Tells the transport that the session has ended. Later writes only convert the messages of a reader, and replies. */
 void http_stream_end_session(struct stream *stream);
 
+/* Frees the text that waits for the socket. All later writes fail. */
+void http_stream_drop_output(struct stream *stream);
+
 /* If the next request needs a session of its own: removes the transport, moves all bytes from that request on to
  * *received, and returns true. */
 bool http_stream_hand_on(struct stream *stream, struct buffer *received);

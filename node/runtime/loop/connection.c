@@ -338,7 +338,7 @@ ssize_t connection_write_front(struct connection *conn, const struct outbox *out
 
 /* Writes until the outbox is empty or the socket is full. After CONNECTION_WRITE_NS, the rest waits for the account's
  * next turn. */
-static void write_outbox(struct connection *conn)
+static void write_messages(struct connection *conn)
 {
     struct peer *p = conn->peer;
     uint64_t begun_ns = conn->worker->shard.now_ns;
@@ -364,6 +364,15 @@ static void write_outbox(struct connection *conn)
             return;
         }
     }
+}
+
+static void write_outbox(struct connection *conn)
+{
+    size_t http_bytes = conn->stream.transport == NULL ? 0 : connection_http_bytes(conn);
+
+    write_messages(conn);
+    if (http_bytes != 0)
+        pressure_count_http(&conn->worker->pressure, conn, http_bytes);
 }
 
 /* --- events ------------------------------------------------------------------------------------ */

@@ -4,6 +4,7 @@
 #include "lib/base/cgroup.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/http_nats/http_stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/service_reply.h"
@@ -407,6 +408,8 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
 {
     subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
     subtract(&pressure->besides_bytes, connection_http_bytes(conn));
+    if (http_stream_is(&conn->stream))
+        http_stream_drop_output(&conn->stream);
     if (conn->cut_len > conn->peer->outbox.pending) {
         log_ratelimited(LOG_WARN, "memory.unfinished", "cid=%llu ip=%s account=\"%s\" bytes=%u",
                         (unsigned long long)conn->peer->cid, conn->peer->ip,
@@ -420,6 +423,23 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
         client_drop_waiting(client_of(conn->peer));
     waiting_free_discarded(&conn->worker->shard, false);
     input_drop(conn);
+}
+
+void pressure_count_http(struct pressure_end *end, struct connection *conn, size_t before)
+{
+    size_t bytes = connection_http_bytes(conn);
+
+    if (end->budget.bytes == MEMORY_BUDGET_NONE)
+        return;
+    if (before >= bytes + HELD_BYTES_MIN)
+        subtract(&end->pressure->besides_bytes, before - bytes);
+    if (bytes < before + HELD_BYTES_MIN)
+        return;
+    atomic_fetch_add(&end->pressure->besides_bytes, bytes - before);
+    pressure_update(end, &conn->worker->shard);
+    if (end->budget.level == MEMORY_CRITICAL && !peer_is_closing(conn->peer) &&
+        pressure_must_pause(end, conn->peer))
+        close_connection(end->pressure, conn);
 }
 
 static void log_level(struct pressure_end *end, uint64_t used, const struct shard *shard)

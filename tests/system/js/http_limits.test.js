@@ -72,7 +72,7 @@ describe('HTTP at a limit', { concurrency: true }, () => {
         assert.ok(silent.some((socket) => !socket.isClosed));
     });
 
-    it('closes readers whose converted messages fill the memory', async (t) => {
+    it('closes readers whose converted messages do not fit into the memory', async (t) => {
         const server = await start(t, 'max_memory: 96mb, write_deadline: "300s"');
         const readers = await Promise.all(Array.from({ length: 60 }, () => server.join()));
         readers.forEach((reader) => reader.pause());
