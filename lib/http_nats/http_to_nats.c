@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #define WORD_SIZE 4096 /* a subject or another parameter, and a NUL */
+#define NO_WILDCARDS "to publish, name a subject without wildcards, blanks or empty tokens"
 #define TIMEOUT_MS 5000
 #define TIMEOUT_MS_MAX 55000 /* proxies give up after 60 s */
 #define JSON_HEADERS_MAX                                                                           \
@@ -184,7 +185,7 @@ static bool publish_lines(struct http_session *s, size_t old_len, bool is_whole)
     struct bytes all = buffer_bytes(&x->body);
     const char *end = memrchr(all.data + old_len, '\n', all.len - old_len);
     size_t len = is_whole ? all.len : end == NULL ? 0 : (size_t)(end + 1 - all.data);
-    char text[100];
+    char text[200];
 
     for (struct bytes rest = bytes_of(all.data, len); rest.len > 0;) {
         int status = publish_line(s, bytes_take_until(&rest, '\n'));
@@ -193,7 +194,9 @@ static bool publish_lines(struct http_session *s, size_t old_len, bool is_whole)
         if (status == 0)
             continue;
         snprintf(text, sizeof text, "line %llu is %s; only the lines before it were sent",
-                 (unsigned long long)x->lines, status == 400 ? "no valid message" : "too large");
+                 (unsigned long long)x->lines,
+                 status == 400 ? "no valid message, such as {\"subject\":\"a.b\",\"data\":\"text\"}"
+                               : "too large");
         return refuse(s, status, text);
     }
     buffer_take(&x->body, len);
@@ -252,7 +255,7 @@ static bool hold_presence(struct http_session *s, const struct http_request *req
     if (found == HTTP_PARAMETER_MISSING)
         return true;
     if (found == HTTP_PARAMETER_BAD || !add_subject(s->exchange, bytes_of_str(text)))
-        return refuse(s, 400, "invalid presence");
+        return refuse(s, 400, "invalid presence: " NO_WILDCARDS);
     /* Otherwise a link or an image could publish in the name of the person who sees it. */
     if (!s->is_sse && http_request_header(request, "Cookie", &cookie) &&
         !header_mentions(request, "Accept", "application/x-ndjson"))
@@ -305,7 +308,9 @@ static bool begin_subscribe(struct http_session *s, const struct http_request *r
             continue;
         if (!bytes_is_word(bytes_of_str(subject)) || catch_up_is_subject(bytes_of_str(subject)) ||
             subject_check_subscription(bytes_of_str(subject)) != STATUS_OK)
-            return refuse(s, 400, "invalid subject");
+            return refuse(
+                s, 400,
+                "invalid subject: it must have no blanks or empty tokens, and > only at its end");
         buffer_printf(&s->to_broker, "SUB %s %s%s%u\r\n", subject, queue, queue[0] ? " " : "",
                       ++count);
     }
@@ -321,7 +326,7 @@ static bool begin_publish(struct http_session *s, const struct http_request *req
 
     if (!http_decode_path(encoded, subject, sizeof subject) ||
         !add_subject(s->exchange, bytes_of_str(subject)))
-        return refuse(s, 400, "invalid subject");
+        return refuse(s, 400, "invalid subject: " NO_WILDCARDS);
     for (size_t i = 0; i < request->header_count; i++) {
         struct http_header header = request->headers[i];
 

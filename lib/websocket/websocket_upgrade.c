@@ -94,6 +94,18 @@ struct refusal {
     const char *why;
 };
 
+static const char no_plain_http[] =
+    "this port serves only WebSocket; set http: true in the websocket block of the node";
+
+/* Somebody has forgotten the option that makes lib/http_nats answer these paths. */
+static bool is_for_plain_http(const struct http_request *request)
+{
+    return !header_has(request, "Upgrade", "websocket") &&
+           (bytes_equal_str(request->path, "/subscribe") ||
+            bytes_start_with(request->path, bytes_of_str("/publish")) ||
+            bytes_start_with(request->path, bytes_of_str("/request/")));
+}
+
 /* An event of its own: the callers' lines about other refusals would often suppress it. */
 static void log_refused_origin(const struct http_request *request)
 {
@@ -115,6 +127,8 @@ static struct refusal check_request(const struct http_request *request,
     bool has_body =
         request->body.len > 0 || http_request_header(request, "Transfer-Encoding", &coding);
 
+    if (is_for_plain_http(request))
+        return (struct refusal){400, no_plain_http};
     if (request->method != HTTP_GET)
         return (struct refusal){405, "not a GET request"};
     if (!http_request_header(request, "Host", &host) || host.len == 0)
@@ -176,13 +190,14 @@ static enum websocket_upgrade_result reject_upgrade(struct websocket_upgrade *up
                                                     struct refusal refusal, struct buffer *out)
 {
     const char *reason = http_reason(refusal.status);
+    const char *body = refusal.why == no_plain_http ? no_plain_http : reason;
 
     upgrade->refusal = refusal.why;
     buffer_printf(out,
                   "HTTP/1.1 %d %s\r\nSec-Websocket-Version: 13\r\n"
                   "Content-Type: text/plain; charset=utf-8\r\nContent-Length: %zu\r\n"
                   "Connection: close\r\n\r\n%s\n",
-                  refusal.status, reason, strlen(reason) + 1, reason);
+                  refusal.status, reason, strlen(body) + 1, body);
     return WEBSOCKET_UPGRADE_REFUSED;
 }
 

@@ -74,7 +74,7 @@ describe('publishing', () => {
         assert.match(await post(daemon, '/publish/secret', { headers: ANN }), /^403 Permissions Violation/);
         assert.match(await post(daemon, '/publish/orders.new', { headers: ANN, login: null }), /^401 .*LOGIN_REQUIRED/);
         assert.match(await post(daemon, '/publish/orders.new', { headers: { ...ANN, Origin: 'http://elsewhere' } }), /^403 .*FOREIGN_ORIGIN/);
-        assert.equal(await post(daemon, '/publish/orders.*', { headers: ANN }), '400 invalid subject');
+        assert.equal(await post(daemon, '/publish/orders.*', { headers: ANN }), '400 invalid subject: to publish, name a subject without wildcards, blanks or empty tokens');
     }));
 
     it('fails without a node, and works with a nats-server', withCluster(async (cluster) => {

@@ -153,6 +153,8 @@ Test(http_stream, invalid_request_reaches_no_broker)
     static const char *const cases[][2] = {
         {POST("/publish/a%0d%0aPING", ""), " 400 "},
         {POST("/publish/", ""), " 400 "},
+        {POST("/publish/a.*", ""), "without wildcards"},
+        {HEAD("GET /subscribe?subject=a.>.b", ""), "> only at its end"},
         {POST("/request/a?timeout_ms=55001", ""), " 400 "},
         {HEAD("GET /subscribe?subject=a&subject=b+c", ""), " 400 "},
         {HEAD("GET /subscribe?subject=a&queue=%0a", ""), " 400 "},

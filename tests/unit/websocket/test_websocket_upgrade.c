@@ -195,6 +195,17 @@ Test(websocket_upgrade, rejection_names_the_supported_version)
                      "Connection: close\r\n\r\nBad Request\n");
 }
 
+Test(websocket_upgrade, plain_http_request_learns_the_missing_option)
+{
+    cr_expect_not_null(
+        strstr(respond("GET /subscribe?subject=a HTTP/1.1\r\n" HOST "\r\n"), "set http: true"));
+    cr_expect_not_null(
+        strstr(respond("POST /publish/a HTTP/1.1\r\n" HOST "\r\n"), "set http: true"));
+    cr_expect_str_eq(
+        respond("GET /subscribe HTTP/1.1\r\n" HOST UPGRADE CONNECTION KEY VERSION "\r\n"),
+        ACCEPTED);
+}
+
 Test(websocket_upgrade, rejects_what_is_not_http)
 {
     cr_expect_eq(status_of("CONNECT {\"verbose\":false}\r\nPING\r\n"), 400);
