@@ -41,12 +41,10 @@ static enum http_login put_authorization(const struct origin_policy *origins,
                                          struct buffer *out)
 {
     struct http_credentials found;
-    struct bytes word;
 
     /* Signed tokens are often longer than HTTP_CREDENTIAL_MAX. */
-    if (bytes_take_word(&header, &word) && bytes_equal_nocase(word, "Bearer") &&
-        bytes_take_word(&header, &word) && header.len == 0) {
-        json_put_text(out, "auth_token", word);
+    if (http_authorization_take_bearer(&header) && header.len > 0) {
+        json_put_text(out, "auth_token", header);
         return HTTP_LOGIN_READ;
     }
     if (!http_login_trusts_page(origins, request))

@@ -65,12 +65,17 @@ static bool take_scheme(struct bytes *text, const char *scheme)
     return true;
 }
 
+bool http_authorization_take_bearer(struct bytes *value)
+{
+    return take_scheme(value, "Bearer");
+}
+
 static enum http_credentials_kind read_header(struct bytes text, struct http_credentials *out)
 {
     if (take_scheme(&text, "Basic"))
         return read_basic(text, out);
-    return take_scheme(&text, "Bearer") ? http_authorization_read_token(text, out)
-                                        : HTTP_CREDENTIALS_BAD;
+    return http_authorization_take_bearer(&text) ? http_authorization_read_token(text, out)
+                                                 : HTTP_CREDENTIALS_BAD;
 }
 
 void http_authorization_read(const struct http_request *request, struct http_credentials *out)

@@ -28,6 +28,9 @@ struct http_credentials {
 
 void http_authorization_read(const struct http_request *request, struct http_credentials *out);
 
+/* For tokens of any length: removes "Bearer " from the front of the header's value. False for another scheme. */
+bool http_authorization_take_bearer(struct bytes *value);
+
 /* For a token from another header: sets out->secret. Returns HTTP_CREDENTIALS_TOKEN or HTTP_CREDENTIALS_BAD. */
 enum http_credentials_kind http_authorization_read_token(struct bytes token,
                                                          struct http_credentials *out);
