@@ -4,32 +4,19 @@
 #include "lib/base/bytes.h"
 
 #include <jansson.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 /* Base64 as in RFC 4648, with padding. The caller frees it. NULL if memory runs out. */
 static char *encode_base64(struct bytes in)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    char *out = malloc((in.len + 2) / 3 * 4 + 1);
-    char *end = out;
+    size_t size = sodium_base64_encoded_len(in.len, sodium_base64_VARIANT_ORIGINAL);
+    char *out = malloc(size);
 
-    if (out == NULL)
-        return NULL;
-    for (size_t i = 0; i < in.len; i += 3) {
-        size_t left = in.len - i;
-        uint32_t three = (uint32_t)(unsigned char)in.data[i] << 16;
-
-        if (left > 1)
-            three |= (uint32_t)(unsigned char)in.data[i + 1] << 8;
-        if (left > 2)
-            three |= (unsigned char)in.data[i + 2];
-        *end++ = digits[three >> 18];
-        *end++ = digits[three >> 12 & 63];
-        *end++ = left > 1 ? digits[three >> 6 & 63] : '=';
-        *end++ = left > 2 ? digits[three & 63] : '=';
-    }
-    *end = '\0';
+    if (out != NULL)
+        sodium_bin2base64(out, size, (const unsigned char *)in.data, in.len,
+                          sodium_base64_VARIANT_ORIGINAL);
     return out;
 }
 
