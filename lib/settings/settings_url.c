@@ -1,5 +1,7 @@
 #include "lib/settings/settings_url.h"
 
+#include "lib/net/http/message.h"
+
 #include <assert.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -54,38 +56,6 @@ static size_t last_of(struct bytes text, char c)
     return text.len;
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
-/* Decodes "%40" and the like. <out> must have room for <text> and a NUL. */
-static bool decode(struct bytes text, char *out)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        char c = text.data[i];
-
-        if (c == '%') {
-            int high = i + 2 < text.len ? hex_digit(text.data[i + 1]) : -1;
-            int low = i + 2 < text.len ? hex_digit(text.data[i + 2]) : -1;
-
-            if (high < 0 || low < 0)
-                return false;
-            c = (char)(high * 16 + low);
-            i += 2;
-        }
-        if (c == '\0')
-            return false;
-        *out++ = c;
-    }
-    *out = '\0';
-    return true;
-}
-
 bool settings_is_utf8(const char *text)
 {
     json_t *string = json_string(text);
@@ -103,9 +73,10 @@ static const char *read_user(struct bytes text, struct settings_url *out)
     out->has_password = colon != NULL;
     if (user.len == 0)
         return "there is no user before '@'";
-    if (!decode(user, out->user))
+    if (!http_decode_path(user, out->user, sizeof out->user))
         return "the user contains an invalid '%'; write it as %25";
-    if (colon != NULL && !decode(bytes_after(text, user.len + 1), out->password))
+    if (colon != NULL &&
+        !http_decode_path(bytes_after(text, user.len + 1), out->password, sizeof out->password))
         return "the password contains an invalid '%'; write it as %25";
     if (!settings_is_utf8(out->user) || !settings_is_utf8(out->password))
         return "user and password must be valid UTF-8";
