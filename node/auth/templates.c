@@ -35,17 +35,25 @@ static struct bytes take_before(struct bytes *rest, const char *mark)
     return before;
 }
 
+static bool has_brace(struct bytes text)
+{
+    return memchr(text.data, '{', text.len) != NULL || memchr(text.data, '}', text.len) != NULL;
+}
+
+/* Other braces are typing errors, such as {sub}. In "deny" they would silently deny nothing. */
 static bool is_valid_template(struct bytes rest)
 {
-    take_before(&rest, "{{");
+    if (has_brace(take_before(&rest, "{{")))
+        return false;
     while (rest.data != NULL) {
         struct bytes name = take_before(&rest, "}}");
         struct bytes between;
 
-        if (rest.data == NULL || name.len == 0)
+        if (rest.data == NULL || name.len == 0 || has_brace(name))
             return false;
         between = take_before(&rest, "{{");
-        if (rest.data != NULL && memchr(between.data, '.', between.len) == NULL)
+        if (has_brace(between) ||
+            (rest.data != NULL && memchr(between.data, '.', between.len) == NULL))
             return false;
     }
     return true;

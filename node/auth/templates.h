@@ -30,8 +30,8 @@ struct expansion {
     const char *error; /* why the token must be refused; or NULL */
 };
 
-/* Returns the first entry with an unfinished claim, or with two claims in one token: "{{a}}-{{b}}" could be the same
- * for two people. NULL: there is none. */
+/* Returns the first entry with a stray brace, or with two claims in one token: "{{a}}-{{b}}" could be the same for
+ * two people. NULL: there is none. */
 const struct permission_entry *templates_find_invalid(const struct permissions *templates);
 
 /* Fills <e>, of which the caller has set <claims>, <used> and <text>. A later call can take <used> as its claims. */

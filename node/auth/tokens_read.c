@@ -52,10 +52,10 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
     if (templates == NULL && issuer->permissions_claim == NULL)
         auth_report(r, place, "tokens: expected permissions or permissions_claim");
     if (invalid != NULL) {
-        auth_report(
-            r, place,
-            "tokens: \"%.200s\": expected at most one {{claim}} between two dots, without blanks",
-            invalid->subject.data);
+        auth_report(r, place,
+                    "tokens: \"%.200s\": expected at most one {{claim}} between two dots, "
+                    "without blanks or other braces",
+                    invalid->subject.data);
     }
     /* A provider signs tokens for other applications with the same keys. */
     if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&

@@ -529,6 +529,8 @@ Test(tokens, unsafe_configurations_are_errors)
     expect_error(issuer_with(""), "expected permissions");
     expect_error(issuer_with("permissions { publish: \"{{org}}-{{sub}}\" }"), "at most one");
     expect_error(issuer_with("permissions { subscribe: \"a.{{ sub}}\" }"), "at most one");
+    expect_error(issuer_with("permissions { publish { deny: \"a.{sub}\" } }"), "other braces");
+    expect_error(issuer_with("permissions { publish: \"a.{{{sub}}}\" }"), "other braces");
     expect_error(issuer_with(OWN ", account: NONE"), "account");
     expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(OWN)), "another entry");
     expect_error(text_of("{ secret_file: \"/proc/self/fd/%d\", issuer: services\n"
