@@ -247,6 +247,8 @@ enum status login_check(struct peer *p)
         issuer = tokens_find_issuer(auth_of(p), credentials.token, &reason);
     if (issuer != NULL)
         return check_token(p, issuer, credentials.token);
+    if (!login->has_credentials)
+        reason = "no credentials";
     return verdict == CREDENTIALS_HASHED ? start_verification(p, &result) : refuse_login(p, reason);
 }
 

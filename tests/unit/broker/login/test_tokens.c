@@ -124,6 +124,22 @@ static void expect_refusal(const char *token, const char *reason)
 
 /* --- logging in ------------------------------------------------------------------------------ */
 
+Test(tokens, log_tells_missing_credentials_from_wrong_ones)
+{
+    int fd = memfd_create("log", 0);
+    char log[4000] = "";
+    struct client *c;
+
+    trust(OWN);
+    cr_assert(log_open(
+        &(struct log_options){.level = LOG_TRACE, .path = text_of("/proc/self/fd/%d", fd)}));
+    c = join_saying(0, NULL);
+    say(c, "CONNECT {}\r\n");
+    cr_assert_gt(pread(fd, log, sizeof log - 1, 0), 0);
+    cr_expect_not_null(strstr(log, "no credentials"), "%s", log);
+    close(fd);
+}
+
 Test(tokens, person_receives_only_its_own_subjects)
 {
     struct client *ann, *bob;
