@@ -97,13 +97,13 @@ struct refusal {
 static const char no_plain_http[] =
     "this port serves only WebSocket; set http: true in the websocket block of the node";
 
-/* Somebody has forgotten the option that makes lib/http_nats answer these paths. */
-static bool is_for_plain_http(const struct http_request *request)
+bool websocket_upgrade_is_plain_http(const struct http_request *request)
 {
+    struct bytes path = request->path;
+
     return !header_has(request, "Upgrade", "websocket") &&
-           (bytes_equal_str(request->path, "/subscribe") ||
-            bytes_start_with(request->path, bytes_of_str("/publish")) ||
-            bytes_start_with(request->path, bytes_of_str("/request/")));
+           (bytes_skip(&path, "/subscribe") || bytes_skip(&path, "/publish") ||
+            bytes_skip(&path, "/request/"));
 }
 
 /* An event of its own: the callers' lines about other refusals would often suppress it. */
@@ -127,7 +127,7 @@ static struct refusal check_request(const struct http_request *request,
     bool has_body =
         request->body.len > 0 || http_request_header(request, "Transfer-Encoding", &coding);
 
-    if (is_for_plain_http(request))
+    if (websocket_upgrade_is_plain_http(request))
         return (struct refusal){400, no_plain_http};
     if (request->method != HTTP_GET)
         return (struct refusal){405, "not a GET request"};

@@ -43,6 +43,9 @@ void websocket_upgrade_fini(struct websocket_upgrade *upgrade); /* can be called
 enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *upgrade,
                                                       struct bytes in, struct buffer *out);
 
+/* Whether <request> is no upgrade, and has a path of lib/http_nats. Its rejection names the option http. */
+bool websocket_upgrade_is_plain_http(const struct http_request *request);
+
 /* --- the other side: this program is the client --- */
 
 #define WEBSOCKET_KEY_SIZE 25

@@ -41,15 +41,6 @@ static void send_gate_output(struct gate_frames *frames)
 
 /* --- the HTTP of nodes ------------------------------------------------------------------------ */
 
-static bool is_for_a_node(const struct http_request *request)
-{
-    struct bytes path = request->path;
-
-    return !http_stream_is_upgrade(request) &&
-           (bytes_skip(&path, "/subscribe") || bytes_skip(&path, "/publish") ||
-            bytes_skip(&path, "/request/"));
-}
-
 /* A page may read this response, which has nothing secret. The node checks the origin again. */
 static void allow_page(const struct http_request *request, struct buffer *fields)
 {
@@ -101,7 +92,7 @@ static void read_head(struct gate_frames *frames, struct bytes in)
 
     if (result == HTTP_PARSE_MORE)
         return;
-    if (result == HTTP_PARSE_WHOLE && is_for_a_node(&request))
+    if (result == HTTP_PARSE_WHOLE && websocket_upgrade_is_plain_http(&request))
         redirect_request(frames, &request);
     http_parse_free(frames->head);
     frames->head = NULL;
