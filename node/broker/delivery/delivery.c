@@ -274,19 +274,14 @@ static inline uint64_t origin_id_of(const struct source *from)
     return interest_origin(from->origin);
 }
 
-/* Delivers the current batch and starts one for <subject>. False when out of memory: the first message is lost.
- * Inlined: clients that use many subjects begin one with each message. */
-__attribute__((always_inline)) static inline bool begin_batch(struct shard *shard,
-                                                              const struct source *from,
-                                                              struct bytes subject,
-                                                              struct block *holder)
+/* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: that of the last source. False
+ * when out of memory: the first message is lost. Inlined: clients that use many subjects begin one with each message. */
+__attribute__((always_inline)) static inline bool
+open_batch(struct shard *shard, uint32_t copy, struct bytes subject, struct block *holder)
 {
     struct delivery *d = shard->delivery;
-    uint32_t copy;
+    const struct source *from = &d->source;
 
-    delivery_flush(shard);
-    copy = d->source.client_ref.copy;
-    d->source = *from;
     if (from->peer != NULL)
         d->source.client_ref =
             (struct client_ref){.cid = from->peer->cid, .shard = shard->index, .copy = copy};
@@ -303,6 +298,21 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     d->current.subject_len = 0;
     d->current.limit = d->current.plan->batch_max;
     return true;
+}
+
+/* Delivers the current batch, and starts the next one. */
+__attribute__((always_inline)) static inline bool begin_batch(struct shard *shard,
+                                                              const struct source *from,
+                                                              struct bytes subject,
+                                                              struct block *holder)
+{
+    struct delivery *d = shard->delivery;
+    uint32_t copy;
+
+    delivery_flush(shard);
+    copy = d->source.client_ref.copy;
+    d->source = *from;
+    return open_batch(shard, copy, subject, holder);
 }
 
 /* To compare the receivers of two subjects takes a third of the time of a message. If that was in vain so often, do it
@@ -342,17 +352,22 @@ bool delivery_begin(struct client *c, const struct event *event, struct block *h
 {
     /* For an initializer, gcc clears the whole struct by a slow instruction. */
     static const struct source of_client = {.kind = SOURCE_CLIENT};
-    struct source from = of_client;
+    struct shard *shard = c->peer.shard;
+    struct delivery *d = shard->delivery;
+    uint32_t copy;
     bool has_plan;
 
     if (continue_batch(c, event))
         return true;
-    from.peer = &c->peer;
-    from.account = c->account;
-    has_plan = begin_batch(c->peer.shard, &from, event->subject, holder);
+    delivery_flush(shard); /* as begin_batch(), but the source is written only once */
+    copy = d->source.client_ref.copy;
+    d->source = of_client;
+    d->source.peer = &c->peer;
+    d->source.account = c->account;
+    has_plan = open_batch(shard, copy, event->subject, holder);
 
     if (c->verbose) /* its own subscriptions receive a message before the +OK of the next one */
-        c->peer.shard->delivery->current.limit = 1;
+        d->current.limit = 1;
     return has_plan;
 }
 
