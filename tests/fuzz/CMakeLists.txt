@@ -43,7 +43,8 @@ target_sources(fuzz_accounts PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${f
     ${fixture}/fake_leaf.c ${fixture}/fake_route.c)
 target_sources(fuzz_route_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_route.c
     ${fixture}/auth_cases.c)
-target_sources(fuzz_leaf_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_leaf.c)
+target_sources(fuzz_leaf_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_leaf.c
+    ${fixture}/auth_cases.c)
 
 natter_fuzz(registry natter_registry)
 set(registry ${CMAKE_SOURCE_DIR}/tests/unit/lookupd) # a lookup daemon without sockets

@@ -9,12 +9,14 @@
  *     D       the node connects to the hub again
  *     A       a client sends the rest
  *     a       it reads its output
+ *     V       the node gets last values by a reload
  *     T       time passes: one second for each byte of the rest
  *
  * After each step all structures are checked, and that the others receive only valid lines. All memory must be freed at
  * the end. */
 #include "lib/nats/route_parser.h"
 #include "tests/fuzz/play.h"
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fixture.h"
 
@@ -66,6 +68,9 @@ static void run_step(struct bytes text)
         say_bytes(client, rest);
     else if (what == 'a')
         heard_bytes(client);
+    else if (what == 'V')
+        configure("last_value: [ {subject: foo.k, keep: 2, max_age: 9s}, "
+                  "{subject: \"foo.p.*\", ends_with_client: true, grace: 1s}, \"foo.>\" ]");
     else if (what == 'T')
         pass(rest.len < PASS_SECONDS_MAX ? (double)rest.len : PASS_SECONDS_MAX);
     fixture_carry();

@@ -123,7 +123,8 @@ static void run_step(struct bytes text)
         connect_node(0);
         nodes[0]->more = ",\"value_versions\":true";
         fake_route_introduces_itself(nodes[0]);
-        configure("last_value: \"foo.>\"");
+        configure("last_value: [ {subject: foo.k, keep: 2, max_age: 9s}, "
+                  "{subject: \"foo.p.*\", ends_with_client: true, grace: 1s}, \"foo.>\" ]");
     } else if (what == 'D') {
         accept_dial();
     } else if (what == 'd' && asked_to_dial()[0] != '\0') {
