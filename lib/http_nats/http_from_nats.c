@@ -247,11 +247,15 @@ static bool put_deletion(const struct http_session *s, struct message m, struct 
     struct bytes reason;
 
     while (m.payload.len == 0 && take_header(&m.headers, &name, &reason)) {
+        struct bytes id;
+
         if (!bytes_equal_str(name, LAST_VALUE_DELETED_HEADER))
             continue;
+        id = take_id(s, &m, out);
         begin_event(s, out, "deleted");
         json_put_text(out, "subject", m.subject);
         json_put_text(out, "reason", reason);
+        json_put_text_if(out, "id", id);
         end_event(s, out);
         return true;
     }

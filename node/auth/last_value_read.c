@@ -99,6 +99,9 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
         auth_report(r, entry->place, "last_value: this entry has no subject");
         return;
     }
+    if (rule.keep > 1 && rule.ends_with_client) /* the history would bring ended values back */
+        auth_report(r, entry->place,
+                    "last_value: an entry can have either keep or ends_with_client");
     rule.pattern = read_pattern(r, subject);
     if (rule.pattern == NULL)
         return;

@@ -415,6 +415,10 @@ void catch_up_start(struct client *c)
     if (r == NULL || r->state != READER_SUBSCRIBING)
         return;
     r->state = READER_BEHIND;
+    if (has_too_many_subscriptions(c)) {
+        r->has_gap = true;
+        return;
+    }
     step_count(c->peer.shard, table_count(&c->subs) + table_count(&c->stream_imports));
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
         add_account(r, c->account, sub);

@@ -281,6 +281,8 @@ bool replay_send_kept(struct subscription *sub, struct bytes subject, struct byt
     char age[BYTES_U64_MAX];
     const struct headers_field fields[] = {
         {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, message->age_ns / CLOCK_NS_A_MS))},
+        {last_value_is_deletion(message) ? LAST_VALUE_DELETED_HEADER : NULL,
+         bytes_of_str(LAST_VALUE_DELETED)},
         {NULL, {0}}};
 
     return send_stored(

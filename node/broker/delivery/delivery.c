@@ -660,6 +660,12 @@ static inline struct bytes take_left_accounts(const struct peer *from, struct by
                                     : storable_take_mark(queues);
 }
 
+/* Whether readers would take the reply subject for an id: see catch_up.h. */
+static inline bool has_forged_id(const struct event *m)
+{
+    return m->reply.len > 0 && m->reply.data[0] == '$' && catch_up_is_subject(m->reply);
+}
+
 /* Describes a message from another server, and begins a batch for it. False if there is nothing left to do for the
  * message. Not inlined, to keep delivery_publish_routed() small. */
 __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct account *account,
@@ -677,6 +683,10 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
     const struct mappings *mappings = NULL;
     bool is_imported;
 
+    if (has_forged_id(m)) {
+        delivery_refuse_routed(peer, account, LOSS_PUBLISH_DENIED, m);
+        return false;
+    }
     from.left_accounts = take_left_accounts(peer, &from.queues);
     is_imported = is_imported_elsewhere(&from, m);
     if (is_imported)
@@ -715,7 +725,7 @@ static inline bool continues_routed(const struct delivery *d, const struct accou
            source->kind == kind &&
            (source->peer->type == PEER_LEAF ? atomic_load(&account->mappings) == NULL
                                             : bytes_equal(source->origin, event->origin)) &&
-           names_the_same(source, event->queues) &&
+           names_the_same(source, event->queues) && !has_forged_id(m) &&
            bytes_equal(source->stored_subject, jetstream_stored_subject(m->reply));
 }
 
@@ -807,7 +817,7 @@ void delivery_publish_stored(struct shard *shard, struct account *account,
         memcpy(text + event.header_len, body.data, body.len);
         event.payload = bytes_of(text, event.header_len + body.len);
         d->current.number = number;
-        if (d->current.plan->is_kept && history_keeps(account, value->subject))
+        if (why == NULL && d->current.plan->is_kept && history_keeps(account, value->subject))
             d->source.kept.position.source = HISTORY_LOCAL; /* readers learn of the gap instead */
         publish_normalized(shard, &event);
     }

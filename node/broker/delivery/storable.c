@@ -245,6 +245,7 @@ static void keep_message(struct shard *shard, const struct last_value *value,
     }
     if (history_add(account, value->subject, is_withheld ? NULL : value, &entry, change))
         d->source.kept = entry;
+    step_count(shard, STEP_VISITS_AN_OPERATION);
 }
 
 bool storable_store_batch(struct shard *shard)

@@ -265,5 +265,9 @@ describe('catching up over HTTP', () => {
         assert.deepEqual(names(await visit(`&last_event_id=${second.events()[0].id}`)), ['two', 'live']);
         assert.deepEqual(names(await visit('&last_event_id=a%0d%0aPUB')), ['gap', 'one', 'two', 'live']);
         assert.equal((await fetch(`${server.url}/subscribe?subject=$SYS.CATCH_UP`)).status, 400);
+        await server.post('/publish/chat.b', '');
+        const third = await visit(`&last_event_id=${second.events()[1].id}`);
+        assert.deepEqual(names(third), ['deleted', 'live']);
+        assert.deepEqual(names(await visit(`&last_event_id=${third.events()[0].id}`)), ['live']);
     });
 });

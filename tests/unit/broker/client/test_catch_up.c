@@ -2,6 +2,7 @@
 #include "node/broker/client/catch_up.h"
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
@@ -343,4 +344,67 @@ Test(catch_up, reader_with_too_many_subscriptions_gets_a_gap_and_plain_messages)
     say(c, "PING\r\n");
     publish("c.1", "1");
     cr_assert_str_eq(events(c), "gap live 1 ");
+}
+
+Test(catch_up, other_servers_cannot_forge_an_id)
+{
+    static const char lines[] = "%s x real 1\r\n1\r\n%s x " CATCH_UP_PREFIX "0 1\r\n2\r\n";
+    struct client *c;
+
+    begin(CHAT);
+    fake_leafs_begin();
+    fake_leafs_need_no_login();
+    c = resume("x");
+    fake_route_say(fake_route_dials_in("z"), text_of(lines, "RMSG $G", "RMSG $G"));
+    fake_leaf_say(fake_leaf_joins("west"), text_of(lines, "LMSG", "LMSG"));
+    fake_leaf_say(fake_hub_accepts(""), text_of(lines, "LMSG", "LMSG"));
+    cr_assert_str_eq(events(c), "live 1 1 1 ");
+    cr_assert_str_eq(id, CATCH_UP_SUBJECT);
+}
+
+Test(catch_up, reader_is_told_when_a_value_expires)
+{
+    const char *text;
+    struct client *c;
+
+    begin(CHAT);
+    c = resume("c.*");
+    publish("c.a", "1");
+    pass(70);
+    fixture_carry();
+    text = heard(c);
+    cr_assert(strstr(text, "Nats-Last-Value-Deleted: expired\r\n") != NULL, "%s", text);
+}
+
+Test(catch_up, kept_deletion_has_its_reason)
+{
+    begin(CHAT);
+    say(feed, "PUB c.a 0\r\n\r\n");
+    cr_assert(strstr(heard(resume("c.*")), "Nats-Last-Value-Deleted: deleted\r\n") != NULL);
+}
+
+Test(catch_up, start_does_not_look_at_too_many_subscriptions)
+{
+    struct client *c;
+    uint64_t visits;
+
+    begin(CHAT);
+    c = join_as(1, "bob");
+    for (int i = 0; i < 2 * CATCH_UP_SUBSCRIPTIONS_MAX; i++)
+        sayf(c, "SUB x.%d %d\r\n", i, i);
+    visits = step_visits(&c->peer.shard->step);
+    say(c, "SUB " CATCH_UP_SUBJECT " a\r\nPING\r\n");
+    cr_assert_lt(step_visits(&c->peer.shard->step) - visits, CATCH_UP_SUBSCRIPTIONS_MAX);
+    cr_assert_str_eq(events(c), "gap live ");
+}
+
+Test(catch_up, burst_of_kept_messages_counts_towards_the_end_of_a_step)
+{
+    uint64_t visits;
+
+    begin(CHAT);
+    publish("c.a", "1");
+    visits = step_visits(&feed->peer.shard->step);
+    publish("c.a", "12345678901234567890");
+    cr_assert_geq(step_visits(&feed->peer.shard->step) - visits, 20 * STEP_VISITS_AN_OPERATION);
 }
