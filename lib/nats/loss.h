@@ -34,6 +34,12 @@
     X(LOSS_NO_QUEUE_MEMBER, "no_queue_member",                                                     \
       "the member of the queue group has left or may not receive it, and there is no other",       \
       "Keep a member of the queue group running that may receive the subject.")                    \
+    X(LOSS_WORK_QUEUE_FULL, "work_queue_full", "too many jobs wait in its work queue",             \
+      "Start more workers, or raise max_pending of the work queue.")                               \
+    X(LOSS_JOB_EXPIRED, "job_expired", "no worker has had room for the job in time",               \
+      "Start more workers that may receive the subject, or raise max_wait.")                       \
+    X(LOSS_WORKER_GONE, "worker_gone", "its worker has disconnected without a response",           \
+      "Let workers unsubscribe and finish their jobs before they exit.")                           \
     X(LOSS_TOO_MANY_QUEUE_GROUPS, "too_many_queue_groups",                                         \
       "it is for too many queue groups on another node",                                           \
       "Use fewer queue groups for the subject, or shorter names.")                                 \

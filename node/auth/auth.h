@@ -22,6 +22,7 @@
 #include "node/auth/rate_limit.h"
 #include "node/auth/tokens.h"
 #include "node/auth/user.h"
+#include "node/auth/work_queue_option.h"
 
 #define AUTH_USERS_MAX 100000
 #define AUTH_ACCOUNTS_MAX 3000
@@ -46,6 +47,7 @@ struct auth_account {
     int64_t max_leafnodes;
     struct rate_limit *rate_limit; /* shared by all clients of the account; NULL: none */
     struct last_value_option last_value;
+    struct work_queue_option work_queues;
     bool uses_jetstream;     /* its clients may use the streams of nats-servers in the cluster */
     bool has_default_domain; /* default_js_domain: its <mappings> add a domain to requests */
     bool
@@ -84,10 +86,11 @@ struct auth {
 struct auth_sources {
     const struct conf_value *authorization;
     const struct conf_value *accounts;
-    const struct conf_value *mappings;   /* for the global account */
-    const struct conf_value *unrouted;   /* the same */
-    const struct conf_value *last_value; /* the same */
-    const struct conf_value *of_nodes;   /* permissions of routes: import and export */
+    const struct conf_value *mappings;    /* for the global account */
+    const struct conf_value *unrouted;    /* the same */
+    const struct conf_value *last_value;  /* the same */
+    const struct conf_value *work_queues; /* the same */
+    const struct conf_value *of_nodes;    /* permissions of routes: import and export */
     const struct conf_value *jetstream;
     const struct conf_value *default_js_domain;
     const struct conf_value *slow_subscribers; /* for all accounts but the system account */

@@ -502,6 +502,7 @@ static void add_account(struct auth_reading *r, const struct auth_account *accou
     mappings_free(account->mappings);
     mappings_free(account->unrouted);
     free(account->last_value.rules);
+    free(account->work_queues.rules);
     free(account->rate_limit);
 }
 
@@ -564,6 +565,8 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
             read_mappings(r, value, &account.unrouted);
         else if (auth_is_key(value, "last_value"))
             last_value_read(r, value, &account.last_value);
+        else if (auth_is_key(value, "work_queues"))
+            work_queue_read(r, value, &account.work_queues);
         else if (auth_is_key(value, "slow_subscribers"))
             slow_rules = slow_rules_read(r, value);
         else if (auth_is_key(value, "jetstream"))
@@ -609,10 +612,11 @@ void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
 void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
                       const struct conf_value *limits)
 {
-    const struct conf_value *any = sources->mappings != NULL     ? sources->mappings
-                                   : sources->unrouted != NULL   ? sources->unrouted
-                                   : sources->last_value != NULL ? sources->last_value
-                                                                 : limits;
+    const struct conf_value *any = sources->mappings != NULL      ? sources->mappings
+                                   : sources->unrouted != NULL    ? sources->unrouted
+                                   : sources->work_queues != NULL ? sources->work_queues
+                                   : sources->last_value != NULL  ? sources->last_value
+                                                                  : limits;
     struct auth_account account = account_without_limits(AUTH_GLOBAL_ACCOUNT);
 
     if (any == NULL)
@@ -623,6 +627,8 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
         read_mappings(r, sources->unrouted, &account.unrouted);
     if (sources->last_value != NULL)
         last_value_read(r, sources->last_value, &account.last_value);
+    if (sources->work_queues != NULL)
+        work_queue_read(r, sources->work_queues, &account.work_queues);
     if (limits != NULL)
         read_limits(r, limits, &account);
     add_account(r, &account, any->place);

@@ -101,6 +101,10 @@ void last_value_read(struct auth_reading *r, const struct conf_value *list,
 /* Reads a duration, a number of seconds, or -1. Leaves *out_ns unchanged after reporting an error. */
 void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns);
 
+/* Adds the entries of "work_queues" to <option>, or reports errors. */
+void work_queue_read(struct auth_reading *r, const struct conf_value *list,
+                     struct work_queue_option *option);
+
 /* Reports a password or token that is a damaged hash. */
 void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password);
 

@@ -9,6 +9,7 @@ add_subdirectory(link)
 add_subdirectory(cluster)
 add_subdirectory(leafnode)
 add_subdirectory(delivery)
+add_subdirectory(work_queue)
 add_subdirectory(system_account)
 add_subdirectory(session)
 

@@ -118,6 +118,7 @@ BEGIN {
     broker = layer("node/broker/cluster", broker)
     broker = layer("node/broker/leafnode", broker)
     broker = layer("node/broker/delivery", broker)
+    broker = layer("node/broker/work_queue", broker)
     broker = layer("node/broker/system_account", broker)
     broker = layer("node/broker/session", broker)
     node = layer("node/monitor", broker " " settings)

@@ -210,6 +210,11 @@ static const struct option options_table[] = {
              "subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
              "ends_with_client and grace. See [the "
              "accounts guide](../guides/accounts.md#limit-last-values)"},
+    {"work_queues", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(work_queues),
+     .default_label = "none", .is_reloadable = true,
+     .help = "Queue groups of the account $G whose messages wait until a worker has room: a list "
+             "of blocks with subject, group, max_in_flight, max_work, max_wait, max_pending and "
+             "dead_letter. See [the guide](../guides/work-queues.md)"},
     {"slow_subscribers", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(slow_subscribers),
      .default_label = "they are disconnected", .is_reloadable = true,
      .help = "Rules for subscribers that cannot keep up: keep the latest message of each subject, "

@@ -80,6 +80,7 @@ void configure(const char *text)
             .default_js_domain = conf_find(conf_root(current.conf), "default_js_domain"),
             .unrouted = conf_find(conf_root(current.conf), "unrouted"),
             .last_value = conf_find(conf_root(current.conf), "last_value"),
+            .work_queues = conf_find(conf_root(current.conf), "work_queues"),
             .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
             .maps_certificates = conf_find(conf_root(current.conf), "verify_and_map") != NULL,
             .is_in_cluster = fixture.broker.cluster != NULL,

@@ -1,0 +1,115 @@
+/* Reads the option work_queues: see work_queue_option.h. */
+#include "lib/base/array.h"
+#include "lib/base/clock.h"
+#include "lib/nats/subject.h"
+#include "node/auth/auth_read.h"
+
+#define MINUTE_NS (60 * (int64_t)CLOCK_NS_A_SECOND)
+
+/* Leaves *out unchanged after reporting an error. <check> may be NULL. */
+static void read_name(struct auth_reading *r, const struct conf_value *value,
+                      enum status (*check)(struct bytes), const char **out)
+{
+    const char *text = auth_text(r, value, value->key);
+    struct bytes name = bytes_of_str(text == NULL ? "" : text);
+
+    if (name.len > 0 && name.len <= WORK_QUEUE_NAME_MAX && bytes_is_word(name) &&
+        (check == NULL || check(name) == STATUS_OK))
+        *out = text;
+    else if (text != NULL)
+        auth_report(r, value->place, "work_queues: %s is not valid, or has more than %d bytes",
+                    value->key, WORK_QUEUE_NAME_MAX);
+}
+
+static void read_number(struct auth_reading *r, const struct conf_value *value, int64_t max,
+                        int64_t *out)
+{
+    if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= max)
+        *out = value->integer;
+    else
+        auth_report(r, value->place, "%s: expected a number from 1 to %lld", value->key,
+                    (long long)max);
+}
+
+/* Reads the text as it was written, because the configuration language takes 1m for a million. */
+static void read_time(struct auth_reading *r, const struct conf_value *value, int minutes_max,
+                      int64_t *out_ns)
+{
+    struct bytes text = bytes_of(value->text, conf_is_text(value) ? value->text_len : 0);
+    uint64_t seconds;
+
+    if (bytes_to_u64(text, UINT32_MAX, &seconds))
+        *out_ns = (int64_t)(seconds * CLOCK_NS_A_SECOND);
+    else if (!conf_parse_duration(text, out_ns))
+        *out_ns = 0;
+    if (*out_ns <= 0 || *out_ns > minutes_max * MINUTE_NS)
+        auth_report(r, value->place, "%s: expected a duration above 0 and up to %dm, such as 30s",
+                    value->key, minutes_max);
+}
+
+static void read_members(struct auth_reading *r, const struct conf_value *entry,
+                         struct work_queue_rule *rule)
+{
+    for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "subject"))
+            read_name(r, value, subject_check_subscription, &rule->subject);
+        else if (auth_is_key(value, "group"))
+            read_name(r, value, NULL, &rule->group);
+        else if (auth_is_key(value, "dead_letter"))
+            read_name(r, value, subject_check_publish, &rule->dead_letter);
+        else if (auth_is_key(value, "max_in_flight"))
+            read_number(r, value, WORK_QUEUE_IN_FLIGHT_MAX, &rule->max_in_flight);
+        else if (auth_is_key(value, "max_pending"))
+            read_number(r, value, INT64_C(1) << 40, &rule->max_pending);
+        else if (auth_is_key(value, "max_work"))
+            read_time(r, value, 24 * 60, &rule->max_work_ns);
+        else if (auth_is_key(value, "max_wait"))
+            read_time(r, value, 10, &rule->max_wait_ns);
+        else
+            auth_error_at_key(r, value);
+    }
+}
+
+/* Returns why the rule cannot be added, or NULL. */
+static const char *find_fault(const struct work_queue_option *option,
+                              const struct work_queue_rule *rule)
+{
+    if (rule->subject == NULL || rule->group == NULL)
+        return "an entry needs a subject and a group";
+    if (option->rule_count == WORK_QUEUE_RULES_MAX)
+        return "there are too many entries";
+    if (rule->dead_letter != NULL &&
+        subject_matches(bytes_of_str(rule->subject), bytes_of_str(rule->dead_letter)))
+        return "dead_letter must not match the subject of its own entry";
+    for (uint32_t i = 0; i < option->rule_count; i++) {
+        if (strcmp(option->rules[i].group, rule->group) == 0 &&
+            subject_overlap(bytes_of_str(option->rules[i].subject), bytes_of_str(rule->subject)))
+            return "the subjects of entries with the same group must not overlap";
+    }
+    return NULL;
+}
+
+void work_queue_read(struct auth_reading *r, const struct conf_value *list,
+                     struct work_queue_option *option)
+{
+    bool is_list = list->kind == CONF_ARRAY;
+
+    for (const struct conf_value *entry = is_list ? list->first : list; entry != NULL;
+         entry = is_list ? entry->next : NULL) {
+        struct work_queue_rule rule = {.max_in_flight = 1,
+                                       .max_work_ns = MINUTE_NS,
+                                       .max_wait_ns = MINUTE_NS / 2,
+                                       .max_pending = 8 << 20};
+        const char *fault;
+
+        if (entry->kind == CONF_MAP)
+            read_members(r, entry, &rule);
+        fault = find_fault(option, &rule);
+        if (fault != NULL)
+            auth_report(r, entry->place, "work_queues: %s", fault);
+        else if (array_grow(&option->rules, &option->rule_cap, option->rule_count + 1, sizeof rule))
+            option->rules[option->rule_count++] = rule;
+        else
+            auth_report(r, entry->place, "out of memory");
+    }
+}
