@@ -113,12 +113,14 @@ static enum status read_pattern(const struct bytes *words, size_t count, bool ha
     if (count != 1 && count != (has_weight ? 3 : 2))
         return STATUS_BAD_ARGUMENTS;
     event->message.subject = words[0];
+    event->is_silent = false;
     if (count == 1)
         return STATUS_OK;
     event->message.queue = words[1];
     if (has_weight && !line_read_size(words[2], &event->weight))
         return STATUS_BAD_ARGUMENTS;
-    if (has_weight && event->weight == 0)
+    event->is_silent = has_weight && event->weight == 0;
+    if (event->is_silent)
         event->weight = 1;
     return STATUS_OK;
 }

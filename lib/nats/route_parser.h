@@ -66,6 +66,7 @@ struct route_event {
     struct bytes queues;
 
     uint32_t weight; /* ROUTE_INTEREST with a queue group: number of members, at least 1; else 0 */
+    bool is_silent;  /* set only for ROUTE_INTEREST and its withdrawal: the line had the weight 0 */
     uint32_t throttle_ms; /* ROUTE_THROTTLE; 0 in that of a gateway, which has no number */
 
     /* Subject, reply, queue (of RS+ and RS-), args, payload, headers and tail are as in parser.h.

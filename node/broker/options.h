@@ -156,7 +156,8 @@ struct options {
 
     /* timeouts and intervals */
     int64_t ping_interval_ns;
-    int64_t ping_max; /* unanswered PINGs before the connection is closed as stale */
+    int64_t ping_max;                /* unanswered PINGs before the connection is closed as stale */
+    int64_t queue_member_timeout_ns; /* see keepalive_watch(); 0: off */
     int64_t write_deadline_ns;
     int64_t lame_duck_duration_ns;
     int64_t lame_duck_grace_period_ns;

@@ -233,6 +233,8 @@ static void begin_connection(const struct connz_query *query, struct page *page,
     page_fields(page, fields, sizeof fields / sizeof fields[0], facts);
     if (facts->slow_rule[0] != '\0' || facts->waiting > 0)
         page_fields(page, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);
+    if (facts->is_silent)
+        page_flag(page, "silent", true);
     put_times(page, facts);
     put_tls(page, facts);
     if (query->shows_users)

@@ -99,7 +99,7 @@ class Experiment {
     async startServer(server) {
         const { name, isNatter, shards } = server;
         const [program, flags] = isNatter
-            ? [this.programs.natter, ['--shards', shards]]
+            ? [this.programs.natter, ['--shards', shards, '--queue_member_timeout', '0']] // slow clients keep their share
             : [this.programs.reference, []];
         const started = new Server(program, flags, this.folder, name, this.config(server, 'before'));
         this.servers.set(name, started);

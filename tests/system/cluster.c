@@ -185,6 +185,8 @@ static char *write_config(const struct cluster *cluster, size_t at)
         fputs("    ping_interval: \"15s\"\n", out); /* a PONG may wait behind megabytes */
 #endif
     fprintf(out, "}\n%s\n", place->lines == NULL ? "" : place->lines);
+    if (!cluster_is_reference(cluster, at)) /* a member keeps its share on a slow machine */
+        fputs("queue_member_timeout: \"1m\"\n", out);
     int status = fclose(out);
     assert(status == 0);
     (void)status;

@@ -298,6 +298,19 @@ void account_change_weight(struct account *account, struct subscription *sub,
     list_if_changed(account);
 }
 
+void account_count_silent(struct account *account, const struct subscription *sub, bool is_silent)
+{
+    struct interest_change what = announcement_of(sub, &own_client);
+
+    if (subscription_is_plain(sub))
+        return;
+    interest_touch(&account->interest, &sub->entry);
+    if (account->leaf_interest.is_kept)
+        leaf_interest_count_silent(&account->leaf_interest, what.pattern, what.queue, is_silent);
+    local_interest_count_silent(&account->local_interest, &what, is_silent);
+    list_if_changed(account);
+}
+
 enum status account_subscribe(struct account *account, struct subscription *sub)
 {
     enum status st;

@@ -268,6 +268,10 @@ void account_remove_from(struct account *account, struct subscription *sub,
 void account_change_weight(struct account *account, struct subscription *sub,
                            const struct interest_source *source, uint32_t weight);
 
+/* Counts a client's subscription among the silent members of its queue group, or no longer, and invalidates its plans.
+ * Does nothing without a group. The caller holds the lock for writing. */
+void account_count_silent(struct account *account, const struct subscription *sub, bool is_silent);
+
 /* Whether a leaf connection learns of interest in <pattern> from this source. Its permissions may have long lists, so
  * they are applied later, without the lock: see leaf_rules_concern() in leafnode/leaf_rules.h. */
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,

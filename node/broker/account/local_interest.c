@@ -17,6 +17,7 @@ struct local_interest_entry {
     uint32_t total;      /* subscriptions with any origin; only in the entry without one */
     uint32_t total_told; /* the same as <announced> */
     uint32_t refs;       /* the table, and callers of local_interest_keep() */
+    uint16_t silent;     /* of <count>; only in the entry without an origin */
     uint16_t pattern_len;
     uint16_t queue_len;
     uint16_t origin_len;
@@ -35,7 +36,9 @@ static struct interest_change name_of(const struct local_interest_entry *e)
 /* The weight to announce. Without a queue group, the number of subscriptions does not matter. */
 static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
 {
-    return e->queue_len == 0 && count > 1 ? 1 : count;
+    if (count > 0 && count <= e->silent)
+        return INTEREST_WEIGHT_SILENT;
+    return e->queue_len == 0 || count == 0 ? count > 0 : count - e->silent;
 }
 
 static bool is_up_to_date(const struct local_interest_entry *e)
@@ -72,7 +75,7 @@ void interest_change_write(struct buffer *text, const struct interest_change *ch
     }
     if (change->queue.len > 0 && change->weight > 0) {
         buffer_put_str(text, " ");
-        buffer_put_u64(text, change->weight);
+        buffer_put_u64(text, change->weight == INTEREST_WEIGHT_SILENT ? 0 : change->weight);
     }
     buffer_put_str(text, "\r\n");
 }
@@ -253,6 +256,17 @@ void local_interest_remove(struct local_interest *interest, const struct interes
         remove_members(interest, find_entry(interest, what), what->weight, 0);
     remove_members(interest, find_entry(interest, &all), has_origin ? 0 : what->weight,
                    what->weight);
+}
+
+void local_interest_count_silent(struct local_interest *interest,
+                                 const struct interest_change *what, bool is_silent)
+{
+    struct local_interest_entry *e = find_entry(interest, what);
+
+    if (e == NULL || e->silent == (is_silent ? UINT16_MAX : 0))
+        return;
+    e->silent = (uint16_t)(e->silent + (is_silent ? 1 : -1));
+    note_change(interest, e);
 }
 
 static struct local_interest_entry *take_first_changed(struct local_interest *interest)

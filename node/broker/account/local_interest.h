@@ -27,6 +27,10 @@
 struct buffer;
 struct local_interest_entry;
 
+/* The weight of a queue group whose members on a node are all silent (client/silent_member.h). natter nodes write it as
+ * "0" to each other. Older ones and lookup daemons read that as 1, and nats-servers are told 1. */
+#define INTEREST_WEIGHT_SILENT UINT32_MAX
+
 /* A subject with its queue group. */
 struct interest_change {
     struct bytes pattern;
@@ -82,6 +86,11 @@ void local_interest_fini(struct local_interest *interest); /* frees remaining en
  * Only remove what was added. */
 bool local_interest_add(struct local_interest *interest, const struct interest_change *what);
 void local_interest_remove(struct local_interest *interest, const struct interest_change *what);
+
+/* Counts one silent member more or less among this node's own. Silent members lower the weight. The count stays within
+ * 0 and UINT16_MAX, and an unknown group is ignored. */
+void local_interest_count_silent(struct local_interest *interest,
+                                 const struct interest_change *what, bool is_silent);
 
 static inline bool local_interest_has_changed(const struct local_interest *interest)
 {

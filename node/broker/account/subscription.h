@@ -8,6 +8,7 @@
 #define NATTER_NODE_BROKER_ACCOUNT_SUBSCRIPTION_H
 
 #include "lib/nats/interest.h"
+#include "node/broker/account/local_interest.h"
 
 struct peer;
 struct stream_import;
@@ -59,12 +60,18 @@ static inline struct bytes subscription_queue(const struct subscription *sub)
                     sub->entry.owned[SUBSCRIPTION_QUEUE_LEN]);
 }
 
+/* The <weight> of a subscription of a route or leaf node, with 1 for INTEREST_WEIGHT_SILENT. */
+static inline uint32_t subscription_weight(const struct subscription *sub)
+{
+    return sub->weight == INTEREST_WEIGHT_SILENT ? 1 : sub->weight;
+}
+
 /* How many members of its queue group a subscription of a route or leaf node stands for; 1 without a group. Limited, so
  * that sums cannot overflow. */
 #define SUBSCRIPTION_MEMBERS_MAX 4096
 static inline uint32_t subscription_members(const struct subscription *sub)
 {
-    if (subscription_is_plain(sub))
+    if (subscription_is_plain(sub) || sub->weight == INTEREST_WEIGHT_SILENT)
         return 1;
     return sub->weight < SUBSCRIPTION_MEMBERS_MAX ? sub->weight : SUBSCRIPTION_MEMBERS_MAX;
 }

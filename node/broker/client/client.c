@@ -12,6 +12,7 @@
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/replay.h"
+#include "node/broker/client/silent_member.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
@@ -250,6 +251,8 @@ enum status client_rebuild_imports(struct client *c)
     struct importer importer = importer_of(c);
 
     c->peer.shard->has_new_interest = true;
+    if (c->account->has_new_streams)
+        silent_member_end(c);
     return stream_import_rebuild(&importer, &c->subs);
 }
 
@@ -259,6 +262,7 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
         replay_forget(c, sub);
         waiting_forget(c, sub, LOSS_NONE);
     }
+    silent_member_end(c);
     count_subscription_bytes(c, -(int64_t)subscription_bytes(sub));
     if (table_count(&c->stream_imports) > 0) {
         struct importer importer = importer_of(c);
@@ -278,6 +282,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 
     if (sub == NULL)
         return STATUS_OUT_OF_MEMORY;
+    silent_member_end(c);
     if (!table_add(&c->subs, bytes_hash(request->sid), sub)) {
         subscription_free(sub);
         return STATUS_OUT_OF_MEMORY;
@@ -573,6 +578,7 @@ void client_free(struct peer *p)
         presence_leave(c->account->all_last_values, NULL, p->cid, VALUE_CLIENT_GONE);
     client_drop_waiting(c);
     free(c->waiting);
+    silent_member_end(c);
     stream_import_remove_all(&importer);
     account_unsubscribe_all(c->account, &c->subs);
     permission_cache_free(c->permission_cache);

@@ -29,7 +29,8 @@ struct client {
     bool verbose;
     bool is_checked; /* check every single publish: see client_set_checked() */
     bool no_responders;
-    bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
+    bool may_wait;  /* it has rules of slow_subscribers, or <waiting> */
+    bool is_silent; /* see silent_member.h; any shard reads it while the account is locked */
     bool pedantic : 1;
     bool info_is_due : 1;        /* see client_send_due_info() */
     bool has_urls : 1;           /* has received connect_urls in INFO */

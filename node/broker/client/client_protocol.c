@@ -77,6 +77,7 @@ const struct client_protocol client_protocols[PORT_KINDS] = {
                    .label = "http",
                    .connection_type = CONNECTION_HTTP,
                    .transport = TRANSPORT_WEBSOCKET, /* until its first request has arrived */
+                   .hides_pings = true,
                    .scheme = "http",
                    .tls_scheme = "https",
                    .options = http_options},

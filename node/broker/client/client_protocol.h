@@ -33,7 +33,8 @@ struct client_protocol {
     const char *label; /* names the port and its certificate in the log and in metrics */
     enum connection_type connection_type; /* that a user must be allowed */
     enum transport transport;
-    const char *scheme;     /* of the port's URL without TLS */
+    bool hides_pings;   /* the transport answers PINGs, so a PONG says nothing about the client */
+    const char *scheme; /* of the port's URL without TLS */
     const char *tls_scheme; /* and with TLS */
     /* The list in which nodes advertise this port to each other: its name in INFO and /varz, and its offset in struct
      * server_info. NULL: nodes do not advertise the port. */

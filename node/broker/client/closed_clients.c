@@ -38,6 +38,7 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .out_bytes = p->out_bytes,
         .subscriptions = client_subscription_count(client),
         .port = p->port,
+        .is_silent = client->is_silent,
         .port_kind = client->port_kind,
         .tls_version = or_empty(p->tls_version),
         .tls_suite = or_empty(p->tls_suite),

@@ -42,6 +42,7 @@ struct client_facts {
     uint64_t out_bytes;
     uint64_t subscriptions;
     uint16_t port;
+    bool is_silent; /* see silent_member.h */
     enum port_kind port_kind;
     const char *tls_version; /* this and the next: see peer.h */
     const char *tls_suite;

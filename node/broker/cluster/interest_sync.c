@@ -72,10 +72,20 @@ static struct interest_change total_of(const struct interest_change *change)
     return total;
 }
 
-static void write_interest(struct interest_lines *lines, const struct cluster *cluster,
-                           const struct account *account, const struct interest_change *change)
+/* The same change for nats-servers, which would send nothing to a group with the weight 0. */
+static struct interest_change without_silence(const struct interest_change *change)
 {
-    enum receivers receivers = receivers_of(cluster, account, change);
+    struct interest_change plain = *change;
+    uint32_t *weights[] = {&plain.weight, &plain.told, &plain.total, &plain.total_told};
+
+    for (size_t i = 0; i < sizeof weights / sizeof weights[0]; i++)
+        *weights[i] = *weights[i] == INTEREST_WEIGHT_SILENT ? 1 : *weights[i];
+    return plain;
+}
+
+static void write_for(struct interest_lines *lines, enum receivers receivers,
+                      const struct account *account, const struct interest_change *change)
+{
     struct interest_change total = total_of(change);
     bool is_same = total.weight == change->weight && total.told == change->told;
 
@@ -86,6 +96,21 @@ static void write_interest(struct interest_lines *lines, const struct cluster *c
                             change);
     if (!is_same && total.weight != total.told)
         interest_line_write(&lines->to[receivers][WITHOUT_ORIGINS], account, &total);
+}
+
+static void write_interest(struct interest_lines *lines, const struct cluster *cluster,
+                           const struct account *account, const struct interest_change *change)
+{
+    enum receivers receivers = receivers_of(cluster, account, change);
+
+    if (receivers == ALL_NODES &&
+        (change->weight == INTEREST_WEIGHT_SILENT || change->told == INTEREST_WEIGHT_SILENT)) {
+        struct interest_change plain = without_silence(change);
+
+        write_for(lines, NATS_SERVERS, account, &plain);
+        receivers = NATTER_NODES;
+    }
+    write_for(lines, receivers, account, change);
 }
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -219,12 +244,15 @@ static void note_change(struct cluster *cluster, const struct account *account,
                         const struct interest_change *change)
 {
     enum receivers receivers = receivers_of(cluster, account, change);
-    struct interest_change total = total_of(change);
 
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->interest_form == INTEREST_AS_CHANGES && is_receiver(r, receivers, ANY_ORIGINS) &&
-            !route_queue_note_interest(&r->queue, account,
-                                       route_knows_origins(r) ? change : &total))
+        struct interest_change known = route_knows_origins(r) ? *change : total_of(change);
+
+        if (r->interest_form != INTEREST_AS_CHANGES || !is_receiver(r, receivers, ANY_ORIGINS))
+            continue;
+        if (!route_is_natter(r))
+            known = without_silence(&known);
+        if (!route_queue_note_interest(&r->queue, account, &known))
             r->interest_form = INTEREST_LOST;
     }
 }

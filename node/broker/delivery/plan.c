@@ -147,6 +147,9 @@ static struct plan_match *add_match(const struct builder *builder, struct subscr
     *match = (struct plan_match){.sub = sub, .shard = sub->peer->shard->index};
     match->headers = match->shard == cache->own_shard && sub->peer->headers;
     match->hides_replies = match->shard == cache->own_shard && sub->peer->hides_replies;
+    if (!subscription_is_plain(sub))
+        match->is_silent = sub->peer->type == PEER_CLIENT ? client_of(sub->peer)->is_silent
+                                                          : sub->weight == INTEREST_WEIGHT_SILENT;
     return match;
 }
 
@@ -370,7 +373,7 @@ static uint64_t rule_id(const struct plan_match *match)
 }
 
 /* Order: plain subscriptions, then one queue group after the other. Within these: clients before
- * routes, near nodes before others, then by shard, then by the prefix of their messages. */
+ * routes, near nodes before others, then by shard, then by the prefix of their messages, or silent members last. */
 static int compare_matches(const void *left, const void *right)
 {
     const struct plan_match *a = left;
@@ -387,8 +390,10 @@ static int compare_matches(const void *left, const void *right)
         order = compare_numbers(a->origin, b->origin);
     if (order == 0)
         order = compare_numbers(a->shard, b->shard);
-    if (order != 0 || !subscription_is_plain(a->sub))
+    if (order != 0)
         return order;
+    if (!subscription_is_plain(a->sub))
+        return compare_numbers(a->is_silent, b->is_silent);
     order = compare_numbers(2U * a->hides_replies + a->headers, 2U * b->hides_replies + b->headers);
     if (order == 0)
         order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
@@ -586,6 +591,7 @@ static bool add_remote(struct plan *p, struct plan_queue *q, const struct plan_r
     if (last != NULL && last->is_link == remote->is_link && last->at == remote->at &&
         last->is_far == remote->is_far && last->origin == remote->origin) {
         last->weight += remote->weight;
+        last->silent += remote->silent;
         return true;
     }
     if (!GROW(p->remotes, p->remote_cap, p->remote_count + 1))
@@ -596,13 +602,16 @@ static bool add_remote(struct plan *p, struct plan_queue *q, const struct plan_r
     return true;
 }
 
-static bool add_queue_shard(struct plan *p, struct plan_queue *q, unsigned shard)
+static bool add_queue_shard(struct plan *p, struct plan_queue *q, const struct plan_match *match)
 {
+    unsigned shard = match->shard;
+
     q->shard_weight++;
     /* Does that shard get the same message twice, for its plain subscriptions and for the group? */
     if (p->plain_shards & (UINT64_C(1) << shard))
         p->delivers_singly = true;
-    return add_remote(p, q, &(struct plan_remote){.at = shard, .weight = 1});
+    return add_remote(p, q,
+                      &(struct plan_remote){.at = shard, .weight = 1, .silent = match->is_silent});
 }
 
 /* Returns the sum that counts the members on a node at this distance. NULL: nearer nodes have
@@ -619,12 +628,12 @@ static uint32_t *tier_weight(struct plan_queue *q, unsigned tier)
 static bool add_queue_link(struct plan *p, struct plan_queue *q, const struct plan_match *match)
 {
     uint32_t *sum = tier_weight(q, match->tier);
-    uint32_t weight;
+    uint32_t weight = subscription_weight(match->sub);
     uint32_t at;
 
     if (sum == NULL)
         return true;
-    weight = match->sub->weight < WEIGHT_MAX - *sum ? match->sub->weight : WEIGHT_MAX - *sum;
+    weight = weight < WEIGHT_MAX - *sum ? weight : WEIGHT_MAX - *sum;
     if (weight == 0)
         return true;
     at = take_link(p, match, 0);
@@ -634,6 +643,7 @@ static bool add_queue_link(struct plan *p, struct plan_queue *q, const struct pl
     return add_remote(p, q,
                       &(struct plan_remote){.at = at,
                                             .weight = weight,
+                                            .silent = match->is_silent,
                                             .is_link = true,
                                             .is_far = match->tier == PLAN_LEAF_TIER,
                                             .origin = match->origin});
@@ -646,6 +656,7 @@ static bool add_local_member(struct plan *p, struct plan_queue *q, const struct 
     p->queue_members[p->queue_member_count++] =
         (struct plan_queue_member){.sub = match->sub, .name = match->name};
     q->local_count++;
+    q->silent_count += match->is_silent;
     return true;
 }
 
@@ -666,10 +677,11 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
 {
     struct plan_queue *q = &p->queues[p->queue_count - 1];
 
+    q->has_silent |= match->is_silent;
     if (match->place != 0)
         return add_queue_link(p, q, match);
     if (match->shard != cache->own_shard)
-        return add_queue_shard(p, q, match->shard);
+        return add_queue_shard(p, q, match);
     note_client(p, cache, match->sub);
     return add_local_member(p, q, match);
 }

@@ -80,6 +80,8 @@ struct plan_queue {
     uint32_t fallback_weight; /* members on the nearest of the remaining nodes */
     unsigned tier;            /* distance of the nearest members: see queue_affinity */
     unsigned fallback_tier;   /* distance of those in <fallback_weight>; 0: there are none */
+    uint32_t silent_count;    /* the last ones of <local_count>: see silent_member.h */
+    bool has_silent;          /* here or in a remote */
     uint64_t named_in;        /* the last batch that named it: see struct delivery_scratch */
 };
 
@@ -93,6 +95,7 @@ struct plan_queue_member {
 struct plan_remote {
     uint32_t at;     /* shard index, or index into <links> */
     uint32_t weight; /* members there */
+    uint32_t silent; /* those of them that are known to be silent */
     bool is_link;
     bool
         is_far; /* behind a leaf node or hub, of this node or of another one; <is_link> is set, too */
@@ -173,6 +176,7 @@ struct plan_match {
     unsigned tier;                /* distance: see queue_affinity */
     uint64_t origin;              /* the cluster of leaf nodes that it belongs to; 0: none */
     bool headers;                 /* a client on this shard that accepts headers */
+    bool is_silent;               /* a member of a queue group: see silent_member.h */
     bool hides_replies;           /* such a client gets no reply subjects */
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;

@@ -81,7 +81,22 @@ static uint32_t choose_elsewhere(struct shard *shard, const struct plan_queue *q
     return choose_far_member(shard, q);
 }
 
-static uint32_t choose_member(struct shard *shard, const struct plan_queue *q, uint32_t equal)
+/* Returns a member among the first <count> on this shard that can receive the message: <pick>, or the next one. */
+static inline uint32_t find_local(const struct delivery *d, const struct plan_queue *q,
+                                  uint32_t count, uint32_t pick)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t at = pick + i < count ? pick + i : pick + i - count;
+
+        if (delivery_may_reach(d, d->current.plan->queue_members[q->local_at + at].sub))
+            return at;
+    }
+    return QUEUE_MEMBER_NONE;
+}
+
+static inline __attribute__((always_inline)) uint32_t choose_member(struct shard *shard,
+                                                                    const struct plan_queue *q,
+                                                                    uint32_t equal)
 {
     const struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
@@ -92,13 +107,46 @@ static uint32_t choose_member(struct shard *shard, const struct plan_queue *q, u
     pick = random_below(&shard->random, q->local_count + equal);
     if (pick >= q->local_count)
         return find_remote(p, q, pick - q->local_count);
-    for (uint32_t i = 0; i < q->local_count; i++) {
-        uint32_t at = pick + i < q->local_count ? pick + i : pick + i - q->local_count;
+    pick = find_local(d, q, q->local_count, pick);
+    return pick != QUEUE_MEMBER_NONE ? pick : choose_elsewhere(shard, q, equal);
+}
 
-        if (delivery_may_reach(d, p->queue_members[q->local_at + at].sub))
-            return at;
+/* Chooses among the first <members> on other shards and servers, without the silent ones. They compete with <others>:
+ * QUEUE_MEMBER_NONE stands for those. */
+static uint32_t choose_answering_remote(struct shard *shard, const struct plan_queue *q,
+                                        uint32_t members, uint32_t others)
+{
+    const struct plan *p = shard->delivery->current.plan;
+    uint32_t chosen = QUEUE_MEMBER_NONE;
+
+    for (uint32_t i = 0; members > 0; i++) {
+        const struct plan_remote *remote = &p->remotes[q->remote_at + i];
+        uint32_t weight = remote->weight - remote->silent;
+
+        members -= remote->weight;
+        others += weight;
+        if (weight > 0 && random_below(&shard->random, others) < weight)
+            chosen = q->local_count + i;
     }
-    return choose_elsewhere(shard, q, equal);
+    return chosen;
+}
+
+/* The same as choose_member() for a group with silent members. These come last, even after more distant ones. */
+__attribute__((noinline)) static uint32_t
+choose_answering(struct shard *shard, const struct plan_queue *q, uint32_t equal)
+{
+    const struct delivery *d = shard->delivery;
+    uint32_t here = q->local_count - q->silent_count;
+    uint32_t further = allows_tier(d, q->fallback_tier) ? q->fallback_weight : 0;
+    uint32_t chosen = choose_answering_remote(shard, q, equal, here);
+
+    if (chosen == QUEUE_MEMBER_NONE && here > 0)
+        chosen = find_local(d, q, here, random_below(&shard->random, here));
+    if (chosen == QUEUE_MEMBER_NONE)
+        chosen = choose_answering_remote(shard, q, equal + further, 0);
+    if (chosen == QUEUE_MEMBER_NONE)
+        chosen = choose_far_member(shard, q);
+    return chosen != QUEUE_MEMBER_NONE ? chosen : choose_member(shard, q, equal);
 }
 
 void queue_member_choose(struct shard *shard, const struct plan_queue *q, const struct batch *batch,
@@ -106,6 +154,11 @@ void queue_member_choose(struct shard *shard, const struct plan_queue *q, const 
 {
     uint32_t equal = count_equal_remotes(shard->delivery, q);
 
+    if (q->has_silent) {
+        for (uint32_t i = batch->count; i-- > 0;)
+            chosen[i] = choose_answering(shard, q, equal);
+        return;
+    }
     for (uint32_t i = batch->count; i-- > 0;)
         chosen[i] = choose_member(shard, q, equal);
 }

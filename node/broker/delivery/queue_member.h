@@ -4,6 +4,8 @@
  * leaf nodes and hubs come last. Only places count that the source of the message allows (source.h). If a member on
  * this shard is chosen but cannot receive the message, the next one here gets it, and after that one elsewhere.
  *
+ * Silent members (client/silent_member.h) get only the messages that no other member can receive.
+ *
  * Threads   the shard's. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_QUEUE_MEMBER_H
 #define NATTER_NODE_BROKER_DELIVERY_QUEUE_MEMBER_H

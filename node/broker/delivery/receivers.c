@@ -7,6 +7,7 @@
 #include "node/broker/client/catch_up.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/silent_member.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/forward.h"
@@ -415,6 +416,8 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
         deliver_to_subscriber(shard, member->sub, &chain);
     else
         deliver_traced(shard, member->sub, member->name, &chain);
+    if (member->sub->peer->watch == WATCH_IDLE)
+        silent_member_watch(member->sub->peer);
     batch_drop_pieces(&d->batch);
 }
 

@@ -405,7 +405,7 @@ static void note_other_server(struct others *others, const struct subscription *
     } else if (subscription_is_plain(sub)) {
         return;
     } else {
-        entry.count = sub->weight;
+        entry.count = subscription_weight(sub);
     }
     add_entry(others->shard, &entry);
 }

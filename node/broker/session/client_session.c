@@ -12,6 +12,7 @@
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/silent_member.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/service_import.h"
@@ -646,6 +647,7 @@ static const struct peer_kind client_kind = {
     .regroup = client_regroup,
     .refill = client_refill,
     .resumed = client_resumed,
+    .set_silent = silent_member_set,
     .shed = client_shed,
     .free = client_session_free,
     .check = client_check,

@@ -124,6 +124,8 @@ static enum status on_route_interest(struct link *link, const struct route_event
     struct route_event event = *e;
     struct account *account;
 
+    if (e->is_silent && route_is_natter(route))
+        interest_change.weight = INTEREST_WEIGHT_SILENT;
     if (route_knows_origins(route))
         interest_change.origin = e->origin;
     else if (weight == 0 && e->origin.len > 0)

@@ -27,9 +27,21 @@ static uint64_t next_socket_check_ns(const struct peer *p)
     return p->blocked_ns + (p->write_checked_ns < p->blocked_ns ? deadline_ns / 2 : deadline_ns);
 }
 
+/* The length of the client's stage of keepalive_watch(). A distant client has more time for its PONG. */
+static uint64_t watch_stage_ns(const struct peer *p)
+{
+    uint64_t timeout_ns = (uint64_t)p->shard->options->queue_member_timeout_ns;
+
+    if (p->watch == WATCH_ASKED)
+        return timeout_ns / 2 + (p->rtt_ns < timeout_ns ? p->rtt_ns : timeout_ns);
+    return p->watch == WATCH_WAITING ? timeout_ns / 2 : WATCH_REST * timeout_ns;
+}
+
 /* Leaf nodes may be far away. */
 static uint64_t probe_end_ns(const struct peer *p)
 {
+    if (p->type == PEER_CLIENT)
+        return p->probed_ns + watch_stage_ns(p);
     return p->probed_ns + PROBE_NS + (p->type == PEER_LEAF ? 2 * p->rtt_ns : 0);
 }
 
@@ -109,6 +121,54 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
     keepalive_ping(p);
 }
 
+static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
+{
+    bool was_silent = p->watch == WATCH_SILENT;
+
+    p->watch = (uint8_t)stage;
+    p->probed_ns = stage == WATCH_IDLE ? 0 : now_ns;
+    if (was_silent != (stage == WATCH_SILENT))
+        p->kind->set_silent(p, !was_silent);
+}
+
+/* Whether the client's socket has input that waits for its turn. */
+static bool is_unread(const struct peer *p)
+{
+    return p->queue == &p->flow->peers && !p->is_dirty;
+}
+
+/* Returns the stage of keepalive_watch() that follows the one that has just ended. */
+static enum watch next_watch_stage(struct peer *p)
+{
+    if (p->watch == WATCH_RESTING || p->shard->options->queue_member_timeout_ns == 0)
+        return WATCH_IDLE;
+    if (p->heard_ns > p->probed_ns)
+        return p->watch == WATCH_WAITING ? WATCH_IDLE : WATCH_RESTING;
+    if (p->watch == WATCH_SILENT)
+        return WATCH_SILENT;
+    check_socket_progress(p);
+    if (p->watch == WATCH_WAITING || p->write_progress_ns > p->probed_ns)
+        return WATCH_ASKED;
+    return is_unread(p) ? WATCH_RESTING : WATCH_SILENT;
+}
+
+static void continue_watch(struct peer *p, uint64_t now_ns)
+{
+    enter_watch_stage(p, next_watch_stage(p), now_ns);
+    if (p->watch == WATCH_ASKED && p->pongs_due == 0) { /* otherwise an earlier PING serves */
+        p->owes_watch_pong = true;
+        keepalive_ping(p);
+    }
+}
+
+void keepalive_watch(struct peer *p)
+{
+    if (p->final_reads > 0) /* its timer must stay */
+        return;
+    enter_watch_stage(p, WATCH_WAITING, p->shard->now_ns);
+    keepalive_set_timer(p);
+}
+
 /* Returns why the connection must close now, or STATUS_OK. */
 static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
@@ -121,7 +181,9 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
     }
     if (p->admit_due_ns != 0 && now_ns >= p->admit_due_ns)
         return STATUS_AUTH_TIMEOUT;
-    if (p->probed_ns != 0 && now_ns >= probe_end_ns(p)) {
+    if (p->probed_ns != 0 && now_ns >= probe_end_ns(p) && p->type == PEER_CLIENT) {
+        continue_watch(p, now_ns);
+    } else if (p->probed_ns != 0 && now_ns >= probe_end_ns(p)) {
         /* A node that flushes is stopping, so it does not wait until the rest is written. */
         if (!is_alive(p, p->probed_ns))
             return p->flushed_in > 0 ? STATUS_SLOW_DEADLINE : STATUS_STALE;
@@ -162,9 +224,7 @@ static void restart_deadlines(struct peer *p, uint64_t now_ns)
 /* How often to look again before the peer is closed. On a busy node, its CONNECT may still be unread. */
 static unsigned final_reads_max(const struct peer *p, enum status why)
 {
-    bool is_unread = p->queue == &p->flow->peers && !p->is_dirty;
-
-    return why == STATUS_AUTH_TIMEOUT && is_unread ? TURN_LOOKS_MAX : 0;
+    return why == STATUS_AUTH_TIMEOUT && is_unread(p) ? TURN_LOOKS_MAX : 0;
 }
 
 static void end_wait(struct peer *p, uint64_t now_ns)
@@ -292,10 +352,14 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
     p->confirmed_msgs = p->pinged_msgs;
     p->pongs_due -= p->pongs_due > 0;
     p->flushed_in -= p->flushed_in > 0;
-    if (p->is_timing_rtt)
+    if (p->is_timing_rtt && !p->owes_watch_pong) {
         p->rtt_ns = now_ns - p->ping_sent_ns;
-    p->is_timing_rtt = false;
+        p->is_timing_rtt = false;
+    }
+    p->owes_watch_pong = false;
     p->pings_out = 0;
+    if (p->watch == WATCH_ASKED || p->watch == WATCH_SILENT)
+        enter_watch_stage(p, WATCH_RESTING, now_ns); /* its timer is due earlier than that ends */
 }
 
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)

@@ -56,6 +56,9 @@ struct ping_rules {
 
 enum peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };
 
+/* The stages of keepalive_watch(). */
+enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_RESTING, WATCH_NEVER };
+
 /* Functions that differ between clients, routes and leafs. */
 struct peer_kind {
     enum peer_type type;
@@ -89,6 +92,8 @@ struct peer_kind {
     bool (*has_waiting)(const struct peer *p);
     /* Called when the time of peer_suspend_until() has come, after peer_resume(). May be NULL. */
     void (*resumed)(struct peer *p);
+    /* Called when keepalive_watch() finds it silent, and when it answers again. Only for clients. */
+    void (*set_silent)(struct peer *p, bool is_silent);
     /* Called when it begins to close. May be NULL. */
     void (*closed)(struct peer *p);
     /* For peer_shed(). NULL: free() removes them all. */
@@ -142,6 +147,8 @@ struct peer {
     bool is_timing_rtt : 1;   /* the PING of <ping_sent_ns> is unanswered */
     bool hides_replies : 1;   /* see permissions_hide_replies() */
     bool is_held : 1;         /* the runtime does not write its outbox for now: see leaf_move.h */
+    bool owes_watch_pong : 1; /* its next PONG answers the PING of keepalive_watch() */
+    uint8_t watch;            /* enum watch */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;
@@ -175,9 +182,9 @@ struct peer {
     uint64_t write_checked_ns;  /* when it was last checked whether its socket accepts data */
     uint64_t write_progress_ns; /* when that was last the case */
     uint64_t resume_due_ns;     /* see peer_suspend_until(); 0: it does not wait for a time */
-    uint64_t probed_ns;         /* when keepalive_probe() was called; 0: it is not running */
-    uint32_t pongs_due;         /* all PINGs that are still unanswered */
-    uint32_t flushed_in;        /* PONGs until keepalive_is_flushed() */
+    uint64_t probed_ns;  /* when keepalive_probe() or the stage <watch> began; 0: neither runs */
+    uint32_t pongs_due;  /* all PINGs that are still unanswered */
+    uint32_t flushed_in; /* PONGs until keepalive_is_flushed() */
     uint16_t port;
     char ip[PEER_IP_MAX];
     uint64_t network;        /* identifies the address or its network: see address_limits.h */

@@ -1,0 +1,62 @@
+#include "node/broker/client/silent_member.h"
+
+#include "lib/base/log.h"
+#include "node/broker/account/account.h"
+#include "node/broker/account/stream_import.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
+#include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/shard.h"
+
+void silent_member_watch(struct peer *p)
+{
+    if (client_protocols[client_of(p)->port_kind].hides_pings)
+        p->watch = WATCH_NEVER;
+    else if (p->has_ponged && p->shard->options->queue_member_timeout_ns > 0)
+        keepalive_watch(p);
+}
+
+static void count_in_groups(struct client *c, bool is_silent)
+{
+    const struct stream_import *imported;
+    const struct subscription *sub;
+
+    account_write(c->account);
+    c->is_silent = is_silent;
+    for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
+        account_count_silent(c->account, sub, is_silent);
+    for (uint32_t at = 0; (imported = table_next(&c->stream_imports, &at)) != NULL;)
+        account_count_silent(imported->account, imported->sub, is_silent);
+    account_write_end(c->account);
+    c->peer.shard->has_new_interest = true;
+}
+
+void silent_member_end(struct client *c)
+{
+    if (!c->is_silent)
+        return;
+    count_in_groups(c, false);
+    c->peer.watch = WATCH_RESTING;
+}
+
+void silent_member_set(struct peer *p, bool is_silent)
+{
+    struct client *c = client_of(p);
+    uint64_t count = (uint64_t)table_count(&c->subs) + table_count(&c->stream_imports);
+    struct account *payer;
+
+    if (is_silent == c->is_silent || (is_silent && count > SILENT_MEMBER_SUBSCRIPTIONS_MAX))
+        return;
+    payer = step_set_payer(p->shard, c->account);
+    count_in_groups(c, is_silent);
+    step_count(p->shard, count);
+    step_set_payer(p->shard, payer);
+    if (is_silent) {
+        log_ratelimited(LOG_INFO, "queue_member.silent",
+                        "cid=%llu ip=%s port=%u name=\"%s\" account=%s", (unsigned long long)p->cid,
+                        p->ip, p->port, p->kind->name_of(p), c->account->name);
+    } else {
+        log_ratelimited(LOG_INFO, "queue_member.answers", "cid=%llu", (unsigned long long)p->cid);
+    }
+}

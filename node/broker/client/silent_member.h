@@ -1,0 +1,31 @@
+/* silent_member: a client in queue groups that was sent messages and does not answer.
+ *
+ * keepalive_watch() decides when a client is silent. Plans then list it behind the other members (plan.h), and the node
+ * announces a lower weight for its groups (local_interest.h, leaf_interest.h). The client keeps its subscriptions, and
+ * still receives the messages that no other member can.
+ *
+ * Threads    The client's shard.
+ * Limits     A change visits all subscriptions of the client under the lock, and its account pays for that. A client
+ *            with more than SILENT_MEMBER_SUBSCRIPTIONS_MAX, imported ones included, never becomes silent. */
+#ifndef NATTER_NODE_BROKER_CLIENT_SILENT_MEMBER_H
+#define NATTER_NODE_BROKER_CLIENT_SILENT_MEMBER_H
+
+#include <stdbool.h>
+
+#define SILENT_MEMBER_SUBSCRIPTIONS_MAX 1000
+
+struct client;
+struct peer;
+
+/* Call this when the client <p>, in WATCH_IDLE, was sent a message for a queue group. Does nothing before its first
+ * PONG, since clients expect no PING until then. */
+void silent_member_watch(struct peer *p);
+
+/* For peer_kind.set_silent. */
+void silent_member_set(struct peer *p, bool is_silent);
+
+/* Call this before the client's subscriptions change. It then counts as a member that answers, until keepalive_watch()
+ * finds it silent again. */
+void silent_member_end(struct client *c);
+
+#endif
