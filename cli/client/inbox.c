@@ -23,6 +23,7 @@ static struct {
     uint64_t dropped_count;
     size_t open_count; /* subscriptions that may still receive messages */
     bool is_closed;
+    bool is_draining; /* only the main thread uses it */
 } inbox = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_arrived = PTHREAD_COND_INITIALIZER};
 
 static size_t size_of(natsMsg *msg)
@@ -158,12 +159,12 @@ uint64_t inbox_dropped_count(void)
 
 bool inbox_drain(struct connection *c)
 {
-    bool is_draining = false;
-
+    if (inbox.is_draining)
+        return true;
     /* With a time limit, libnats would discard messages when it expires. */
     for (size_t i = 0; i < c->kept_count; i++)
-        is_draining |= natsSubscription_DrainTimeout(c->kept[i], 0) == NATS_OK;
-    return is_draining;
+        inbox.is_draining |= natsSubscription_DrainTimeout(c->kept[i], 0) == NATS_OK;
+    return inbox.is_draining;
 }
 
 bool inbox_is_drained(void)

@@ -37,7 +37,7 @@ struct inbox_message inbox_take(int64_t wait_ms);
 uint64_t inbox_dropped_count(void);
 
 /* Unsubscribes from everything. Messages that the server has already sent still arrive. Returns
- * false if that is not possible. */
+ * false if that is not possible. May be called again. */
 bool inbox_drain(struct connection *c);
 
 /* True if all subscriptions have ended and all messages have been taken. */

@@ -91,10 +91,16 @@ static bool fill_reply(struct responder *r, struct bytes request)
     return false;
 }
 
+/* Unsubscribes before the reply is sent. Otherwise a work queue would hand over the next job. */
+static void take_no_more(void *connection)
+{
+    if (!connection_is_lost())
+        inbox_drain(connection);
+}
+
 /* Publishes the output of the command or, if it fails, the reason in the headers that micro-services
  * use. */
-static natsStatus answer_with_command(const struct responder *r, natsMsg *request,
-                                      struct outgoing reply)
+static natsStatus answer_with_command(struct responder *r, natsMsg *request, struct outgoing reply)
 {
     struct args_list headers = *reply.headers;
     const struct shell_command command = {
@@ -102,6 +108,8 @@ static natsStatus answer_with_command(const struct responder *r, natsMsg *reques
         .subject = natsMsg_GetSubject(request),
         .payload = bytes_of(natsMsg_GetData(request), (size_t)natsMsg_GetDataLength(request)),
         .timeout_ms = r->options->command_timeout_ms,
+        .on_interrupt = take_no_more,
+        .arg = &r->connection,
     };
     char error[SHELL_COMMAND_ERROR_SIZE] = "";
     char header[SHELL_COMMAND_ERROR_SIZE + 32];
@@ -126,7 +134,7 @@ static natsStatus answer_with_command(const struct responder *r, natsMsg *reques
     return s;
 }
 
-static natsStatus answer(const struct responder *r, natsMsg *request)
+static natsStatus answer(struct responder *r, natsMsg *request)
 {
     struct outgoing reply = r->message.out;
     uint64_t begun_ns = clock_now_ns();
@@ -158,6 +166,8 @@ static bool answer_request(const struct inbox_message *message, uint64_t number,
         return true;
     }
     delay_reply(r);
+    if (interrupt_received())
+        take_no_more(&r->connection);
     if (!wait_for_server(r) || !fill_reply(r, bytes_of(natsMsg_GetData(request),
                                                        (size_t)natsMsg_GetDataLength(request)))) {
         r->failed_count++;
@@ -329,6 +339,8 @@ const struct command command_reply = {
         "on standard input and in NATS_REQUEST_BODY, the subject in NATS_REQUEST_SUBJECT,\n"
         "and the subject's tokens as $1, $2 and so on. It is a NATS micro-service, which\n"
         "'natter services' and 'nats micro' list. Start several to share the requests.\n"
+        "With --queue it is a worker of a work queue. After Ctrl-C or SIGTERM it\n"
+        "unsubscribes, and still answers the requests that it has received.\n"
         "\n"
         "Messages that do not ask for a reply are printed and counted, and make --count\n"
         "exit with status 1.\n"

@@ -1,5 +1,6 @@
 #include "cli/commands/messages/shell_command.h"
 
+#include "cli/base/interrupt.h"
 #include "lib/base/clock.h"
 
 #include <errno.h>
@@ -19,6 +20,7 @@
 #define READ_BYTES 65536
 
 struct child {
+    const struct shell_command *command;
     pid_t pid;
     int in; /* its standard input; -1: closed */
     int out;
@@ -171,12 +173,16 @@ static bool read_output(const struct child *child, struct buffer *out)
     return n > 0 || (n < 0 && errno == EINTR);
 }
 
-static int left_ms(const struct child *child)
+/* Returns false if the deadline passes before one of the files is ready. */
+static bool wait_for_files(const struct child *child, struct pollfd *files, nfds_t count)
 {
-    uint64_t now_ns = clock_now_ns();
-    uint64_t ms = now_ns < child->deadline_ns ? (child->deadline_ns - now_ns) / CLOCK_NS_A_MS : 0;
-
-    return ms < INT32_MAX ? (int)ms : INT32_MAX;
+    while (clock_now_ns() < child->deadline_ns) {
+        if (interrupt_received() && child->command->on_interrupt != NULL)
+            child->command->on_interrupt(child->command->arg);
+        if (poll(files, count, INTERRUPT_POLL_MS) > 0)
+            return true;
+    }
+    return false;
 }
 
 /* Returns false if the command does not end its output in time, or writes too much. */
@@ -187,13 +193,12 @@ static bool exchange(struct child *child, struct buffer *out)
     while (is_open && !out->has_failed) {
         struct pollfd files[] = {{.fd = child->out, .events = POLLIN},
                                  {.fd = child->in, .events = POLLOUT}};
-        int n = poll(files, 2, left_ms(child));
 
-        if (n == 0)
+        if (!wait_for_files(child, files, 2))
             return false;
-        if (n > 0 && child->in >= 0 && files[1].revents != 0)
+        if (child->in >= 0 && files[1].revents != 0)
             send_payload(child);
-        if (n > 0 && files[0].revents != 0)
+        if (files[0].revents != 0)
             is_open = read_output(child, out);
     }
     return !out->has_failed;
@@ -205,7 +210,7 @@ static int wait_for_end(const struct child *child)
     struct pollfd end = {.fd = pidfd_open(child->pid, 0), .events = POLLIN};
     int status = 0;
 
-    if (left_ms(child) == 0 || (end.fd >= 0 && poll(&end, 1, left_ms(child)) == 0))
+    if (clock_now_ns() >= child->deadline_ns || (end.fd >= 0 && !wait_for_files(child, &end, 1)))
         kill(-child->pid, SIGKILL);
     if (end.fd >= 0)
         close(end.fd);
@@ -217,7 +222,8 @@ static int wait_for_end(const struct child *child)
 bool shell_command_run(const struct shell_command *c, struct buffer *out,
                        char error[SHELL_COMMAND_ERROR_SIZE])
 {
-    struct child child = {.unsent = c->payload,
+    struct child child = {.command = c,
+                          .unsent = c->payload,
                           .deadline_ns = clock_now_ns() + (uint64_t)c->timeout_ms * CLOCK_NS_A_MS};
     bool is_complete;
     int status;

@@ -21,6 +21,9 @@ struct shell_command {
     struct bytes payload;
     int64_t timeout_ms;
     bool captures_errors; /* standard error is part of the output */
+    /* Called repeatedly while the command still runs after Ctrl-C or SIGTERM. May be NULL. */
+    void (*on_interrupt)(void *arg);
+    void *arg;
 };
 
 /* Runs the command and appends its output to *out, whose limit is the largest reply. Returns false

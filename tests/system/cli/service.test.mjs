@@ -96,6 +96,21 @@ test('a service answers $SRV requests, also while its command is running', async
     await reply.signalled('SIGTERM')
 })
 
+test('after SIGTERM it unsubscribes while the command still runs, and then replies, also without output', async () => {
+    const fifo = path.join(folder, 'job')
+    execFileSync('mkfifo', [fifo])
+    const reply = await broker.listen(['reply', 'job', '--command', `echo started >&2; cat ${fifo}`])
+    const request = broker.start(['req', 'job', '', '--raw', '--timeout', '45s'])
+    await reply.says('stderr', /started/)
+    const before = await broker.run(['trace', 'job', '--json'])
+    assert.match(before.stdout, /natter reply/)
+    reply.child.kill('SIGTERM')
+    await until(async () => !/natter reply/.test((await broker.run(['trace', 'job', '--json'])).stdout), 'it has unsubscribed')
+    fs.writeFileSync(fifo, '')
+    await Promise.all([request.ends(), reply.ends()])
+    assert.deepEqual([request.status, request.stdout, reply.status], [0, '\n', 0])
+})
+
 test('instances share the requests, and natter services lists them', async () => {
     const { node, url, stop } = await startWithLookupd()
     const instances = await Promise.all([1, 2].map(() => node.listen(['reply', 'who', '--command', 'echo me', '--service', 'names', '--raw'])))
