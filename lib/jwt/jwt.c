@@ -112,7 +112,9 @@ int64_t jwt_time_s(const struct jwt *jwt, const char *claim)
 
     if (!json_is_number(value))
         return -1;
-    return seconds<0 ? 0 : seconds>(double) JWT_TIME_MAX_S ? JWT_TIME_MAX_S : (int64_t)seconds;
+    if (seconds < 0)
+        return 0;
+    return seconds > (double)JWT_TIME_MAX_S ? JWT_TIME_MAX_S : (int64_t)seconds;
 }
 
 enum jwt_result jwt_check_claims(const struct jwt *jwt, const char *issuer, const char *audience,
