@@ -275,7 +275,7 @@ static inline uint64_t origin_id_of(const struct source *from)
 }
 
 /* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: that of the last source. False
- * when out of memory: the first message is lost. Inlined: clients that use many subjects begin one with each message. */
+ * when out of memory: the first message is lost. Inlined: clients with many subjects begin one for each message. */
 __attribute__((always_inline)) static inline bool
 open_batch(struct shard *shard, uint32_t copy, struct bytes subject, struct block *holder)
 {
