@@ -162,6 +162,7 @@ static void free_unused(struct user_owner *owner)
         mappings_free(auth->accounts[i].unrouted);
         free(auth->accounts[i].last_value.rules);
         free(auth->accounts[i].work_queues.rules);
+        free(auth->accounts[i].key_rules);
         imports_free(auth->accounts[i].imports);
         free(auth->accounts[i].rate_limit);
     }

@@ -38,9 +38,10 @@
 /* An account in the configuration. Limits are -1 if there is none. */
 struct auth_account {
     const char *name;
-    struct mappings *mappings; /* applied to subjects that its clients publish to; NULL: none */
-    struct mappings *unrouted; /* applied to their messages without subscribers; NULL: none */
-    struct imports *imports;   /* from other accounts; NULL: none */
+    struct mappings *mappings;   /* applied to subjects that its clients publish to; NULL: none */
+    struct mappings *unrouted;   /* applied to their messages without subscribers; NULL: none */
+    struct key_rules *key_rules; /* queue_groups; NULL: none */
+    struct imports *imports;     /* from other accounts; NULL: none */
     int64_t max_connections;
     int64_t max_subscriptions; /* per connection */
     int64_t max_payload;       /* bytes, headers included */
@@ -86,11 +87,12 @@ struct auth {
 struct auth_sources {
     const struct conf_value *authorization;
     const struct conf_value *accounts;
-    const struct conf_value *mappings;    /* for the global account */
-    const struct conf_value *unrouted;    /* the same */
-    const struct conf_value *last_value;  /* the same */
-    const struct conf_value *work_queues; /* the same */
-    const struct conf_value *of_nodes;    /* permissions of routes: import and export */
+    const struct conf_value *mappings;     /* for the global account */
+    const struct conf_value *unrouted;     /* the same */
+    const struct conf_value *last_value;   /* the same */
+    const struct conf_value *work_queues;  /* the same */
+    const struct conf_value *queue_groups; /* the same */
+    const struct conf_value *of_nodes;     /* permissions of routes: import and export */
     const struct conf_value *jetstream;
     const struct conf_value *default_js_domain;
     const struct conf_value *slow_subscribers; /* for all accounts but the system account */

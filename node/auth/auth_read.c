@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
 #include "lib/login/password.h"
+#include "node/auth/key_rules.h"
 
 #include <stdlib.h>
 #include <strings.h>
@@ -495,12 +496,22 @@ static bool reserve_account(struct auth_reading *r, struct conf_place place)
 static void add_account(struct auth_reading *r, const struct auth_account *account,
                         struct conf_place place)
 {
+    for (uint32_t i = 0; i < account->work_queues.rule_count; i++) {
+        const struct work_queue_rule *rule = &account->work_queues.rules[i];
+
+        if (key_rules_find(account->key_rules, bytes_of_str(rule->subject),
+                           bytes_of_str(rule->group)) != NULL)
+            auth_report(r, place,
+                        "the group \"%s\" is in both work_queues and queue_groups for \"%s\"",
+                        rule->group, rule->subject);
+    }
     if (reserve_account(r, place)) {
         r->auth->accounts[r->auth->account_count++] = *account;
         return;
     }
     mappings_free(account->mappings);
     mappings_free(account->unrouted);
+    free(account->key_rules);
     free(account->last_value.rules);
     free(account->work_queues.rules);
     free(account->rate_limit);
@@ -567,6 +578,8 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
             last_value_read(r, value, &account.last_value);
         else if (auth_is_key(value, "work_queues"))
             work_queue_read(r, value, &account.work_queues);
+        else if (auth_is_key(value, "queue_groups"))
+            key_rules_read(r, value, &account.key_rules);
         else if (auth_is_key(value, "slow_subscribers"))
             slow_rules = slow_rules_read(r, value);
         else if (auth_is_key(value, "jetstream"))
@@ -612,11 +625,12 @@ void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
 void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
                       const struct conf_value *limits)
 {
-    const struct conf_value *any = sources->mappings != NULL      ? sources->mappings
-                                   : sources->unrouted != NULL    ? sources->unrouted
-                                   : sources->work_queues != NULL ? sources->work_queues
-                                   : sources->last_value != NULL  ? sources->last_value
-                                                                  : limits;
+    const struct conf_value *any = sources->mappings != NULL       ? sources->mappings
+                                   : sources->unrouted != NULL     ? sources->unrouted
+                                   : sources->work_queues != NULL  ? sources->work_queues
+                                   : sources->queue_groups != NULL ? sources->queue_groups
+                                   : sources->last_value != NULL   ? sources->last_value
+                                                                   : limits;
     struct auth_account account = account_without_limits(AUTH_GLOBAL_ACCOUNT);
 
     if (any == NULL)
@@ -629,6 +643,8 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
         last_value_read(r, sources->last_value, &account.last_value);
     if (sources->work_queues != NULL)
         work_queue_read(r, sources->work_queues, &account.work_queues);
+    if (sources->queue_groups != NULL)
+        key_rules_read(r, sources->queue_groups, &account.key_rules);
     if (limits != NULL)
         read_limits(r, limits, &account);
     add_account(r, &account, any->place);

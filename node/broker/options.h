@@ -139,10 +139,11 @@ struct options {
     /* authentication; <auth> is built from these blocks and flags */
     const struct conf_value *authorization;
     const struct conf_value *accounts;
-    const struct conf_value *mappings;    /* for the global account */
-    const struct conf_value *unrouted;    /* the same */
-    const struct conf_value *last_value;  /* the same */
-    const struct conf_value *work_queues; /* the same */
+    const struct conf_value *mappings;     /* for the global account */
+    const struct conf_value *unrouted;     /* the same */
+    const struct conf_value *last_value;   /* the same */
+    const struct conf_value *work_queues;  /* the same */
+    const struct conf_value *queue_groups; /* the same */
     const struct conf_value *slow_subscribers;
     const struct conf_value *jetstream;
     const struct conf_value *default_js_domain;

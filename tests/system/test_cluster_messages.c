@@ -165,6 +165,47 @@ Test(cluster_messages, many_subjects_stay_separate)
 
 enum { QUEUED = 1000, GROUPS = 3, MEMBERS = 2 * NODES_MAX };
 
+Test(cluster_messages, key_reaches_one_member_in_order_from_every_node)
+{
+    enum { WORKERS = 6, KEYS = 60, ROUNDS = 10 };
+    static const struct cluster_place place = {
+        .lines = "queue_groups: [ { subject: \"jobs.*\", group: w, key_token: 2 } ]",
+        .tolerates_silence = true};
+    natsSubscription *subs[WORKERS];
+    size_t owners[KEYS] = {0}; /* from 1 */
+    uint32_t rounds[3][KEYS] = {{0}};
+    char subject[32];
+
+    if (node_is_reference())
+        cr_skip_test("nats-server has no keys");
+    start_places((struct cluster_place[]){place, place, place}, 3);
+    for (size_t i = 0; i < WORKERS; i++) {
+        natsConnection *member = mixed_client(i < 3 ? 0 : i < 5 ? 1 : 2);
+
+        subs[i] = mixed_subscribe_queue(member, "jobs.*", "w");
+        for (size_t j = 0; j < nodes; j++)
+            mixed_settle(member, publishers[j]);
+    }
+    for (uint32_t n = 0; n < KEYS * ROUNDS; n++) {
+        snprintf(subject, sizeof subject, "jobs.%u", n % KEYS);
+        for (uint32_t i = 0; i < nodes; i++)
+            mixed_publish_number(publishers[i], subject, i, n);
+    }
+    flush_all();
+    mixed_wait_for_pending(subs, WORKERS, nodes * KEYS * ROUNDS);
+    for (size_t i = 0; i < WORKERS; i++) {
+        while (mixed_pending(subs[i]) > 0) {
+            uint32_t from;
+            uint32_t n = mixed_next_number(subs[i], &from);
+
+            cr_assert(owners[n % KEYS] == 0 || owners[n % KEYS] == i + 1);
+            owners[n % KEYS] = i + 1;
+            cr_assert_eq(n / KEYS, rounds[from][n % KEYS]++);
+        }
+    }
+    mixed_end();
+}
+
 Test(cluster_messages, queue_group_across_nodes_gets_each_message_once)
 {
     static const char *const names[GROUPS] = {"red", "green", "blue"};

@@ -3,6 +3,7 @@
 #include "lib/nats/subject.h"
 #include "lib/nats/subject_transform.h"
 #include "node/auth/imports.h"
+#include "node/auth/key_rules.h"
 #include "node/auth/mappings.h"
 #include "node/broker/account/subscription.h"
 
@@ -305,6 +306,10 @@ void account_count_silent(struct account *account, const struct subscription *su
     if (subscription_is_plain(sub))
         return;
     interest_touch(&account->interest, &sub->entry);
+    /* A lower weight would move keys. Always subtract: the rule may be new, and counts stop at 0. */
+    if (is_silent &&
+        key_rules_find(atomic_load(&account->key_rules), what.pattern, what.queue) != NULL)
+        return;
     if (account->leaf_interest.is_kept)
         leaf_interest_count_silent(&account->leaf_interest, what.pattern, what.queue, is_silent);
     local_interest_count_silent(&account->local_interest, &what, is_silent);

@@ -23,6 +23,7 @@
 
 struct import_change;
 struct imports;
+struct key_rules;
 struct last_value_store;
 struct last_values;
 struct mappings;
@@ -159,9 +160,10 @@ struct account {
     _Atomic int64_t max_leafnodes;
 
     /* From the configuration (node/auth), replaced before a reload frees it. NULL: none. */
-    _Atomic(const struct mappings *) mappings; /* for subjects that its clients publish to */
-    _Atomic(const struct mappings *) unrouted; /* for their messages without subscribers */
-    _Atomic(struct rate_limit *) rate_limit;   /* shared by all its clients */
+    _Atomic(const struct mappings *) mappings;   /* for subjects that its clients publish to */
+    _Atomic(const struct mappings *) unrouted;   /* for their messages without subscribers */
+    _Atomic(struct rate_limit *) rate_limit;     /* shared by all its clients */
+    _Atomic(const struct key_rules *) key_rules; /* of its queue groups */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
     /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards

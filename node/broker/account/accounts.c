@@ -152,6 +152,7 @@ bool account_configure(struct account *account, const struct auth_account *confi
     atomic_store(&account->imports, configured->imports);
     account_count_configured(account, true);
     account_write_end(account);
+    atomic_store(&account->key_rules, configured->key_rules);
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
     return last_values_configure(account, &configured->last_value);

@@ -253,6 +253,7 @@ enum status client_rebuild_imports(struct client *c)
     c->peer.shard->has_new_interest = true;
     if (c->account->has_new_streams)
         silent_member_end(c);
+    silent_member_recount(c);
     return stream_import_rebuild(&importer, &c->subs);
 }
 

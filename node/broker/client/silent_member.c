@@ -40,6 +40,14 @@ void silent_member_end(struct client *c)
     c->peer.watch = WATCH_RESTING;
 }
 
+void silent_member_recount(struct client *c)
+{
+    if (!c->is_silent)
+        return;
+    count_in_groups(c, false);
+    count_in_groups(c, true);
+}
+
 void silent_member_set(struct peer *p, bool is_silent)
 {
     struct client *c = client_of(p);

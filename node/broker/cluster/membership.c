@@ -541,6 +541,7 @@ static void register_route(struct cluster *cluster, struct route *route)
     const struct server_info *info = &route->info;
     const char *zone = options_of(cluster)->zone;
 
+    route->link.id = bytes_digest(bytes_of_str(info->server_id), 0);
     link_register(&route->link, NULL, &(struct interest_source){.is_node = true});
     peer_set_flow(&route->peer, FLOW_ROUTES);
     keepalive_expect(&route->peer, 0);

@@ -13,6 +13,7 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/queue_key.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/system_service.h"
 #include "node/broker/leafnode/leaf.h"
@@ -41,6 +42,7 @@ static void plan_free(struct plan *p)
     free(p->remotes);
     free(p->links);
     free(p->members);
+    free(p->candidates);
     free(p->text);
     *p = (struct plan){0};
 }
@@ -50,7 +52,7 @@ static size_t plan_bytes(const struct plan *p)
     return p->subject_cap + p->text_cap + p->group_cap * sizeof *p->groups +
            p->queue_cap * sizeof *p->queues + p->queue_member_cap * sizeof *p->queue_members +
            p->remote_cap * sizeof *p->remotes + p->link_cap * sizeof *p->links +
-           p->member_cap * sizeof(struct subscription *);
+           p->member_cap * sizeof(struct subscription *) + p->candidate_cap * sizeof *p->candidates;
 }
 
 /* Frees all plans but <kept>, which may be NULL. Skips slots that were never used, so that they
@@ -742,7 +744,7 @@ static void limit_batches(struct plan *p)
 static void plan_clear(struct plan *p)
 {
     p->group_count = p->queue_count = p->queue_member_count = p->remote_count = 0;
-    p->member_count = p->text_len = 0;
+    p->member_count = p->candidate_count = p->text_len = 0;
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
     p->copies = 0;
@@ -798,6 +800,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
                               .affinity = (enum queue_affinity)shard->options->queue_affinity,
                               .goes_to_routes =
                                   route_permissions_export(shard, account, plan_subject(p))};
+    const struct key_rules *key_rules = atomic_load(&account->key_rules);
     int64_t plain_count;
 
     plan_clear(p);
@@ -815,6 +818,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     p->bypasses_batch = p->is_empty || p->crosses_accounts;
     if (account->has_cluster && !append_route_prefix(p))
         return false;
+    if (key_rules != NULL)
+        queue_key_ignore_affinity(p, cache, key_rules);
     sort_matches(cache);
     plain_count = add_groups(p, cache);
     if (plain_count >= COPIES_MIN)
@@ -824,7 +829,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     limit_batches(p);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly &&
                     p->plain_shards == 0 && p->remote_count == 0;
-    return true;
+    return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
 }
 
 static bool plan_set_subject(struct plan *p, struct account *account, struct bytes subject,

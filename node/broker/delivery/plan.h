@@ -28,6 +28,8 @@
 #include <stdint.h>
 
 struct account;
+struct key_candidate;
+struct key_rule;
 struct peer;
 struct shard;
 struct slow_rule;
@@ -83,6 +85,10 @@ struct plan_queue {
     uint32_t silent_count;    /* the last ones of <local_count>: see silent_member.h */
     bool has_silent;          /* here or in a remote */
     uint64_t named_in;        /* the last batch that named it: see struct delivery_scratch */
+
+    const struct key_rule *key_rule; /* see queue_key.h; NULL: the choice is random */
+    uint32_t candidate_at;           /* into <candidates> */
+    uint32_t candidate_count;
 };
 
 /* A queue group member on this shard. */
@@ -161,6 +167,8 @@ struct plan {
     struct plan_remote *remotes;
     struct plan_link *links; /* each gets a message once */
     struct subscription **members;
+    struct key_candidate *candidates;
+    uint32_t candidate_cap, candidate_count;
     char *text;
     uint32_t group_cap, queue_cap, queue_member_cap, remote_cap, link_cap, member_cap, text_cap;
     uint32_t queue_member_count, remote_count, member_count, text_len;

@@ -2,6 +2,7 @@
 
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/queue_key.h"
 #include "node/broker/delivery/queue_reroute.h"
 
 /* Numbers all members on other shards and servers from 0, and returns the remote that has member <number>. */
@@ -157,8 +158,10 @@ void queue_member_choose(struct shard *shard, const struct plan_queue *q, const 
     if (q->has_silent) {
         for (uint32_t i = batch->count; i-- > 0;)
             chosen[i] = choose_answering(shard, q, equal);
-        return;
+    } else {
+        for (uint32_t i = batch->count; i-- > 0;)
+            chosen[i] = choose_member(shard, q, equal);
     }
-    for (uint32_t i = batch->count; i-- > 0;)
-        chosen[i] = choose_member(shard, q, equal);
+    if (q->key_rule != NULL)
+        queue_key_choose(shard, q, chosen);
 }

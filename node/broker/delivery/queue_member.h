@@ -3,6 +3,7 @@
  * The choice is random among the members that are nearest (see queue_affinity), on all shards and nodes. Members behind
  * leaf nodes and hubs come last. Only places count that the source of the message allows (source.h). If a member on
  * this shard is chosen but cannot receive the message, the next one here gets it, and after that one elsewhere.
+ * A key overrides this choice: see queue_key.h.
  *
  * Silent members (client/silent_member.h) get only the messages that no other member can receive.
  *
@@ -20,7 +21,7 @@ struct shard;
 
 /* Writes to <chosen> a member of <q> for each message of <batch>, which is the shard's current one. A number below
  * q->local_count is a member on this shard. Higher ones continue through the group's remotes. QUEUE_MEMBER_NONE: no
- * member can receive the message. Changes nothing but the shard's random numbers. */
+ * member can receive the message. Changes nothing but the shard's random numbers and its count of work. */
 void queue_member_choose(struct shard *shard, const struct plan_queue *q, const struct batch *batch,
                          uint32_t *chosen);
 

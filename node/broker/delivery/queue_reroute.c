@@ -10,6 +10,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/forward.h"
 #include "node/broker/delivery/plan.h"
+#include "node/broker/delivery/queue_key.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -34,7 +35,8 @@ struct place {
 struct search {
     const struct shard *shard;
     struct bytes queue;
-    uint64_t message;     /* digest of the message, the same on all nodes */
+    uint64_t message;               /* digest of the message, the same on all nodes */
+    const struct plan_queue *keyed; /* its group, if <message> is its key; otherwise NULL */
     struct place from;    /* search only nodes after this place; server_id NULL: all nodes */
     uint64_t looked_at;   /* subscriptions */
     bool has_member_here; /* this node has a member, but it cannot receive the message */
@@ -53,8 +55,13 @@ static uint64_t digest_of(const struct message *m)
 
 static struct place place_of(const struct search *search, const char *server_id)
 {
-    return (struct place){.number = bytes_digest(bytes_of_str(server_id), search->message),
-                          .server_id = server_id};
+    struct bytes id = bytes_of_str(server_id);
+    uint64_t number = search->keyed == NULL
+                          ? bytes_digest(id, search->message)
+                          : queue_key_place(search->shard->delivery->current.plan, search->keyed,
+                                            search->message, bytes_digest(id, 0));
+
+    return (struct place){.number = number, .server_id = server_id};
 }
 
 static bool is_before(const struct place *a, const struct place *b)
@@ -108,18 +115,34 @@ static bool find_next_node(struct interest_entry *entry, void *arg)
     return true;
 }
 
+/* Returns the group with this name if it has a rule for keys, or NULL. */
+static const struct plan_queue *find_keyed(const struct delivery *d, struct bytes queue)
+{
+    const struct plan_queue *q = plan_find_queue(d->current.plan, queue);
+
+    return q != NULL && q->key_rule != NULL && queue_reroute_may_cross(d) ? q : NULL;
+}
+
 static struct route *choose_next_node(struct shard *shard, struct bytes queue,
                                       const struct message *m, bool was_rerouted)
 {
     struct account *account = shard->delivery->source.account;
     struct bytes subject = plan_subject(shard->delivery->current.plan);
-    struct search search = {.shard = shard, .queue = queue, .message = digest_of(m)};
+    struct search search = {
+        .shard = shard, .queue = queue, .keyed = find_keyed(shard->delivery, queue)};
     uint32_t visited = INTEREST_VISITS_MAX;
 
     if (!route_permissions_export(shard, account, subject))
         return NULL;
+    if (search.keyed == NULL ||
+        !queue_key_of(shard->delivery->current.plan, search.keyed, m, &search.message)) {
+        search.keyed = NULL;
+        search.message = digest_of(m);
+    }
     if (was_rerouted)
         search.from = place_of(&search, shard->broker->server_id);
+    if (search.keyed != NULL && search.from.number == QUEUE_KEY_NO_PLACE)
+        search.from.server_id = NULL;
     account_read(account);
     interest_match(&account->interest, subject, find_member_here, &search, &visited);
     interest_match(&account->interest, subject, find_next_node, &search, NULL);
@@ -253,7 +276,8 @@ bool queue_reroute_may_cross(const struct delivery *d)
 struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct peer *to)
 {
     const struct leaf *leaf = leaf_of(to);
-    size_t count = (d->source.reroutes > 0 ? d->source.reroutes : 1u) + (leaf != NULL ? 2u : 1u);
+    bool is_counted = leaf != NULL || find_keyed(d, bytes_of(d->scratch.names, len - 1)) != NULL;
+    size_t count = (d->source.reroutes > 0 ? d->source.reroutes : 1u) + (is_counted ? 2u : 1u);
 
     if (leaf != NULL ? !leaf->is_natter : !route_is_natter(route_of(to)))
         count = 1;

@@ -16,6 +16,9 @@
  * Clusters have no such order. So the name is repeated once more for each leaf connection, and the message crosses at
  * most QUEUE_REROUTE_CROSSINGS_MAX.
  *
+ * A message with a key takes the nodes in the order for that key (queue_key.h), so it reaches the key's next member.
+ * Nodes may disagree on that order. So these routes count like leaf connections, and at the limit the payload decides.
+ *
  * Threads   the shard's. Only the home shard knows the other nodes; other shards hand it the messages.
  * Costs     a search of the account's interest for each message. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_QUEUE_REROUTE_H

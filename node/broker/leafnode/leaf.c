@@ -404,6 +404,7 @@ static void init_view(struct leaf *leaf, struct bytes cluster)
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster)
 {
     leaf->account = account;
+    leaf->link.id = bytes_digest(bytes_of_str(leaf->name), 0);
     link_register(&leaf->link, account,
                   &(struct interest_source){.origin = interest_origin(cluster),
                                             .cluster = leaf_cluster_name(leaf),

@@ -7,7 +7,7 @@
  * message is too large for one side, that message is dropped and counted. Protocol lines are never dropped.
  *
  * Ownership  Owns the other side's interest: see link_interest.h.
- * Threads    Those of the shard that owns it, <peer.shard>, which never changes. Any shard may read <account> and
+ * Threads    Those of the shard that owns it, <peer.shard>, which never changes. Any shard may read <account>, <id> and
  *            <source> while the link has interest in a locked account. */
 #ifndef NATTER_NODE_BROKER_LINK_LINK_H
 #define NATTER_NODE_BROKER_LINK_LINK_H
@@ -83,6 +83,8 @@ struct link {
     struct peer peer; /* first */
     /* The only account of a leaf connection, from link_register() until it is freed. NULL: a route, which has all. */
     struct account *account;
+    /* bytes_digest() of a node's server id, or of the name of a leaf node or hub; constant once it is registered */
+    uint64_t id;
     bool is_dialled;         /* by this node, which therefore trusts the address */
     bool has_connected;      /* CONNECT was accepted; or sent, to a hub */
     bool is_registered;      /* the handshake is complete, and it is not closed */

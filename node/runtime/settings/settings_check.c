@@ -273,6 +273,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .unrouted = o->unrouted,
                                    .last_value = o->last_value,
                                    .work_queues = o->work_queues,
+                                   .queue_groups = o->queue_groups,
                                    .jetstream = o->jetstream,
                                    .default_js_domain = o->default_js_domain,
                                    .slow_subscribers = o->slow_subscribers,

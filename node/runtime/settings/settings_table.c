@@ -215,6 +215,11 @@ static const struct option options_table[] = {
      .help = "Queue groups of the account $G whose messages wait until a worker has room: a list "
              "of blocks with subject, group, max_in_flight, max_work, max_wait, max_pending and "
              "dead_letter. See [the guide](../guides/work-queues.md)"},
+    {"queue_groups", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(queue_groups),
+     .default_label = "members are chosen at random", .is_reloadable = true,
+     .help = "Queue groups of the account $G that choose their member by a key: a list of blocks "
+             "with subject, group, and one of key_token, key_header and single_active. See [the "
+             "guide](../guides/work-queues.md#keep-messages-with-one-key-together)"},
     {"slow_subscribers", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(slow_subscribers),
      .default_label = "they are disconnected", .is_reloadable = true,
      .help = "Rules for subscribers that cannot keep up: keep the latest message of each subject, "

@@ -66,6 +66,8 @@ static inline struct auth *build_auth(const char *text)
                                .accounts = conf_find(conf_root(conf), "accounts"),
                                .mappings = conf_find(conf_root(conf), "mappings"),
                                .last_value = conf_find(conf_root(conf), "last_value"),
+                               .queue_groups = conf_find(conf_root(conf), "queue_groups"),
+                               .work_queues = conf_find(conf_root(conf), "work_queues"),
                                .jetstream = conf_find(conf_root(conf), "jetstream"),
                                .default_js_domain = conf_find(conf_root(conf), "default_js_domain"),
                                .slow_subscribers = conf_find(conf_root(conf), "slow_subscribers"),

@@ -81,6 +81,7 @@ void configure(const char *text)
             .unrouted = conf_find(conf_root(current.conf), "unrouted"),
             .last_value = conf_find(conf_root(current.conf), "last_value"),
             .work_queues = conf_find(conf_root(current.conf), "work_queues"),
+            .queue_groups = conf_find(conf_root(current.conf), "queue_groups"),
             .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
             .maps_certificates = conf_find(conf_root(current.conf), "verify_and_map") != NULL,
             .is_in_cluster = fixture.broker.cluster != NULL,

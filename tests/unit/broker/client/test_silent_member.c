@@ -290,3 +290,23 @@ Test(silent_member, client_with_very_many_subscriptions_never_is_silent)
     let_others_hang(join(0), NULL);
     cr_expect(!c->is_silent);
 }
+
+Test(silent_member, silence_moves_no_key_and_a_new_rule_restores_the_weight)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct client *hung = enlist(join(0));
+    struct client *healthy = enlist(join(1));
+    struct client *publisher = join(0);
+
+    let_others_hang(publisher, healthy);
+    cr_assert(hung->is_silent);
+    heard(hung);
+    fake_route_heard(b);
+    configure("queue_groups: { subject: jobs, group: w, single_active: true }");
+    cr_expect_eq(count_of(fake_route_heard(b), "RS+ $G jobs w 2\r\n"), 1);
+    publish(publisher);
+    cr_expect_eq(jobs_of(hung), JOBS);
+    cr_expect(hung->is_silent);
+    say(hung, "PONG\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "");
+}
