@@ -148,7 +148,7 @@ static bool is_fence_on_routes(const struct cluster *cluster)
 {
     const struct route *r = cluster == NULL ? NULL : cluster->routes;
 
-    while (r != NULL && (r->fence_pongs == 0 || r->peer.is_closing))
+    while (r != NULL && link_has_answered(&r->link, r->handover_ping))
         r = r->next;
     return r != NULL;
 }
@@ -157,10 +157,8 @@ static void send_fence_on_routes(struct cluster *cluster)
 {
     interest_sync_changes(cluster);
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (cluster_has_node(r)) {
-            keepalive_ping(&r->peer);
-            r->fence_pongs = r->peer.pongs_due;
-        }
+        if (cluster_has_node(r))
+            r->handover_ping = link_ping(&r->link);
     }
 }
 

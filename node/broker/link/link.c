@@ -63,6 +63,12 @@ void link_register(struct link *link, struct account *account, const struct inte
     link->source = *source;
 }
 
+uint64_t link_ping(struct link *link)
+{
+    keepalive_ping(&link->peer);
+    return link->pongs + link->peer.pongs_due;
+}
+
 bool link_is_unauthenticated(const struct peer *p)
 {
     const struct link *link = (const struct link *)p;

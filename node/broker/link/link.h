@@ -63,8 +63,8 @@ struct link_values {
     bool has_dropped;  /* messages that may have been values */
     bool has_had_turn; /* values were sent after the last write */
     bool is_awaited;   /* by the current fence */
-    uint32_t pongs_due; /* until the PING of a fence is answered */
-    uint64_t author;    /* value_author() of the other side */
+    uint64_t fence_ping; /* its last one: see link_ping() */
+    uint64_t author;     /* value_author() of the other side */
     uint64_t opened_ns;
 
     /* The last LVER: the versions of the next messages. */
@@ -91,6 +91,7 @@ struct link {
     bool sends_imports;      /* it has sent requests from unknown accounts: see work_budget.h */
     size_t sent_payload_max; /* the other side's limit, as far as known; otherwise SIZE_MAX */
     uint64_t dropped;        /* messages, in either direction */
+    uint64_t pongs;          /* PINGs that the other side has answered */
     struct skipped_operation skipped;
     /* Lines of interest that were sent at once, and may exceed the limits of the outbox. 0 again once it was empty. */
     size_t interest_bytes;
@@ -143,6 +144,15 @@ void link_register(struct link *link, struct account *account,
 
 /* Sets the limits for input. <payload_max> applies once the link is registered. */
 void link_set_limits(struct link *link, uint32_t payload_max);
+
+/* Sends a PING that does not count towards ping_max, and returns its number, which is never 0. */
+uint64_t link_ping(struct link *link);
+
+/* Whether that PING was answered, or never will be because the link closes. True for 0. */
+static inline bool link_has_answered(const struct link *link, uint64_t ping)
+{
+    return link->pongs >= ping || link->peer.is_closing;
+}
 
 /* For struct peer_kind. */
 bool link_is_unauthenticated(const struct peer *p);

@@ -69,8 +69,10 @@ static enum status handle_control(struct link *link, const struct route_event *e
         step_count(p->shard, 4 + e->message.payload.len / 1024);
         return value_exchange_handle(link, e);
     }
-    if (e->kind == ROUTE_PONG)
+    if (e->kind == ROUTE_PONG) {
+        link->pongs += p->pongs_due > 0;
         value_exchange_pong(link);
+    }
     if (e->kind == ROUTE_PING && (kind->delay_pong == NULL || !kind->delay_pong(link)))
         peer_send(p, bytes_of_str("PONG\r\n"));
     else if (e->kind == ROUTE_PONG)

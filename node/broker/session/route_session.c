@@ -268,9 +268,6 @@ static enum status on_route_other(struct link *link, const struct route_event *e
         return on_route_error(route, e);
     case ROUTE_THROTTLE:
         return on_route_throttle(route, e);
-    case ROUTE_PONG:
-        route->fence_pongs -= route->fence_pongs > 0;
-        return STATUS_OK;
     default:
         return STATUS_OK;
     }

@@ -264,11 +264,9 @@ static void begin_fence(struct shard *home)
     if (home->broker->leafnodes != NULL)
         leafnodes_sync(home->broker->leafnodes);
     for (struct link_values *v = all->upstream; v != NULL; v = v->next) {
-        v->is_awaited = v->is_trusted && v->pongs_due == 0; /* a silent hub has some due */
-        if (v->is_awaited) {
-            v->pongs_due = v->link->peer.pongs_due + 1;
-            keepalive_ping(&v->link->peer);
-        }
+        v->is_awaited = v->is_trusted && link_has_answered(v->link, v->fence_ping);
+        if (v->is_awaited) /* not a silent hub */
+            v->fence_ping = link_ping(v->link);
     }
 }
 
@@ -278,7 +276,7 @@ static bool fence_is_answered(struct shard *home)
     uint64_t waited_ns = home->now_ns - all->begun_ns;
 
     for (const struct link_values *v = all->upstream; v != NULL; v = v->next) {
-        if (!v->is_awaited || v->pongs_due == 0 || v->link->peer.is_closing)
+        if (!v->is_awaited || link_has_answered(v->link, v->fence_ping))
             continue;
         if (v->link->account == NULL)
             return false;
@@ -305,7 +303,6 @@ static void advance_fences(struct shard *home)
 
 void value_exchange_pong(struct link *link)
 {
-    link->values.pongs_due -= link->values.pongs_due > 0;
     if (all_of(link)->oldest != NULL)
         continue_in(link->peer.shard, 0);
 }
