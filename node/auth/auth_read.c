@@ -155,6 +155,13 @@ static void read_user_limits(struct auth_reading *r, const struct conf_value *bl
     user->rate_limit = rate_limit_read(r, block);
 }
 
+static uint8_t read_confirms(struct auth_reading *r, const struct conf_value *value)
+{
+    if (value->kind != CONF_BOOL)
+        auth_error(r, value, value->key, "true or false");
+    return value->kind == CONF_BOOL && value->boolean ? CONFIRMS_ON : CONFIRMS_OFF;
+}
+
 void auth_read_user_field(struct auth_reading *r, const struct conf_value *value, struct user *user)
 {
     if (auth_is_key(value, "user username"))
@@ -171,6 +178,8 @@ void auth_read_user_field(struct auth_reading *r, const struct conf_value *value
         read_user_limits(r, value, user);
     else if (auth_is_key(value, "slow_subscribers"))
         user->slow_rules.of[SLOW_OF_USER] = slow_rules_read(r, value);
+    else if (auth_is_key(value, "confirm_subscriptions"))
+        user->confirms = read_confirms(r, value);
     else if (auth_is_key(value, "proxy_required"))
         auth_error_missing(r, value, PROXY_ADVICE);
     else
@@ -324,6 +333,20 @@ static void apply_default_permissions(struct auth_reading *r, size_t first,
     }
 }
 
+/* Gives an account's confirm_subscriptions to its issuers and users, which start at index <first>. */
+static void apply_confirms(struct auth_reading *r, size_t first, const char *account,
+                           uint8_t confirms)
+{
+    for (size_t i = first; i < r->auth->user_count; i++) {
+        if (r->auth->users[i].confirms == CONFIRMS_UNSET)
+            r->auth->users[i].confirms = confirms;
+    }
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next) {
+        if (issuer->user.confirms == CONFIRMS_UNSET && strcmp(issuer->user.account, account) == 0)
+            issuer->user.confirms = confirms;
+    }
+}
+
 /* --- authorization --------------------------------------------------------------------------- */
 
 static void read_timeout(struct auth_reading *r, const struct conf_value *value)
@@ -382,6 +405,8 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
             read_users(r, value, AUTH_GLOBAL_ACCOUNT);
         else if (auth_is_key(value, "tokens"))
             tokens_read(r, value);
+        else if (auth_is_key(value, "confirm_subscriptions"))
+            r->auth->sole.confirms = read_confirms(r, value);
         else if (auth_is_key(value, "default_permissions default_permission permissions"))
             read_permissions(r, value, &defaults);
         else if (auth_is_key(value, "auth_callout auth_hook")) {
@@ -395,6 +420,7 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
         }
     }
     apply_default_permissions(r, 0, defaults);
+    apply_confirms(r, 0, AUTH_GLOBAL_ACCOUNT, r->auth->sole.confirms);
     r->auth->sole.permissions = defaults;
 }
 
@@ -553,6 +579,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
     struct auth_account account = account_without_limits(block->key);
     const struct permissions *defaults = NULL;
     const struct slow_rule_list *slow_rules = NULL;
+    uint8_t confirms = CONFIRMS_UNSET;
     size_t first = r->auth->user_count;
 
     if (block->used_as_variable)
@@ -582,6 +609,8 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
             key_rules_read(r, value, &account.key_rules);
         else if (auth_is_key(value, "slow_subscribers"))
             slow_rules = slow_rules_read(r, value);
+        else if (auth_is_key(value, "confirm_subscriptions"))
+            confirms = read_confirms(r, value);
         else if (auth_is_key(value, "jetstream"))
             read_use_of_jetstream(r, value, &account);
         else if (auth_is_key(value, "msg_trace trace_dest"))
@@ -590,6 +619,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
             auth_error_at_key(r, value);
     }
     apply_default_permissions(r, first, defaults);
+    apply_confirms(r, first, block->key, confirms);
     for (size_t i = first; i < r->auth->user_count; i++)
         r->auth->users[i].slow_rules.of[SLOW_OF_ACCOUNT] = slow_rules;
     for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next) {

@@ -36,7 +36,8 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         auth_read_text(r, value, &issuer->permissions_claim);
     else if (auth_is_key(value, "limits"))
         read_person_limits(r, value, issuer);
-    else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers"))
+    else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
+                                "confirm_subscriptions"))
         auth_read_user_field(r, value, &issuer->user);
     else if (!token_keys_is_key(value))
         auth_error_at_key(r, value);

@@ -35,6 +35,9 @@ enum auth_kind {
     AUTH_JWT    /* only of a user: it comes from a token (tokens.h) */
 };
 
+/* The option confirm_subscriptions. A user without its own gets that of its account. */
+enum confirms { CONFIRMS_UNSET, CONFIRMS_OFF, CONFIRMS_ON };
+
 /* The memory of one or more users, with everything that they point to. */
 struct user_owner {
     _Atomic uint64_t references;
@@ -46,6 +49,7 @@ struct user {
     enum auth_kind kind;      /* how it logs in */
     bool is_issued;           /* it was made at login, so no configuration lists it */
     bool is_mapped;           /* verify_and_map applies to it */
+    uint8_t confirms;         /* enum confirms */
     const char *name;         /* empty for nkey users, and if no user name is required */
     const char *password; /* or the token; plain text or a bcrypt hash; empty if none is required */
     const char *nkey;     /* public key as text; empty for other users */

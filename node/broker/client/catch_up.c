@@ -405,6 +405,11 @@ static bool check_sources(const struct reader *r, struct event_id *id)
     return knows_any && id->count == count;
 }
 
+bool catch_up_is_subscribing(const struct client *c)
+{
+    return reader_of(c) != NULL && reader_of(c)->state == READER_SUBSCRIBING;
+}
+
 void catch_up_start(struct client *c)
 {
     struct reader *r = reader_of(c);
@@ -412,7 +417,7 @@ void catch_up_start(struct client *c)
     const struct subscription *sub;
     struct event_id id;
 
-    if (r == NULL || r->state != READER_SUBSCRIBING)
+    if (!catch_up_is_subscribing(c))
         return;
     r->state = READER_BEHIND;
     if (has_too_many_subscriptions(c)) {

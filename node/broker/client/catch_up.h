@@ -43,7 +43,8 @@ size_t catch_up_write_reply(const struct event_id *id, char out[CATCH_UP_REPLY_M
 
 /* The functions below need c->waiting, and do nothing for a client that is no reader. */
 
-/* Call it for each PING. The first one completes the reader's subscriptions. */
+/* The first PING completes a reader's subscriptions. Call catch_up_start() before its PONG. */
+bool catch_up_is_subscribing(const struct client *c);
 void catch_up_start(struct client *c);
 
 /* Sends the next messages, as replay_refill() does. */

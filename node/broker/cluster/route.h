@@ -78,8 +78,10 @@ struct route {
     uint32_t *connections;
     uint32_t connections_cap;
     bool has_left; /* the other node has announced that it stops, so its clients do not count */
-    uint32_t info_number;   /* cluster->info_number when it received this node's INFO */
-    uint64_t handover_ping; /* of the last fence of leafnode/leaf_handover.h: see link_ping() */
+    uint32_t info_number;       /* cluster->info_number when it received this node's INFO */
+    uint64_t handover_ping;     /* of the last fence of leafnode/leaf_handover.h: see link_ping() */
+    uint64_t subscription_ping; /* the same for session/held_pongs.h */
+    bool is_awaited;            /* that PING belongs to the running fence */
     uint64_t registered_ns;
     enum interest_form interest_form;  /* while interest_sync.c sends something */
     struct account *synced_account;    /* see interest_sync_all(); NULL: it has all interest */

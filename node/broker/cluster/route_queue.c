@@ -308,6 +308,29 @@ static bool move_quantum(struct route_queue *queue, struct peer *peer,
     return true;
 }
 
+uint64_t route_queue_hurry_interest(struct route_queue *queue, struct peer *peer)
+{
+    size_t end = peer->outbox.pending + ROUTE_HURRIED_BYTES;
+    uint64_t left = 0;
+
+    for (struct account_queue *waiting = queue->oldest; waiting != NULL; waiting = waiting->newer) {
+        size_t moved = 0;
+
+        if (!write_interest(queue, peer, waiting, ROUTE_QUANTUM_BYTES)) {
+            peer_close(peer, STATUS_OUT_OF_MEMORY);
+            return 0;
+        }
+        if (peer->outbox.pending < end)
+            moved = outbox_move(&peer->outbox, &waiting->interest.lines, ROUTE_QUANTUM_BYTES);
+        queue->lines_pending -= moved;
+        if (waiting->lines_before_pong != SIZE_MAX)
+            waiting->lines_before_pong -= min_size(moved, waiting->lines_before_pong);
+        if (!pending_interest_is_empty(&waiting->interest))
+            left |= route_queue_account_bit(waiting->account);
+    }
+    return left;
+}
+
 static void discard_interest(struct route_queue *queue, const struct peer *peer)
 {
     for (struct account_queue *waiting = queue->oldest; waiting != NULL; waiting = waiting->newer)

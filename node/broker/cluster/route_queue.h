@@ -94,6 +94,17 @@ bool route_queue_note_interest(struct route_queue *queue, const struct account *
 /* Turns all changes noted so far into lines. False when out of memory. */
 bool route_queue_write_interest(struct route_queue *queue, const struct peer *peer);
 
+/* Moves waiting interest to the outbox, so that a PING can follow it: about ROUTE_QUANTUM_BYTES of each account, and
+ * ROUTE_HURRIED_BYTES in all. Call it again only after the PONG. Returns the bits of the accounts that have more. */
+#define ROUTE_HURRIED_BYTES ((size_t)1 << 20)
+uint64_t route_queue_hurry_interest(struct route_queue *queue, struct peer *peer);
+
+/* Several accounts may share a bit. */
+static inline uint64_t route_queue_account_bit(const struct account *account)
+{
+    return UINT64_C(1) << account->index % 64;
+}
+
 /* Moves messages and interest to the peer's outbox: until it has LINK_READY_BYTES, or all. REFILL_LAST discards the
  * interest. Closes the peer when out of memory. */
 void route_queue_refill(struct route_queue *queue, struct peer *peer, enum refill how);

@@ -21,6 +21,7 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/login_rate_limit.h"
+#include "node/broker/session/held_pongs.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -85,6 +86,7 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
     if (login_is_at_subscription_limit(&c->peer, client_subscription_count(c)))
         return STATUS_TOO_MANY_SUBSCRIPTIONS;
     st = client_add_subscription(c, &request);
+    c->has_subscribed = true;
     if (st == STATUS_OK)
         client_send_ok(c);
     return st;
@@ -397,14 +399,7 @@ static enum status on_ping(struct client *c, const struct event *e, struct block
 {
     (void)e;
     (void)holder;
-    catch_up_start(c);
-    client_refill(&c->peer, REFILL_SOME); /* a few stored messages arrive before the PONG */
-    peer_send(&c->peer, bytes_of_str("PONG\r\n"));
-    if (!c->peer.has_ponged) {
-        c->peer.has_ponged = true;
-        keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
-    }
-    client_send_due_info(c);
+    held_pongs_answer(c);
     return STATUS_OK;
 }
 
@@ -571,6 +566,7 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
 
 static void client_session_free(struct peer *p)
 {
+    held_pongs_drop(client_of(p));
     client_events_end(client_of(p));
     client_free(p);
 }
@@ -645,6 +641,7 @@ static const struct peer_kind client_kind = {
     .pending_max = client_session_pending_max,
     .has_interest = client_session_has_interest,
     .regroup = client_regroup,
+    .moved = held_pongs_moved,
     .refill = client_refill,
     .resumed = client_resumed,
     .set_silent = silent_member_set,

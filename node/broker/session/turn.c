@@ -9,6 +9,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/session/held_pongs.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
@@ -232,6 +233,8 @@ void turn_end(struct shard *shard)
     bool has_system_changes = system_account_turn_end(shard);
 
     shard->has_new_interest = false;
+    if (cluster != NULL)
+        held_pongs_turn_end(shard);
     usage_publish(&shard->shown, &shard->stats);
     if (shard->index != SHARD_HOME) {
         if (has_new_interest || has_system_changes)

@@ -16,6 +16,7 @@
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/address_limits.h"
 #include "node/broker/options.h"
+#include "node/broker/shard/subscription_fences.h"
 #include "node/broker/shard/value_exchanges.h"
 
 #include <stdatomic.h>
@@ -74,6 +75,7 @@ struct broker {
     const char *leafnode_url; /* "host:port" that leaf nodes learn; NULL: none. Set at the start */
 
     struct value_exchanges value_exchanges; /* used by the home shard only */
+    struct subscription_fences subscription_fences;
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */

@@ -393,6 +393,7 @@ static bool move_outbox(struct peer *p, struct shard *to)
 
 bool peer_move(struct peer *p, struct shard *to)
 {
+    struct shard *from = p->shard;
     uint64_t due_ns = p->deadline.timer.due_ns;
     bool is_info_broadcast_on = info_broadcast_is_on(&p->shard->info_broadcast);
     bool was_marked = p->queue != NULL;
@@ -417,6 +418,8 @@ bool peer_move(struct peer *p, struct shard *to)
     p->kind->regroup(p);
     if (is_info_broadcast_on) /* the broadcast may not have reached it yet */
         info_broadcast_begin(&to->info_broadcast);
+    if (p->kind->moved != NULL)
+        p->kind->moved(p, from);
     return true;
 }
 

@@ -86,6 +86,8 @@ struct peer_kind {
     bool (*has_interest)(const struct peer *p);
     /* Invalidates the plans that contain its subscriptions, for peer_move(). NULL: it never moves. */
     void (*regroup)(struct peer *p);
+    /* Called at the end of peer_move(). May be NULL. */
+    void (*moved)(struct peer *p, struct shard *from);
     /* For peer_refill(). NULL: nothing waits elsewhere. */
     void (*refill)(struct peer *p, enum refill how);
     /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */

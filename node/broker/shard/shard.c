@@ -17,6 +17,7 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
     timers_init(&shard->timers);
     random_init(&shard->random, seed + index);
     table_init(&shard->by_cid);
+    table_init(&shard->held_by_cid);
     flows_init(&shard->ready);
     info_broadcast_init(&shard->info_broadcast, shard);
     if (shard_messages_init(&shard->shard_messages, shard_count))
@@ -35,6 +36,7 @@ void shard_fini(struct shard *shard)
     shard_messages_fini(&shard->shard_messages);
     flows_fini(&shard->ready);
     table_fini(&shard->by_cid);
+    table_fini(&shard->held_by_cid);
     timers_fini(&shard->timers);
     writer_fini(&shard->writer);
     slice_pool_fini(&shard->slices);

@@ -34,6 +34,7 @@
 struct broker;
 struct closed_clients;
 struct delivery;
+struct held_pongs;
 struct message_trace;
 struct peer;
 struct traffic;
@@ -109,6 +110,12 @@ struct shard {
     uint64_t busy_ns;               /* time that turn_serve() has spent on peers */
     uint64_t now_ns;                /* current time, set by the runtime */
     uint64_t resumed_ns;            /* see keepalive_was_stopped() */
+
+    /* see session/held_pongs.h */
+    struct held_pongs *held_pongs;
+    struct table held_by_cid; /* the same */
+    uint64_t seen_fence;      /* the last one whose end they have seen */
+    bool needs_fence;         /* ask for another one at the end of the turn */
 };
 
 bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,

@@ -84,7 +84,8 @@ bool shard_messages_send_fence(struct shard *shard, unsigned to,
                                const struct client_ref *client_ref);
 void shard_messages_answer_fence(struct shard *shard, const struct client_ref *client_ref);
 
-/* Tells shard <to>, which has the routes, that the interest of local clients has changed. */
+/* Tells shard <to>, which has the routes, that the interest of local clients has changed. The record only makes that
+ * shard end a turn, so session/held_pongs.h also uses it in the other direction. */
 void shard_messages_send_interest_changed(struct shard *shard, unsigned to);
 
 enum shard_messages_kind {

@@ -554,3 +554,15 @@ Test(tokens, unsafe_configurations_are_errors)
                          secret_fd, issuer_with(OWN)),
                  "any inbox");
 }
+
+Test(tokens, people_get_confirm_subscriptions_from_their_issuer_or_account)
+{
+    trust(OWN);
+    cr_expect_neq(person("ann", "")->login.user->confirms, CONFIRMS_ON);
+    trust(OWN "\nconfirm_subscriptions: true");
+    cr_expect_eq(person("bob", "")->login.user->confirms, CONFIRMS_ON);
+    configure(text_of("accounts { WEB { confirm_subscriptions: true } }\n"
+                      "authorization { tokens: [ %s ] }",
+                      issuer_with("account: WEB\n" OWN)));
+    cr_expect_eq(person("eve", "")->login.user->confirms, CONFIRMS_ON);
+}

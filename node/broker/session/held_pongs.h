@@ -1,0 +1,37 @@
+/* held_pongs: answers the PING of a client. With confirm_subscriptions, the PONG behind a SUB waits for other nodes.
+ *
+ *     client           this node            each other node
+ *     SUB, PING  --->  RS+, PING  ------->
+ *                <---  PONG       <-------  PONG
+ *
+ * A *fence* is one PING on each route, behind the interest. All clients of all shards share it. Clients that ask while
+ * a fence runs share the next one. A node that has not answered its last fence is *silent*, and is not asked. Neither
+ * are leaf nodes, hubs and lookup daemons. If a slow route holds back much interest of an account, only the clients
+ * that need this account wait for further fences.
+ *
+ * The client is read and gets its messages meanwhile. Its later PONGs wait behind the held one.
+ *
+ * Ownership  The client's shard owns the held PONGs.
+ * Threads    The client's shard. The home shard runs the fences.
+ * Limits     A PONG waits for HELD_PONG_NS at most, and not at all if memory runs out. A client with more than
+ *            HELD_PONGS_MAX is read slowly. */
+#ifndef NATTER_NODE_BROKER_SESSION_HELD_PONGS_H
+#define NATTER_NODE_BROKER_SESSION_HELD_PONGS_H
+
+#include "lib/base/clock.h"
+#include "node/broker/client/client.h"
+
+#define HELD_PONG_NS CLOCK_NS_A_SECOND
+#define HELD_PONGS_MAX 4096
+
+/* Sends the PONG for a PING, now or later. */
+void held_pongs_answer(struct client *c);
+
+/* Call it at the end of each turn of each shard. */
+void held_pongs_turn_end(struct shard *shard);
+
+/* Call these when a client has moved to another shard, and before it is freed. */
+void held_pongs_moved(struct peer *p, struct shard *from);
+void held_pongs_drop(struct client *c);
+
+#endif
