@@ -524,9 +524,10 @@ static void add_account(struct auth_reading *r, const struct auth_account *accou
 {
     for (uint32_t i = 0; i < account->work_queues.rule_count; i++) {
         const struct work_queue_rule *rule = &account->work_queues.rules[i];
+        const struct key_rule *keyed = key_rules_find(
+            account->key_rules, bytes_of_str(rule->subject), bytes_of_str(rule->group));
 
-        if (key_rules_find(account->key_rules, bytes_of_str(rule->subject),
-                           bytes_of_str(rule->group)) != NULL)
+        if (keyed != NULL)
             auth_report(r, place,
                         "the group \"%s\" is in both work_queues and queue_groups for \"%s\"",
                         rule->group, rule->subject);

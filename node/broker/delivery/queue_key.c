@@ -87,6 +87,8 @@ static bool add_group(struct plan *p, const struct shard *shard, struct plan_que
         struct key_candidate c = candidate_of(&matches[i], shard->index);
         uint32_t at = remote;
 
+        if (matches[i].sub->peer->type == PEER_INTERNAL)
+            continue; /* a work queue is no member */
         if (c.place != TO_HERE) {
             while (at < q->remote_count &&
                    !is_remote_of(p, &p->remotes[q->remote_at + at], &matches[i]))

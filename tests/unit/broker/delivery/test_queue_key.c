@@ -264,13 +264,16 @@ static char expected_node(int key, const char *names, const uint32_t *weights)
 Test(queue_key, node_is_chosen_by_its_announced_weight_whatever_the_affinity)
 {
     struct owners owners, routed;
-    struct fake_route *b;
+    struct fake_route *b, *c;
 
     fixture.options.queue_affinity = AFFINITY_NODE;
     configure(USERS BY_TOKEN);
     b = add_node("b", 1);
     fake_route_say(b, "RS+ $G jobs.*.x w 3\r\nRS+ $G jobs.*.y w 9\r\n");
-    add_node("c", 1);
+    c = natter_dials_in("c");
+    c->route->is_near = !b->route->is_near;
+    fake_route_say(c, "RS+ $G jobs.> w 1\r\n");
+    add_receiver(&c->route->peer);
     add_member(join_as(1, "denied"));
     add_members(2);
     owners = publish(join(1));
