@@ -527,10 +527,11 @@ static void add_account(struct auth_reading *r, const struct auth_account *accou
         const struct key_rule *keyed = key_rules_find(
             account->key_rules, bytes_of_str(rule->subject), bytes_of_str(rule->group));
 
-        if (keyed != NULL)
+        if (keyed != NULL) {
             auth_report(r, place,
                         "the group \"%s\" is in both work_queues and queue_groups for \"%s\"",
                         rule->group, rule->subject);
+        }
     }
     if (reserve_account(r, place)) {
         r->auth->accounts[r->auth->account_count++] = *account;
