@@ -98,8 +98,9 @@ class Experiment {
 
     async startServer(server) {
         const { name, isNatter, shards } = server;
+        // Members of queue groups must keep their share on a slow machine.
         const [program, flags] = isNatter
-            ? [this.programs.natter, ['--shards', shards, '--queue_member_timeout', '0']] // slow clients keep their share
+            ? [this.programs.natter, ['--shards', shards, '--queue_member_timeout', '0']]
             : [this.programs.reference, []];
         const started = new Server(program, flags, this.folder, name, this.config(server, 'before'));
         this.servers.set(name, started);

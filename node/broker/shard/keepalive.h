@@ -12,8 +12,8 @@
  * deadlines start again. Before closing any connection, the node reads its socket once more.
  *
  * Threads    The peer's shard.
- * Cost       Nothing for each message: the node compares times only when a peer's timer fires. A member of a queue group
- *            moves its timer at most twice in queue_member_timeout. */
+ * Cost       Nothing for each message: the node compares times only when a peer's timer fires. A member of a queue
+ *            group moves its timer at most twice in queue_member_timeout. */
 #ifndef NATTER_NODE_BROKER_SHARD_KEEPALIVE_H
 #define NATTER_NODE_BROKER_SHARD_KEEPALIVE_H
 

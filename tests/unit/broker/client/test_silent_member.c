@@ -167,6 +167,38 @@ Test(silent_member, lowers_the_weight_but_only_natter_nodes_are_told_zero)
     cr_expect_str_eq(fake_leaf_heard(leaf), "LS- jobs w\r\n");
 }
 
+Test(silent_member, slow_routes_learn_the_same_weights)
+{
+    struct fake_route *natter = natter_dials_in("b");
+    struct fake_route *stock = fake_route_dials_in("c");
+    struct client *from = join(0);
+
+    enlist(join(0));
+    fake_route_say(natter, "RS+ $G foo\r\n");
+    fake_route_say(stock, "RS+ $G foo\r\n");
+    test_cluster.interest_lines_max = 0;
+    say_large(from, "foo", 'x', LINK_READY_BYTES);
+    let_others_hang(from, NULL);
+    cr_expect_eq(count_of(fake_route_heard(natter), "RS+ $G jobs w 0\r\n"), 1);
+    cr_expect_eq(count_of(fake_route_heard(stock), "RS+ $G jobs w 0\r\n"), 0);
+}
+
+Test(silent_member, keeps_its_keys_and_its_weight)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct client *active;
+
+    configure("queue_groups: { subject: jobs, group: w, single_active: true }");
+    active = enlist(join(0));
+    enlist(join(1));
+    fake_route_heard(b);
+    let_others_hang(join(0), NULL);
+    cr_assert(active->is_silent);
+    cr_expect_str_eq(fake_route_heard(b), "");
+    publish(join(1));
+    cr_expect_eq(jobs_of(active), 2 * JOBS);
+}
+
 Test(silent_member, does_not_lower_the_weight_after_it_has_left)
 {
     struct fake_route *b = natter_dials_in("b");
