@@ -49,7 +49,7 @@
     X(LOSS_IMPORT_FAILED, "import_failed", "a service import cannot pass it on",                   \
       "Check the service imports for a circle and for invalid subjects and user names.")           \
     X(LOSS_LATE_RESPONSE, "late_response",                                                         \
-      "its request from another account was answered or has expired",                              \
+      "its job, or its request from another account, was answered or has expired",                 \
       "Respond once and sooner, or set response_type and response_threshold of the export.")       \
     X(LOSS_ROUTE_FULL, "route_full", "too much waits for another node",                            \
       "Check the other node ('natter server report routes' names it) and the network, or raise "   \

@@ -274,6 +274,8 @@ static const struct line_operation operations[] = {
     {"LVER", LINE_ARGUMENTS, ROUTE_VERSION, 0, read_text},
     {"LVAL", LINE_ACCOUNT, ROUTE_VALUE, 2, read_value},
     {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
+    {"JMSG", LINE_ACCOUNT, ROUTE_JOB, 2, read_value},
+    {"WQ", LINE_ACCOUNT, ROUTE_WORK_QUEUE, 0, read_value_sync},
 };
 
 static const struct line_dialect dialect = {operations, sizeof operations / sizeof operations[0]};

@@ -11,6 +11,8 @@
  *     LVER word...                                         the versions of the next messages (natter only)
  *     LVSYNC account word...                               a step of the exchange of last values (natter only)
  *     LVAL account subject word... header-size size        a last value, with its payload (natter only)
+ *     WQ account word...                                   the state of a work queue, or credit (natter only)
+ *     JMSG account subject word... header-size size        a job, with its payload (natter only)
  *     LMSG origin account subject ... header-size size     a message from leaf nodes of the cluster <origin>
  *     LS+ origin account subject [queue weight]            interest of leaf nodes of the cluster <origin>
  *     LS- origin account subject [queue]
@@ -49,6 +51,8 @@ enum route_event_kind {
     ROUTE_VALUE,      /* LVAL; message.args: the words between the subject and the sizes */
     ROUTE_VALUE_SYNC, /* LVSYNC; message.args: the words after the account */
     ROUTE_VERSION,    /* LVER; message.args: its words */
+    ROUTE_JOB,        /* JMSG; like ROUTE_VALUE */
+    ROUTE_WORK_QUEUE, /* WQ; like ROUTE_VALUE_SYNC */
     ROUTE_IGNORED     /* +OK, and A+ of gateways */
 };
 

@@ -62,6 +62,7 @@ static const struct field fields[] = {
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
     FIELD(service_checks, FLAG, false),
+    FIELD(work_queues, FLAG, false),
     FIELD(import_allow, URLS, false),
     FIELD(import_deny, URLS, false),
     FIELD(nodes_digest, TEXT, false),

@@ -5,6 +5,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/system_account/client_moves.h"
+#include "node/broker/work_queue/work_queues.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 
@@ -12,6 +13,10 @@
 
 #define STEP_SECONDS_MAX 1.0
 #define STEP_SECONDS_MIN 0.001 /* instead of shorter steps, close several clients in one */
+
+/* Jobs in flight may use this part of the time for closing clients. */
+#define JOBS_PART 0.8
+#define JOBS_STEP_SECONDS 0.05
 
 /* --- on the workers' threads ----------------------------------------------------------------- */
 
@@ -33,13 +38,15 @@ static void close_some_clients(struct worker *worker, struct command *command)
     }
 }
 
-/* Connections that have not logged in have nothing to lose. */
-static void close_unauthenticated(struct worker *worker, struct command *command)
+/* Connections that have not logged in have nothing to lose. Workers get no more jobs here. */
+static void close_idle(struct worker *worker, struct command *command)
 {
     (void)command;
     for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
         if (client_of(p) != NULL && !client_of(p)->is_logged_in)
             peer_close(p, STATUS_SHUTDOWN);
+        else if (client_of(p) != NULL && client_of(p)->has_jobs && !peer_is_ending(p))
+            peer_close_in_order(p, STATUS_SHUTDOWN);
     }
 }
 
@@ -118,8 +125,17 @@ static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct lame_duck *duck = timer->data;
     uint64_t count = accounts_count_clients(&duck->node->broker.accounts);
-    struct command command = {.run = close_unauthenticated};
+    struct command command = {.run = close_idle};
 
+    if (!work_queues_finish(&duck->node->workers[SHARD_HOME].shard) &&
+        duck->waited_seconds < duck->closing_seconds * JOBS_PART) {
+        duck->waited_seconds += JOBS_STEP_SECONDS;
+        ev_set_cb(timer, start_closing);
+        schedule_next_step(duck, JOBS_STEP_SECONDS);
+        return;
+    }
+    duck->closing_seconds -=
+        duck->waited_seconds < duck->closing_seconds ? duck->waited_seconds : 0;
     for (unsigned i = 0; i < duck->node->worker_count; i++)
         worker_call(&duck->node->workers[i], &command);
     duck->step_seconds = duck->closing_seconds / (count == 0 ? 1 : (double)count);

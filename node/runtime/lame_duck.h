@@ -35,6 +35,7 @@ struct lame_duck {
     ev_timer timer;           /* the next step */
     ev_timer deadline;        /* the end of a drain */
     double closing_seconds;   /* time to close all remaining clients */
+    double waited_seconds;    /* for jobs in flight, before that */
     double step_seconds;      /* longest time between two steps */
     uint32_t batch;           /* connections closed in each step */
 };

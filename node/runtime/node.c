@@ -8,6 +8,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/work_queue/work_queues.h"
 #include "node/runtime/monitoring.h"
 #include "node/runtime/system/processors.h"
 #include "node/runtime/system_callbacks.h"
@@ -303,7 +304,8 @@ static bool is_cluster_flushed(struct node *node)
 
     if (cluster == NULL)
         return true;
-    if (!node->is_flushing && leaf_handover_is_done(&node->leaf_io.leafnodes)) {
+    if (!node->is_flushing && work_queues_stop(cluster->home) &&
+        leaf_handover_is_done(&node->leaf_io.leafnodes)) {
         node->is_flushing = true;
         cluster_flush(cluster);
     }
@@ -343,6 +345,7 @@ void node_leave(struct node *node)
     client_ports_close(node);
     system_account_say_shutdown(&node->system_account);
     leaf_io_give_notice(&node->leaf_io);
+    work_queues_stop(&node->workers[SHARD_HOME].shard);
     stop_the_world(node, close_clients, NULL);
     leaf_io_hand_over(&node->leaf_io);
     ev_timer_init(&node->leave_timer, continue_leaving, 0, LEAVE_SECONDS);
@@ -352,6 +355,7 @@ void node_leave(struct node *node)
 
 void node_leave_at_once(struct node *node)
 {
+    work_queues_stop(&node->workers[SHARD_HOME].shard);
     leaf_io_give_notice(&node->leaf_io);
     worker_stop(&node->workers[0]);
 }

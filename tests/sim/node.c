@@ -6,6 +6,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/route_session.h"
 #include "node/broker/session/turn.h"
+#include "node/broker/work_queue/work_queues.h"
 #include "tests/sim/dial.h"
 #include "tests/sim/sim.h"
 #include "tests/unit/support/account_lock.h"
@@ -385,6 +386,7 @@ void sim_node_leave(struct sim_node *node)
     node->is_leaving = true;
     sim_node_begin(node);
     system_account_say_shutdown(&node->system_account);
+    work_queues_stop(node->shards[SHARD_HOME]);
     close_all(node, PEER_CLIENT);
     sim_node_end(node);
     sim_set(node->host.sim, &node->leave, LEAVE_NS);
@@ -417,8 +419,9 @@ static void on_leave(struct deadline *deadline, uint64_t now_ns)
     if (!node->has_left_cluster && node->host.state == HOST_UP) {
         sim_node_begin(node);
         if (!node->is_flushing) {
-            node->is_flushing = true;
-            cluster_flush(&node->cluster);
+            node->is_flushing = work_queues_stop(node->shards[SHARD_HOME]);
+            if (node->is_flushing)
+                cluster_flush(&node->cluster);
         } else if (cluster_is_flushed(&node->cluster)) {
             node->has_left_cluster = true;
             node->host.port = 0;

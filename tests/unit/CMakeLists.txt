@@ -80,7 +80,7 @@ add_subdirectory(broker) # natter_broker_fixture
 natter_unit_tests(broker natter_broker_fixture natter_out_of_memory natter_broker)
 target_compile_definitions(test_lost PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
 natter_unit_tests(broker/output natter_out_of_memory natter_output)
-foreach(folder link leafnode account shard login client cluster delivery system_account session)
+foreach(folder link leafnode account shard login client cluster delivery system_account session work_queue)
     natter_unit_tests(broker/${folder} natter_broker_fixture natter_out_of_memory natter_broker)
 endforeach()
 target_compile_definitions(test_source PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")

@@ -408,6 +408,7 @@ static handler *const handlers[] = {
     [ROUTE_PONG] = on_pong,          [ROUTE_ERROR] = on_error,
     [ROUTE_THROTTLE] = on_ignored,   [ROUTE_VALUE] = on_ignored,
     [ROUTE_VALUE_SYNC] = on_ignored, [ROUTE_IGNORED] = on_ignored,
+    [ROUTE_JOB] = on_ignored,        [ROUTE_WORK_QUEUE] = on_ignored,
 };
 
 static struct parser_limits limits_of(const struct server_session *session)

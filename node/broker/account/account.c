@@ -33,6 +33,7 @@ void account_fini(struct account *account)
     leaf_interest_fini(&account->leaf_interest);
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
+    table_fini(&account->unannounced);
     free(account->import_changes);
     free(account->name);
 }
@@ -241,35 +242,89 @@ static struct interest_change announcement_of(const struct subscription *sub,
                                     .weight = source->members};
 }
 
-static void remove_interest(struct account *account, struct subscription *sub,
-                            const struct interest_source *source)
+/* False, without a change, when out of memory. */
+static bool announce(struct account *account, const struct subscription *sub,
+                     const struct interest_source *source)
 {
     struct interest_change what = announcement_of(sub, source);
 
-    interest_remove(&account->interest, &sub->entry);
+    if (!add_for_leafs(account, sub, source))
+        return false;
+    if (!is_for_nodes(account, sub, source) || local_interest_add(&account->local_interest, &what))
+        return true;
+    remove_for_leafs(account, sub, source);
+    return false;
+}
+
+static void withdraw(struct account *account, const struct subscription *sub,
+                     const struct interest_source *source)
+{
+    struct interest_change what = announcement_of(sub, source);
+
     remove_for_leafs(account, sub, source);
     if (is_for_nodes(account, sub, source))
         local_interest_remove(&account->local_interest, &what);
 }
 
+static uint32_t hash_of(const struct subscription *sub)
+{
+    return (uint32_t)(((uintptr_t)sub * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
+}
+
+static bool is_same(const void *item, const void *key)
+{
+    return item == key;
+}
+
+bool account_is_announced(const struct account *account, const struct subscription *sub)
+{
+    return table_find(&account->unannounced, hash_of(sub), is_same, sub) == NULL;
+}
+
+bool account_set_announced(struct account *account, struct subscription *sub, bool is_announced)
+{
+    if (is_announced == account_is_announced(account, sub))
+        return true;
+    if (is_announced ? !announce(account, sub, &own_client)
+                     : !table_add(&account->unannounced, hash_of(sub), sub))
+        return false;
+    if (is_announced)
+        table_remove(&account->unannounced, hash_of(sub), sub);
+    else
+        withdraw(account, sub, &own_client);
+    list_if_changed(account);
+    return true;
+}
+
+static void tell_work_queues(struct account *account, struct subscription *sub, bool is_added)
+{
+    const struct work_hooks *hooks = atomic_load(&account->work_hooks);
+
+    if (hooks != NULL && subscription_has_sid(sub) && !subscription_is_plain(sub))
+        hooks->note_subscription(account, sub, is_added);
+}
+
+static void remove_interest(struct account *account, struct subscription *sub,
+                            const struct interest_source *source)
+{
+    tell_work_queues(account, sub, false);
+    interest_remove(&account->interest, &sub->entry);
+    if (subscription_is_plain(sub) || !table_remove(&account->unannounced, hash_of(sub), sub))
+        withdraw(account, sub, source);
+}
+
 enum status account_add_from(struct account *account, struct subscription *sub,
                              const struct interest_source *source)
 {
-    struct interest_change what = announcement_of(sub, source);
     enum status st = interest_add(&account->interest, &sub->entry);
 
     if (st != STATUS_OK)
         return st;
-    if (!add_for_leafs(account, sub, source)) {
+    if (!announce(account, sub, source)) {
         interest_remove(&account->interest, &sub->entry);
         return STATUS_OUT_OF_MEMORY;
     }
-    if (is_for_nodes(account, sub, source) &&
-        !local_interest_add(&account->local_interest, &what)) {
-        remove_for_leafs(account, sub, source);
-        interest_remove(&account->interest, &sub->entry);
-        return STATUS_OUT_OF_MEMORY;
-    }
+    tell_work_queues(account, sub, true);
     list_if_changed(account);
     return STATUS_OK;
 }
@@ -303,7 +358,7 @@ void account_count_silent(struct account *account, const struct subscription *su
 {
     struct interest_change what = announcement_of(sub, &own_client);
 
-    if (subscription_is_plain(sub))
+    if (subscription_is_plain(sub) || !account_is_announced(account, sub))
         return;
     interest_touch(&account->interest, &sub->entry);
     /* A lower weight would move keys. Always subtract: the rule may be new, and counts stop at 0. */

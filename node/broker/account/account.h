@@ -21,6 +21,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct account;
+struct client;
+struct event;
 struct import_change;
 struct imports;
 struct key_rules;
@@ -28,7 +31,11 @@ struct last_value_store;
 struct last_values;
 struct mappings;
 struct rate_limit;
+struct shard;
+struct shard_messages_record;
 struct subscription;
+struct work_account;
+struct work_queue_option;
 
 /* Limits of an account, in addition to those of the node. -1: no limit. */
 struct account_limits {
@@ -125,6 +132,22 @@ struct leaf_view {
     _Atomic bool *has_changes;            /* set together with <is_behind> */
 };
 
+/* How the folders below work_queue reach an account's work queues. Any shard may call them. */
+struct work_hooks {
+    /* A client's subscription with a queue group was added, or is about to be removed. The account is locked. */
+    void (*note_subscription)(struct account *account, struct subscription *sub, bool is_added);
+    /* Whether plans leave out this member of the group, since the queue with the subscription <intake> gets its
+     * messages. The account is locked. */
+    bool (*stands_in_for)(const struct subscription *intake, const struct subscription *member);
+    /* Takes the chain of the shard's batch that begins with <first> as jobs. Returns their number. */
+    uint32_t (*take)(struct shard *shard, struct bytes group, uint16_t first);
+    /* Handles a record of SOURCE_WORK_NOTE, and its only message. */
+    void (*receive)(struct shard *shard, const struct shard_messages_record *record,
+                    const struct event *message);
+    void (*client_left)(struct client *c); /* one with <has_jobs> */
+    void (*free)(struct account *account); /* after all clients and shards */
+};
+
 struct account {
     char *name;
     uint32_t name_len;
@@ -142,6 +165,7 @@ struct account {
      * is short */
     _Atomic uint64_t client_bytes;
     _Atomic uint64_t last_value_bytes;
+    _Atomic uint64_t job_bytes;          /* in its work queues */
     _Atomic uint32_t connections;        /* current clients */
     _Atomic uint32_t logged_in;          /* those of them that have sent CONNECT */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */
@@ -179,6 +203,11 @@ struct account {
 
     _Atomic(struct last_value_store *) last_values; /* NULL until it has that option */
     struct last_values *all_last_values;
+
+    const struct work_queue_option *work_queues; /* for the home shard; NULL: it has no rules */
+    struct work_account *work; /* NULL until it has had a rule, like <work_hooks> */
+    _Atomic(const struct work_hooks *) work_hooks;
+    struct table unannounced; /* subscriptions: see account_set_announced() */
 
     _Atomic(struct account *) next;
     struct account *next_in_bucket;
@@ -233,6 +262,7 @@ static inline uint64_t account_memory_bytes(const struct account *account)
     return atomic_load_explicit(&account->subscription_bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->leaf_interest.bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->last_value_bytes, memory_order_relaxed) +
+           atomic_load_explicit(&account->job_bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->client_bytes, memory_order_relaxed);
 }
 
@@ -273,6 +303,11 @@ void account_change_weight(struct account *account, struct subscription *sub,
 /* Counts a client's subscription among the silent members of its queue group, or no longer, and invalidates its plans.
  * Does nothing without a group. The caller holds the lock for writing. */
 void account_count_silent(struct account *account, const struct subscription *sub, bool is_silent);
+
+/* Keeps a subscription of a client, or of the node itself, from all other servers, or announces it again. False,
+ * without a change, when out of memory. The caller holds the lock for writing. */
+bool account_set_announced(struct account *account, struct subscription *sub, bool is_announced);
+bool account_is_announced(const struct account *account, const struct subscription *sub);
 
 /* Whether a leaf connection learns of interest in <pattern> from this source. Its permissions may have long lists, so
  * they are applied later, without the lock: see leaf_rules_concern() in leafnode/leaf_rules.h. */

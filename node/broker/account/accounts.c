@@ -24,6 +24,8 @@ void accounts_fini(struct accounts *accounts)
         struct account *next = accounts_next(account);
 
         last_values_fini(account);
+        if (account->work != NULL)
+            atomic_load(&account->work_hooks)->free(account);
         if (account->is_owned) {
             account_fini(account);
             free(account);
@@ -155,6 +157,8 @@ bool account_configure(struct account *account, const struct auth_account *confi
     atomic_store(&account->key_rules, configured->key_rules);
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
+    account->work_queues =
+        configured->work_queues.rule_count == 0 ? NULL : &configured->work_queues;
     return last_values_configure(account, &configured->last_value);
 }
 
@@ -199,6 +203,7 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
         if (!a->is_configured)
             is_complete &= account_configure(a, NULL);
     }
+    accounts->has_new_options = true;
     while (pass_on_new_streams(accounts))
         continue;
     return is_complete;

@@ -44,6 +44,7 @@ struct accounts {
     struct account *last;
     struct account_changes changes;
     struct last_values last_values;
+    bool has_new_options; /* the home shard has yet to apply <work_queues> of the accounts */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
 };
 

@@ -582,6 +582,8 @@ void client_free(struct peer *p)
     silent_member_end(c);
     stream_import_remove_all(&importer);
     account_unsubscribe_all(c->account, &c->subs);
+    if (c->has_jobs && atomic_load(&c->account->work_hooks) != NULL)
+        atomic_load(&c->account->work_hooks)->client_left(c);
     permission_cache_free(c->permission_cache);
     count_subscription_bytes(c, -(int64_t)c->subscription_bytes);
     p->shard->has_new_interest = true;

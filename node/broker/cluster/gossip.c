@@ -111,6 +111,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .lnoc = true,
         .lnocu = true,
         .value_versions = true,
+        .work_queues = true,
         .service_checks = true,
         .export = export,
     };

@@ -842,14 +842,10 @@ static void receive_across_accounts(struct shard *shard, const struct source *fr
                                     struct bytes subject, const struct message *m,
                                     struct block *block)
 {
-    struct event event = {.kind = shard->trace == NULL ? EVENT_PUBLISH : EVENT_TRACED,
-                          .subject = subject,
-                          .reply = bytes_of(m->tail, m->reply_len),
-                          .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
-                          .header_len = m->header_len,
-                          .has_headers = m->header_len > 0,
-                          .tail = bytes_of(m->tail, m->tail_len)};
+    struct event event = delivery_event_of(subject, m);
 
+    if (shard->trace != NULL)
+        event.kind = EVENT_TRACED;
     if (delivery_publish_at_once(shard, from, &event, block) == 0)
         report_no_responders(shard, &from->client_ref, event.reply);
 }
@@ -878,6 +874,12 @@ static bool receive_message(struct shard *shard, const struct shard_messages_rec
 
     if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit) {
         is_behind = flush_received(shard);
+        if (from->kind == SOURCE_WORK_NOTE) {
+            struct event event = delivery_event_of(record->subject, m);
+
+            atomic_load(&from->account->work_hooks)->receive(shard, record, &event);
+            return false;
+        }
         if (!begin_batch(shard, from, record->subject, block))
             return is_behind; /* out of memory: the message is lost */
         if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {

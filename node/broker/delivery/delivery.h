@@ -176,6 +176,18 @@ static inline struct shard_batch delivery_for_shard(const struct delivery *d, un
     return batch;
 }
 
+/* Describes a message of a batch as its publisher has sent it. */
+static inline struct event delivery_event_of(struct bytes subject, const struct message *m)
+{
+    return (struct event){.kind = EVENT_PUBLISH,
+                          .subject = subject,
+                          .reply = bytes_of(m->tail, m->reply_len),
+                          .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
+                          .header_len = m->header_len,
+                          .has_headers = m->header_len > 0,
+                          .tail = bytes_of(m->tail, m->tail_len)};
+}
+
 /* Notes how many bytes a receiver has to take before these messages. The fastest receiver sets the publisher's pace. */
 static inline void delivery_note_pending(struct delivery *d, size_t pending)
 {

@@ -4,6 +4,7 @@
 #include "lib/base/clock.h"
 #include "node/auth/permissions.h"
 #include "node/auth/slow_rules.h"
+#include "node/auth/work_queue_option.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/stream_import.h"
@@ -102,6 +103,7 @@ struct builder {
     struct plan *plan;
     enum queue_affinity affinity;
     bool is_cheap;                        /* see plan_find_cheap() */
+    bool has_work_queues;                 /* among the matches */
     bool goes_to_routes;                  /* messages may go to other nodes */
     bool depends_on_subject;              /* other subjects may need another plan */
     const struct import *import;          /* the last one; NULL: none, or a chain of imports */
@@ -255,7 +257,7 @@ static bool is_for_one_subject(const struct subscription *sub, struct bytes subj
            client_of(sub->peer)->login.permissions != NULL;
 }
 
-/* Adds a subscription without a sid: an imported one, one for last values, or the one for service replies. */
+/* Adds a subscription without a sid: an imported one, one for last values, a work queue, or service replies. */
 static bool collect_without_sid(struct builder *builder, struct subscription *sub)
 {
     builder->depends_on_subject = true;
@@ -266,7 +268,8 @@ static bool collect_without_sid(struct builder *builder, struct subscription *su
     }
     if (client_of(sub->peer) != NULL)
         return collect_imported(builder, sub->stream_import);
-    if (sub->peer->shard->index != builder->cache->own_shard)
+    builder->has_work_queues |= !subscription_is_plain(sub);
+    if (sub->peer->shard->index != builder->cache->own_shard || !subscription_is_plain(sub))
         return add_match(builder, sub) != NULL;
     builder->plan->crosses_accounts = true;
     return true;
@@ -680,6 +683,10 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
     struct plan_queue *q = &p->queues[p->queue_count - 1];
 
     q->has_silent |= match->is_silent;
+    if (match->sub->peer->type == PEER_INTERNAL) {
+        q->has_work_queue = true;
+        return true;
+    }
     if (match->place != 0)
         return add_queue_link(p, q, match);
     if (match->shard != cache->own_shard)
@@ -776,6 +783,34 @@ static bool collect_matches(struct builder *builder, struct account *account)
     return true;
 }
 
+/* Removes the members of queue groups that a work queue stands in for. */
+static void leave_out_workers(struct plan_cache *cache, const struct work_hooks *hooks)
+{
+    const struct subscription *intakes[WORK_QUEUE_RULES_MAX];
+    uint32_t intake_count = 0;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < cache->match_count && intake_count < WORK_QUEUE_RULES_MAX; i++) {
+        const struct subscription *sub = cache->matches[i].sub;
+
+        if (sub->peer->type == PEER_INTERNAL && !subscription_is_plain(sub))
+            intakes[intake_count++] = sub;
+    }
+    for (uint32_t i = 0; i < cache->match_count; i++) {
+        const struct subscription *sub = cache->matches[i].sub;
+        bool is_kept = true;
+
+        for (uint32_t k = 0; k < intake_count && is_kept; k++) {
+            is_kept = sub == intakes[k] ||
+                      !bytes_equal(subscription_queue(sub), subscription_queue(intakes[k])) ||
+                      !hooks->stands_in_for(intakes[k], sub);
+        }
+        if (is_kept)
+            cache->matches[kept++] = cache->matches[i];
+    }
+    cache->match_count = kept;
+}
+
 /* Notes that the node itself receives messages to this subject. */
 static void add_system_service(struct plan *p, const struct shard *shard,
                                const struct account *account)
@@ -811,6 +846,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     p->import_change_count = atomic_load(&account->import_change_count);
     if (!collect_matches(&builder, account))
         return false;
+    if (builder.has_work_queues)
+        leave_out_workers(cache, atomic_load(&account->work_hooks));
     p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
     p->is_special = p->is_stored || p->may_wait;
     p->crosses_accounts = p->crosses_accounts || service_import_matches(account, plan_subject(p));

@@ -84,6 +84,7 @@ struct plan_queue {
     unsigned fallback_tier;   /* distance of those in <fallback_weight>; 0: there are none */
     uint32_t silent_count;    /* the last ones of <local_count>: see silent_member.h */
     bool has_silent;          /* here or in a remote */
+    bool has_work_queue;      /* it takes the messages that no member in the plan can receive */
     uint64_t named_in;        /* the last batch that named it: see struct delivery_scratch */
 
     const struct key_rule *key_rule; /* see queue_key.h; NULL: the choice is random */

@@ -7,26 +7,21 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 
-#define HEADER_PREFIX "Nats-Unrouted-"
-
 /* Writes the payload of the copy into the writer's block, without committing it. False when out of memory. */
-static bool write_payload(struct client *c, const struct event *e, bool is_whole,
-                          struct event *copy)
+static bool write_payload(struct shard *shard, const struct event *e, const char *reason,
+                          bool is_whole, struct event *copy)
 {
-    static const char *const dropped[] = {HEADER_PREFIX, "Nats-Trace-", NULL};
-    const char *reason =
-        service_import_matches(c->account, e->subject) ? "no_service" : "no_subscriber";
+    static const char *const dropped[] = {UNROUTED_HEADER_PREFIX, "Nats-Trace-", NULL};
     char size[BYTES_U64_MAX];
-    struct headers_field added[] = {{HEADER_PREFIX "Subject", e->subject},
-                                    {HEADER_PREFIX "Reason", bytes_of_str(reason)},
-                                    {is_whole ? NULL : HEADER_PREFIX "Size",
+    struct headers_field added[] = {{UNROUTED_HEADER_PREFIX "Subject", e->subject},
+                                    {UNROUTED_HEADER_PREFIX "Reason", bytes_of_str(reason)},
+                                    {is_whole ? NULL : UNROUTED_HEADER_PREFIX "Size",
                                      bytes_of(size, bytes_put_u64(size, e->payload.len))},
                                     {0}};
     struct headers_change change = {added, dropped};
     struct bytes headers = bytes_of(e->payload.data, is_whole ? e->header_len : 0);
     struct bytes body = bytes_after(e->payload, is_whole ? e->header_len : e->payload.len);
-    char *text =
-        writer_reserve(&c->peer.shard->writer, headers_rewrite_room(headers, &change) + body.len);
+    char *text = writer_reserve(&shard->writer, headers_rewrite_room(headers, &change) + body.len);
 
     if (text == NULL)
         return false;
@@ -37,20 +32,19 @@ static bool write_payload(struct client *c, const struct event *e, bool is_whole
     return true;
 }
 
-static void publish_copy(struct client *c, const struct event *e, struct bytes subject)
+void unrouted_publish_copy(struct shard *shard, const struct source *source, const struct event *e,
+                           const struct unrouted_copy *how)
 {
-    struct shard *shard = c->peer.shard;
-    struct source from = {.peer = &c->peer,
-                          .account = c->account,
-                          .kind = SOURCE_CLIENT,
-                          .left_accounts = storable_mark_for(subject)};
-    struct event copy = {.kind = EVENT_PUBLISH, .subject = subject, .has_headers = true};
-    size_t max = c->peer.limits.payload_max;
+    struct source from = *source;
+    struct event copy = {.kind = EVENT_PUBLISH, .subject = how->subject, .has_headers = true};
+    size_t max = how->payload_max;
     struct block *held;
 
+    from.left_accounts = storable_mark_for(how->subject);
     delivery_flush(shard);
-    if (!write_payload(c, e, true, &copy) ||
-        (copy.payload.len > max && !write_payload(c, e, false, &copy)) || copy.payload.len > max)
+    if (!write_payload(shard, e, how->reason, true, &copy) ||
+        (copy.payload.len > max && !write_payload(shard, e, how->reason, false, &copy)) ||
+        copy.payload.len > max)
         return;
     held = shard->writer.block;
     block_ref(held);
@@ -76,6 +70,13 @@ bool unrouted_publish(struct client *c, const struct event *e)
     if (mapped.outcome == MAPPING_CHANGED && shard->trace != NULL)
         message_trace_note_unrouted(shard->trace, mapped.subject);
     if (mapped.outcome == MAPPING_CHANGED && !tracing_is_only(shard))
-        publish_copy(c, e, mapped.subject);
+        unrouted_publish_copy(
+            shard, &(struct source){.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT},
+            e,
+            &(struct unrouted_copy){.subject = mapped.subject,
+                                    .reason = service_import_matches(c->account, e->subject)
+                                                  ? "no_service"
+                                                  : "no_subscriber",
+                                    .payload_max = c->peer.limits.payload_max});
     return !step_is_over(shard, STEP_VISITS_AN_OPERATION);
 }

@@ -335,10 +335,13 @@ void leaf_send_reply_interest(struct leaf *leaf, struct bytes reply)
 
 static bool count_existing(struct interest_entry *entry, void *arg)
 {
-    struct leaf_interest *in = arg;
+    struct account *account = arg;
+    struct leaf_interest *in = &account->leaf_interest;
     const struct subscription *sub = subscription_of(entry);
     struct interest_source source = source_of_subscription(sub);
 
+    if (!account_is_announced(account, sub))
+        return true;
     in->is_kept =
         leaf_interest_add(in, subscription_pattern(sub), subscription_queue(sub), &source);
     return in->is_kept;
@@ -351,7 +354,7 @@ static bool attach_view(struct leaf *leaf)
 
     if (!in->is_kept) {
         in->is_kept = true;
-        interest_each(&leaf->account->interest, count_existing, in);
+        interest_each(&leaf->account->interest, count_existing, leaf->account);
     }
     if (!in->is_kept) {
         leaf_interest_fini(in);

@@ -30,6 +30,7 @@
 #include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/client_events.h"
 #include "node/broker/system_account/client_moves.h"
+#include "node/broker/work_queue/work_queues.h"
 
 #define SYSTEM_QUEUE "_sys_" /* reserved for servers */
 
@@ -202,6 +203,8 @@ static bool is_permitted(struct client *c, struct bytes subject)
 __attribute__((noinline)) static bool check_publish(struct client *c, struct event *e)
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
+    bool is_response;
+    bool ends_job;
 
     if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
         c->has_rate_excess = true;
@@ -216,8 +219,11 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     }
     if (mappings != NULL && !map_subject(c, mappings, e))
         return false;
+    is_response = bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX));
+    ends_job = is_response && work_queues_is_response(c->account, e->subject) &&
+               !tracing_is_only(c->peer.shard);
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
-        (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
+        (c->permission_cache != NULL && !ends_job && !is_permitted(c, e->subject))) {
         deny_publish(c, "Publish to", e->subject);
         return false;
     }
@@ -225,12 +231,13 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         (e->reply.len > 0 && c->login.permissions != NULL &&
          (c->login.permissions->is_personal || last_values_are_kept(c->account)) &&
          !storable_allows_reply(c->peer.shard, c->account, c->login.permissions, e->reply)) ||
-        (bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX)) &&
-         !service_import_may_respond(c, e->reply))) {
+        (is_response && !service_import_may_respond(c, e->reply))) {
         deny_publish(c, "Publish with Reply of", e->reply);
         return false;
     }
-    return true;
+    if (ends_job)
+        work_queues_respond(c, e);
+    return !ends_job;
 }
 
 /* Checks the permission for the first message to a subject, which holds for those that follow. If

@@ -20,6 +20,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/account_connections.h"
+#include "node/broker/work_queue/work_queues.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -84,6 +85,7 @@ static enum status on_route_info(struct route *route, const struct route_event *
     st = membership_register(route->cluster, route);
     set_limits(route);
     open_value_exchange(route);
+    work_queues_route_changed(route);
     return st;
 }
 
@@ -255,6 +257,18 @@ static enum status on_route_throttle(struct route *route, const struct route_eve
     return STATUS_OK;
 }
 
+static enum status on_route_work(struct route *route, const struct route_event *e)
+{
+    struct account *account = route->is_lookupd ? NULL : route_account(route, e->account);
+
+    if (route->is_duplicate)
+        membership_close_duplicates(route->cluster, route);
+    if (account == NULL)
+        return STATUS_OK;
+    return e->kind == ROUTE_JOB ? work_queues_on_job(route, account, &e->message)
+                                : work_queues_on_line(route, account, e->message.args);
+}
+
 static enum status on_route_other(struct link *link, const struct route_event *e)
 {
     struct route *route = (struct route *)link;
@@ -266,6 +280,9 @@ static enum status on_route_other(struct link *link, const struct route_event *e
         return on_route_info(route, e);
     case ROUTE_ERROR:
         return on_route_error(route, e);
+    case ROUTE_JOB:
+    case ROUTE_WORK_QUEUE:
+        return on_route_work(route, e);
     case ROUTE_THROTTLE:
         return on_route_throttle(route, e);
     default:
@@ -327,6 +344,7 @@ static void route_session_closed(struct peer *p)
     link_end_interest(&route->link);
     value_exchange_close(&route->link);
     membership_route_closed(route->cluster, route);
+    work_queues_route_changed(route);
 }
 
 static void route_session_free(struct peer *p)

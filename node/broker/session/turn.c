@@ -16,6 +16,7 @@
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
 #include "node/broker/system_account/system_account.h"
+#include "node/broker/work_queue/work_queues.h"
 
 #include <stdlib.h>
 
@@ -207,6 +208,8 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
     step_end(shard);
     if (presence_due(shard) <= now_ns)
         tick_presence(shard);
+    if (work_queues_next_due(shard) <= now_ns)
+        work_queues_turn_end(shard);
 }
 
 uint64_t turn_next_due(const struct shard *shard)
@@ -216,6 +219,8 @@ uint64_t turn_next_due(const struct shard *shard)
 
     if (presence_due(shard) < values_ns)
         values_ns = presence_due(shard);
+    if (work_queues_next_due(shard) < values_ns)
+        values_ns = work_queues_next_due(shard);
     if (values_ns < shard->now_ns)
         values_ns = shard->now_ns;
     return timers_ns < values_ns ? timers_ns : values_ns;
@@ -229,6 +234,7 @@ void turn_end(struct shard *shard)
         shard->has_new_interest &&
         ((cluster != NULL && accounts_have_changed(&shard->broker->accounts)) ||
          (leafnodes != NULL && leafnodes_have_changes(leafnodes)) ||
+         atomic_load(&shard->broker->work.has_work) ||
          presence_next_due(&shard->broker->accounts.last_values) <= shard->now_ns);
     bool has_system_changes = system_account_turn_end(shard);
 
@@ -241,6 +247,7 @@ void turn_end(struct shard *shard)
             shard_messages_send_interest_changed(shard, SHARD_HOME);
         return;
     }
+    work_queues_turn_end(shard);
     if (cluster != NULL) {
         interest_sync_changes(cluster);
         membership_turn_end(cluster);
@@ -274,4 +281,6 @@ void turn_set_options(struct shard *shard, const struct options *options)
         last_values_note_reload(a, shard->now_ns);
     for (struct peer *p = shard->peers; p != NULL; p = p->next)
         p->kind->options_changed(p);
+    if (shard->index == SHARD_HOME)
+        work_queues_turn_end(shard);
 }

@@ -50,6 +50,16 @@ struct client_urls {
     bool are_gates; /* of lookup daemons: clients use them instead of the nodes' addresses */
 };
 
+/* The work queues of all accounts: see work_queue/work_queues.h. The home shard's, except for <has_work>. */
+struct work_state {
+    struct work_account *first; /* the accounts that have had a rule */
+    _Atomic bool has_work;      /* for the end of the home shard's turn */
+    uint64_t due_ns;
+    unsigned rank; /* of this node, at the end of the last turn */
+    bool is_finishing;
+    bool is_stopping;
+};
+
 #define BROKER_MOVE_ALL 1000
 #define BROKER_MOVED_SLOTS 256
 
@@ -76,6 +86,7 @@ struct broker {
 
     struct value_exchanges value_exchanges; /* used by the home shard only */
     struct subscription_fences subscription_fences;
+    struct work_state work;
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */

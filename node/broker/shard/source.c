@@ -28,5 +28,7 @@ const struct source_rule source_rules[SOURCE_KINDS] = {
     [SOURCE_SHARD_QUEUE]    = {0,              GROUPS_NAMED, TO_HERE | TO_NEXT_SHARD,  true,    false, false},
     [SOURCE_SHARD_REROUTED] = {0,              GROUPS_NAMED, TO_HERE | TO_LATER_SHARD, true,    false, false},
     [SOURCE_SHARD_LINKS]    = {TO_NAMED_LINKS, GROUPS_NONE,  0,                        false,   false, false},
+    [SOURCE_SHARD_JOB]      = {0,              GROUPS_NAMED, TO_HERE,                  true,    false, false},
+    [SOURCE_WORK_NOTE]      = {0,              GROUPS_NONE,  0,                        false,   false, false},
 };
 /* clang-format on */

@@ -41,6 +41,8 @@ enum source_kind {
     SOURCE_SHARD_QUEUE,
     SOURCE_SHARD_REROUTED, /* the shard that was chosen first has no member any more */
     SOURCE_SHARD_LINKS,
+    SOURCE_SHARD_JOB, /* the home shard has the work queue */
+    SOURCE_WORK_NOTE, /* no message to deliver: see work_queue/workers.c */
     SOURCE_KINDS
 };
 

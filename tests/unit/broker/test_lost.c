@@ -308,6 +308,35 @@ static struct expected node_stops(void)
     return (struct expected){"$G", 4};
 }
 
+static struct expected work_queue_full(void)
+{
+    configure("work_queues: {subject: foo, group: w, max_pending: 2500}");
+    publish(5, 1000);
+    return (struct expected){"$G", 3};
+}
+
+static struct expected job_expired(void)
+{
+    configure("work_queues: {subject: foo, group: w, max_wait: 1s}");
+    publish(2, 10);
+    pass(1.1);
+    return (struct expected){"$G", 2};
+}
+
+static struct expected worker_gone(void)
+{
+    struct client *c = join(1);
+
+    configure("work_queues: {subject: foo, group: w}");
+    say(c, "SUB foo w 1\r\n");
+    publish(2, 10);
+    heard(c);
+    peer_close(&c->peer, STATUS_PEER_CLOSED);
+    leave(c);
+    fixture_carry();
+    return (struct expected){"$G", 1};
+}
+
 static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_PUBLISH_DENIED] = publish_denied,
     [LOSS_RATE_LIMIT] = rate_limit,
@@ -318,6 +347,9 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_DROPPED_OLDEST] = dropped_oldest,
     [LOSS_CONNECTION_CLOSED] = connection_closed,
     [LOSS_NO_QUEUE_MEMBER] = no_queue_member,
+    [LOSS_WORK_QUEUE_FULL] = work_queue_full,
+    [LOSS_JOB_EXPIRED] = job_expired,
+    [LOSS_WORKER_GONE] = worker_gone,
     [LOSS_TOO_MANY_QUEUE_GROUPS] = too_many_queue_groups,
     [LOSS_TOO_MANY_WILDCARDS] = too_many_wildcards,
     [LOSS_IMPORT_FAILED] = import_failed,

@@ -1,0 +1,220 @@
+/* queue: the structures that the files of this folder share. Others use work_queues.h.
+ *
+ * Ownership  An account owns its queues. A queue owns its jobs, workers and nodes.
+ * Threads    the home shard's. Fields marked "locked" are changed while the account is locked for writing, and any
+ *            shard reads them under that lock. */
+#ifndef NATTER_NODE_BROKER_WORK_QUEUE_QUEUE_H
+#define NATTER_NODE_BROKER_WORK_QUEUE_QUEUE_H
+
+#include "node/auth/work_queue_option.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/work_queue/work_queues.h"
+
+struct job {
+    struct job *older;
+    struct job *newer;
+    struct job_worker *worker; /* while it is in flight */
+    uint64_t arrived_ns;       /* at the first node with the rule; it orders the queue */
+    uint64_t sent_ns;          /* to its worker */
+    uint64_t id;               /* in flight: the random end of its reply subject */
+    uint64_t refused; /* the <bit> of each worker on another node that may not receive it */
+    uint32_t subject_len;
+    uint32_t reply_len;
+    uint32_t header_len;
+    uint32_t size;    /* headers and payload */
+    bool is_marked;   /* it may be the <cursor> of a worker */
+    bool may_respond; /* its worker may publish to the requester's reply subject */
+    char text[];      /* subject, the requester's reply subject, headers, payload */
+};
+
+struct job_list {
+    struct job *oldest;
+    struct job *newest;
+};
+
+/* A subscription of a client of this node, or one that another node has given credit for. */
+struct job_worker {
+    struct work_queue *queue;
+    struct subscription *sub;        /* locked; NULL: it has ended, or is on another node */
+    struct job_worker *next_changed; /* locked */
+    bool is_changed;                 /* locked: it is in queue->changed */
+    struct job_worker *next;         /* in queue->workers */
+    struct job_worker **back;        /* NULL: it is not in that list */
+    struct job_worker *older;        /* in queue->ready */
+    struct job_worker *newer;
+    bool is_ready;
+    struct job *cursor; /* it cannot take any job up to this one; NULL: unknown */
+    uint64_t id;        /* between its node and the owner; 0: the owner does not know it */
+    uint64_t taken;     /* jobs that the owner has sent for that id */
+
+    struct queue_node *node; /* NULL: it is on this node */
+    uint64_t total;          /* with <node>: the credit; it has room while <taken> is less */
+    unsigned bit;            /* with <node>: see struct job */
+
+    uint64_t cid;
+    unsigned shard;
+    uint32_t in_flight;
+    bool is_restricted; /* its user has permissions */
+    bool is_stopped;    /* its client is closing */
+    struct bytes pattern;
+    struct bytes sid;
+    char text[];
+};
+
+struct worker_list {
+    struct job_worker *oldest;
+    struct job_worker *newest;
+};
+
+/* Only nodes with the highest rank in the cluster are candidates for the owner. */
+enum queue_rank { RANK_STOPPING, RANK_DRAINING, RANK_UNREADY, RANK_READY };
+
+/* Another node with the same rule. */
+struct queue_node {
+    struct queue_node *next; /* locked */
+    uint64_t cid;            /* of its route */
+    uint64_t score;
+    uint64_t rank;
+    uint64_t flags;
+    uint64_t last_stamp;      /* <arrived_ns> there of the last job from it */
+    uint64_t last_arrived_ns; /* the same here */
+};
+
+struct work_queue {
+    struct peer peer; /* first; owns <intake> */
+    struct work_account *owned_by;
+    struct work_queue *next;     /* locked */
+    struct subscription *intake; /* the rule's subject and group, in the account's interest */
+    struct bytes pattern;
+    struct bytes group;
+    struct work_queue_rule rule; /* its strings are in <names> */
+    char names[3][WORK_QUEUE_NAME_MAX + 1];
+    bool is_removed; /* locked: by a reload. It stays until its last job has ended */
+    _Atomic bool is_dirty;
+    uint64_t due_ns;
+    struct work_queue_stats stats;
+
+    struct job_list waiting;
+    struct job_list flying;    /* by <sent_ns> */
+    struct job_list abandoned; /* their workers have gone; the requesters do not know yet */
+    struct job *inserted;      /* where the last job was inserted out of order, or NULL */
+    uint64_t last_arrived_ns;  /* of the last new job; each has a time of its own */
+    bool has_marks;            /* a worker may have a cursor */
+    bool has_refusals;         /* a job may have <refused> */
+
+    struct table by_sub;                  /* locked: the workers of this node */
+    _Atomic(struct job_worker *) changed; /* locked: they have come or gone */
+    struct table by_id;
+    struct job_worker *workers;
+    struct worker_list ready; /* they may have room, or credit to tell the owner */
+    bool has_workers;         /* locked: on any node */
+
+    struct queue_node *nodes; /* locked */
+    struct queue_node *owner; /* NULL: this node */
+    int told;                 /* the state that the other nodes know; -1: none */
+    bool announces;           /* the group, to other servers */
+    uint64_t withdraw_ns;     /* when to stop announcing the group; 0: not planned */
+};
+
+struct work_account {
+    struct work_account *next;
+    struct account *account;
+    struct shard *home;
+    struct work_queue *queues; /* locked */
+    struct table flying;       /* jobs by id */
+    uint64_t last_id;          /* of a worker */
+    struct job *spare;         /* small jobs to use again, linked by <newer> */
+    uint32_t spare_count;
+    uint64_t bytes;   /* of all jobs, also spare ones */
+    uint64_t charged; /* the part of it that the account and the shard know of */
+};
+
+/* --- work_queues.c ---------------------------------------------------------------------------- */
+
+/* Any shard: the home shard looks at the queue at the end of its turn. */
+void queue_mark_dirty(struct work_queue *q);
+
+/* The same, at the latest at <due_ns>. It holds until the home shard next looks at the queue. */
+void queue_look_at(struct work_queue *q, uint64_t due_ns);
+
+/* Returns the queue of a job, or NULL. */
+struct work_queue *queue_find(const struct account *account, struct bytes subject,
+                              struct bytes group);
+
+/* --- jobs.c ----------------------------------------------------------------------------------- */
+
+/* Returns a copy of the message, which is in no list. When out of memory, counts the loss and returns NULL. */
+struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns);
+void job_free(struct work_queue *q, struct job *job);
+struct event job_event(const struct job *job);
+
+/* Adds a job to the waiting ones by its age, and takes it out again. */
+void job_insert(struct work_queue *q, struct job *job);
+void job_unlink(struct work_queue *q, struct job *job);
+
+/* Answers a request with the status 503. No batch may be in progress, for this and the next two. */
+void job_refuse(struct shard *home, struct account *account, struct bytes reply, const char *why);
+
+/* Counts a job that is in no list as lost, tells its requester, publishes its dead letter, and frees it. */
+void job_lose(struct work_queue *q, struct job *job, enum loss reason);
+
+/* Delivers a job that has no queue any more to the members of its group. */
+void job_release(struct shard *home, struct account *account, struct bytes group,
+                 const struct event *e);
+
+/* See struct work_hooks. */
+uint32_t jobs_take(struct shard *shard, struct bytes group, uint16_t first);
+
+/* --- workers.c -------------------------------------------------------------------------------- */
+
+/* Returns a worker that is in no list, or NULL when out of memory. Any shard. */
+struct job_worker *worker_new(struct work_queue *q, struct bytes pattern, struct bytes sid);
+
+/* Adds it to q->workers, and removes it. It is then freed when its last job has ended. */
+void worker_enlist(struct job_worker *w);
+void worker_dismiss(struct job_worker *w);
+
+/* Call it when the worker may have room again. */
+void worker_wake(struct job_worker *w);
+uint64_t worker_room(const struct job_worker *w);
+
+/* Whether the worker has subscribed to the job, and may receive it. */
+bool worker_accepts(const struct job_worker *w, struct job *job);
+
+/* Sends a job that is in no list to a worker of this node that accepts it. The job may return to the queue. */
+void worker_hand_over(struct job_worker *w, struct job *job);
+
+/* Ends a job's flight, and returns the worker's room. The job is then in no list. */
+void worker_end_flight(struct job *job);
+
+/* Makes a subscription a worker if it is one by the rule, or ends that. The account is locked for writing. */
+void workers_note(struct work_queue *q, struct subscription *sub, bool is_added);
+bool workers_have(const struct work_queue *q, const struct subscription *sub);
+void workers_take_changes(struct work_queue *q);
+
+/* Gives waiting jobs to the workers with room, and tells the owner of new credit. */
+void workers_dispatch(struct work_queue *q);
+
+/* See struct work_hooks. */
+void workers_receive(struct shard *shard, const struct shard_messages_record *record,
+                     const struct event *e);
+void workers_client_left(struct client *c);
+
+/* --- queue_owner.c ---------------------------------------------------------------------------- */
+
+enum queue_rank queue_owner_rank(const struct shard *home);
+
+/* Chooses the owner, announces or withdraws the group, and tells the other nodes of changes. */
+void queue_owner_update(struct work_queue *q);
+
+/* Tells the owner the credit of a worker of this node, or that the worker has left. */
+void queue_owner_tell_credit(struct job_worker *w);
+void queue_owner_forget(struct job_worker *w);
+
+/* Sends a waiting job to another node, for the worker <w> there, or for its queue if that is NULL. False if the job
+ * still waits, because the route is busy. The queue then tries again soon. */
+bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_worker *w,
+                      struct job *job);
+
+#endif
