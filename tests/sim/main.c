@@ -1,6 +1,8 @@
 /* natter-sim: simulates whole clusters in one process, one for each seed. */
 #include "lib/base/random.h"
 #include "tests/sim/figure.h"
+#include "tests/sim/job_workload.h"
+#include "tests/sim/key_workload.h"
 #include "tests/sim/leaf_figure.h"
 #include "tests/sim/lookupd_figure.h"
 #include "tests/sim/mutation.h"
@@ -13,11 +15,20 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define FIXED_SEEDS 240      /* the fixed set: seeds 1 to this one */
-#define FIXED_VALUE_SEEDS 40 /* the same with --last-values */
+struct kind {
+    const char *option; /* with a blank before it */
+    void (*run)(const struct workload *workload, struct workload_report *report);
+    uint64_t fixed_seeds; /* the fixed set: seeds 1 to this one */
+};
+
+static const struct kind ordinary = {"", workload_run, 240};
+static const struct kind last_values = {" --last-values", value_workload_run, 40};
+static const struct kind work_queues = {" --work-queues", job_workload_run, 100};
+static const struct kind keys = {" --keys", key_workload_run, 60};
 
 struct arguments {
     const char *program;
+    const struct kind *kind;
     uint64_t first;
     uint64_t count;
     unsigned part; /* run only seeds with index % parts == part */
@@ -26,7 +37,6 @@ struct arguments {
     uint64_t subscriptions;
     bool is_traced;
     bool is_fixed;
-    bool has_last_values;
     bool is_restart_figure;
     bool is_lookupd_figure;
     bool is_leaf_figure;
@@ -43,6 +53,8 @@ static const char usage[] =
     "  --seed S            only this seed\n"
     "  --nodes N           number of nodes (default: depends on the seed)\n"
     "  --last-values       play last values instead of ordinary messages\n"
+    "  --work-queues       play the jobs of a work queue instead\n"
+    "  --keys              play a queue group with keys instead\n"
     "  --trace             print all events as they happen\n"
     "  --mutation NAME     add a deliberate bug (natter-sim-mutated only)\n"
     "  --restart-figure    measure how long interest takes to recover after a node restarts\n"
@@ -100,7 +112,13 @@ static void apply_option(struct arguments *args, int option, const char *value)
         args->is_fixed = true;
         break;
     case 'v':
-        args->has_last_values = true;
+        args->kind = &last_values;
+        break;
+    case 'w':
+        args->kind = &work_queues;
+        break;
+    case 'k':
+        args->kind = &keys;
         break;
     case 'p':
         read_part(args, value);
@@ -147,8 +165,10 @@ static struct arguments read_arguments(int argc, char **argv)
         {"trace", no_argument, NULL, 't'},          {"mutation", required_argument, NULL, 'm'},
         {"restart-figure", no_argument, NULL, 'r'}, {"lookupd-figure", no_argument, NULL, 'l'},
         {"leaf-figure", no_argument, NULL, 'L'},    {"subscriptions", required_argument, NULL, 'S'},
+        {"work-queues", no_argument, NULL, 'w'},    {"keys", no_argument, NULL, 'k'},
         {"help", no_argument, NULL, 'h'},           {NULL, 0, NULL, 0}};
     struct arguments args = {.program = argv[0],
+                             .kind = &ordinary,
                              .first = fresh_seed(),
                              .count = 20,
                              .parts = 1,
@@ -158,7 +178,7 @@ static struct arguments read_arguments(int argc, char **argv)
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1)
         apply_option(&args, option, optarg);
     if (args.is_fixed)
-        choose_seeds(&args, 1, args.has_last_values ? FIXED_VALUE_SEEDS : FIXED_SEEDS);
+        choose_seeds(&args, 1, args.kind->fixed_seeds);
     if (args.nodes == 1 || args.nodes > SIM_HOSTS_MAX) {
         fprintf(stderr, "natter-sim: --nodes takes 2 to %d\n", SIM_HOSTS_MAX);
         exit(2);
@@ -188,10 +208,10 @@ static void run_seed(const struct arguments *args, uint64_t seed, struct sums *s
     if (args->nodes != 0)
         snprintf(nodes, sizeof nodes, " --nodes %u", args->nodes);
     snprintf(replay, sizeof replay, "%s%s --seed %llu%s%s%s --trace", args->program,
-             args->has_last_values ? " --last-values" : "", (unsigned long long)seed, nodes,
+             args->kind->option, (unsigned long long)seed, nodes,
              mutation_chosen() == NULL ? "" : " --mutation ",
              mutation_chosen() == NULL ? "" : mutation_chosen());
-    (args->has_last_values ? value_workload_run : workload_run)(&workload, &report);
+    args->kind->run(&workload, &report);
     sums->runs++;
     sums->nodes += report.nodes;
     sums->virtual_seconds += report.virtual_seconds;

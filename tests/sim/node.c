@@ -214,8 +214,22 @@ static void resume_node(struct sim_host *host)
 struct route_socket {
     struct sim_socket socket; /* first */
     struct sim_end *end;
-    uint64_t acknowledged; /* for sim_end_is_reading() */
+    uint64_t acknowledged;      /* for sim_end_is_reading() */
+    char last[2][SIM_LINE_END]; /* the last bytes that were written, and read */
 };
+
+static void show_line_ends(struct sim_socket *s, struct bytes text, bool is_read)
+{
+    const struct sim *sim = s->node->host.sim;
+    char *last = ((struct route_socket *)s)->last[is_read];
+
+    for (size_t i = 0; i < text.len && sim->on_line_end != NULL; i++) {
+        memmove(last, last + 1, SIM_LINE_END - 1);
+        last[SIM_LINE_END - 1] = text.data[i];
+        if (text.data[i] == '\n')
+            sim->on_line_end(last, is_read);
+    }
+}
 
 static struct sim_end *end_of(const struct sim_socket *s)
 {
@@ -234,6 +248,7 @@ static size_t route_room(const struct sim_socket *s)
 
 static void route_send(struct sim_socket *s, struct bytes text)
 {
+    show_line_ends(s, text, false);
     sim_end_send(end_of(s), text);
 }
 
@@ -288,6 +303,8 @@ static void read_route(struct sim_end *end, struct bytes text)
 {
     struct sim_node *node = node_of(end->host);
 
+    if (socket_of(end)->peer != NULL)
+        show_line_ends(socket_of(end), text, true);
     sim_node_begin(node);
     sim_socket_read(socket_of(end), text);
     sim_node_end(node);

@@ -38,6 +38,8 @@
 #define SIM_MS_NS UINT64_C(1000000)
 #define SIM_US_NS UINT64_C(1000)
 
+#define SIM_LINE_END 7 /* bytes, with CR LF */
+
 /* Nodes. Larger clusters are looked at less often. */
 #define SIM_SMALL_MAX 32
 
@@ -102,7 +104,9 @@ struct sim {
     struct sim_oracle oracle;
     struct sim_trace trace;
     void (*after_turn)(struct sim_node *node); /* further checks; or NULL */
-    char *text;                                /* the last result of sim_delivered() */
+    /* sees the last bytes of each line that a node writes to a route or reads from one; or NULL */
+    void (*on_line_end)(const char end[SIM_LINE_END], bool is_read);
+    char *text; /* the last result of sim_delivered() */
 };
 
 struct sim *sim_new(const struct sim_options *options);
