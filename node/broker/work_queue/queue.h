@@ -90,7 +90,8 @@ struct work_queue {
     struct bytes group;
     struct work_queue_rule rule; /* its strings are in <names> */
     char names[3][WORK_QUEUE_NAME_MAX + 1];
-    bool is_removed; /* locked: by a reload. It stays until its last job has ended */
+    bool is_removed;    /* locked: by a reload. It stays until its last job has ended */
+    uint64_t retire_ns; /* a reload has removed its rule, which still holds until then; 0: no */
     _Atomic bool is_dirty;
     uint64_t due_ns;
     struct work_queue_stats stats;

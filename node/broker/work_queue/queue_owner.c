@@ -324,6 +324,8 @@ void queue_owner_update(struct work_queue *q)
     bool has_workers;
     int state = -1;
 
+    if (q->retire_ns != 0 && rank > RANK_DRAINING)
+        rank = RANK_DRAINING;
     choose_owner(q, (uint64_t)rank);
     announces = !q->is_removed && must_announce(q, (uint64_t)rank, q->announces);
     has_workers =

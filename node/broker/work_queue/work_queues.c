@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define RETIRE_NS CLOCK_NS_A_SECOND
+
 static const struct peer_kind queue_kind = {.name = "work queue"};
 
 void queue_mark_dirty(struct work_queue *q)
@@ -158,6 +160,7 @@ static bool apply_rule(struct work_account *all, const struct work_queue_rule *r
         at = &(*at)->next;
     if (*at != NULL) {
         copy_rule(*at, rule);
+        (*at)->retire_ns = 0;
         return true;
     }
     q = calloc(1, sizeof *q);
@@ -195,6 +198,26 @@ static bool note_existing(struct interest_entry *entry, void *account)
     return true;
 }
 
+/* An owner that loses its rule first lets another node take over, since jobs are still on their way to it. A new rule
+ * for the group takes these itself. */
+static bool must_keep(struct work_queue *q, const struct work_queue_option *option)
+{
+    uint64_t now_ns = q->peer.shard->now_ns;
+    bool has_successor = false;
+
+    for (uint32_t i = 0; option != NULL && i < option->rule_count; i++) {
+        if (is_rule_of(q, &option->rules[i]))
+            return true;
+        has_successor |= bytes_equal_str(q->group, option->rules[i].group) &&
+                         subject_overlap(q->pattern, bytes_of_str(option->rules[i].subject));
+    }
+    if (q->retire_ns == 0 && q->announces && q->nodes != NULL)
+        q->retire_ns = now_ns + RETIRE_NS;
+    if (has_successor || q->retire_ns <= now_ns)
+        q->retire_ns = 0;
+    return q->retire_ns != 0;
+}
+
 /* False when out of memory. */
 static bool apply_rules(struct shard *home, struct account *account)
 {
@@ -216,10 +239,8 @@ static bool apply_rules(struct shard *home, struct account *account)
     for (uint32_t i = 0; i < count; i++)
         is_complete &= apply_rule(all, &option->rules[i]);
     for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
-        bool is_kept = q->is_removed;
+        bool is_kept = q->is_removed || must_keep(q, option);
 
-        for (uint32_t i = 0; i < count; i++)
-            is_kept |= is_rule_of(q, &option->rules[i]);
         if (!is_kept)
             account_remove_from(account, q->intake, &(struct interest_source){.members = 1});
         q->is_removed |= !is_kept;
@@ -319,6 +340,10 @@ static void serve_queue(struct work_queue *q)
     while (q->stats.bytes > (uint64_t)q->rule.max_pending && (job = q->waiting.newest) != NULL) {
         job_unlink(q, job);
         job_lose(q, job, LOSS_WORK_QUEUE_FULL);
+    }
+    if (q->retire_ns != 0) {
+        q->peer.shard->broker->accounts.has_new_options |= q->retire_ns <= q->peer.shard->now_ns;
+        queue_look_at(q, q->retire_ns);
     }
     if (q->waiting.oldest != NULL)
         queue_look_at(q, q->waiting.oldest->arrived_ns + (uint64_t)q->rule.max_wait_ns);
