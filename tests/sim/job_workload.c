@@ -336,6 +336,7 @@ void job_workload_run(const struct workload *workload, struct workload_report *r
     job_oracle_init(sim, max_in_flight);
     for (struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
         node->options.auth = run.with[0];
+        node->options.queue_member_timeout_ns = SIM_SECOND_NS;
         node->shard_count = 1 + sim_below(sim, 2);
         node->way_delay_ns = sim_happens(sim, 3) ? 2 * SIM_MS_NS : 0;
     }
