@@ -30,6 +30,7 @@ struct key_rules;
 struct last_value_store;
 struct last_values;
 struct mappings;
+struct plan_cache;
 struct rate_limit;
 struct shard;
 struct shard_messages_record;
@@ -136,9 +137,8 @@ struct leaf_view {
 struct work_hooks {
     /* A client's subscription with a queue group was added, or is about to be removed. The account is locked. */
     void (*note_subscription)(struct account *account, struct subscription *sub, bool is_added);
-    /* Whether plans leave out this member of the group, since the queue with the subscription <intake> gets its
-     * messages. The account is locked. */
-    bool (*stands_in_for)(const struct subscription *intake, const struct subscription *member);
+    /* Removes the members of its groups from the matches of a new plan. The account is locked. */
+    void (*leave_out_workers)(struct plan_cache *cache);
     /* Takes the chain of the shard's batch that begins with <first> as jobs. Returns their number. */
     uint32_t (*take)(struct shard *shard, struct bytes group, uint16_t first);
     /* Handles a record of SOURCE_WORK_NOTE, and its only message. */

@@ -4,7 +4,6 @@
 #include "lib/base/clock.h"
 #include "node/auth/permissions.h"
 #include "node/auth/slow_rules.h"
-#include "node/auth/work_queue_option.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/stream_import.h"
@@ -92,10 +91,6 @@ void plan_cache_fini(struct plan_cache *cache)
 
 #define RECENT_NAMES 16
 #define RECENT_LEAFS 16
-
-#define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
-#define COPIES_MIN 1000          /* fewer deliveries are never heavy work */
-#define COPIES_SEEN_BITS 65536
 
 /* State while a plan is built. */
 struct builder {
@@ -543,30 +538,6 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
     return i;
 }
 
-/* If clients receive very many copies of each message, one message is much work. A client is recognized by one bit, so
- * the number of clients is an estimate. */
-static void note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count)
-{
-    uint64_t seen[COPIES_SEEN_BITS / 64] = {0};
-    uint32_t deliveries = 0;
-    uint32_t clients = 0;
-
-    for (uint32_t i = 0; i < plain_count; i++) {
-        const struct plan_match *match = &cache->matches[i];
-        uint32_t bit = peer_cid_hash(match->sub->peer->cid) % COPIES_SEEN_BITS;
-
-        if (match->place != 0)
-            continue;
-        deliveries++;
-        clients += (seen[bit / 64] >> bit % 64 & 1) == 0;
-        seen[bit / 64] |= UINT64_C(1) << bit % 64;
-    }
-    if (deliveries < COPIES_MIN || deliveries / 4 < clients)
-        return;
-    p->copies = deliveries;
-    p->delivers_singly = true;
-}
-
 /* The groups are in the order of the matches: see compare_matches(). */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name)
 {
@@ -722,32 +693,6 @@ static bool add_queues(struct plan *p, struct plan_cache *cache, uint32_t from)
     return true;
 }
 
-/* Limits the time that one batch takes, and lets a step end after it. The members of a group share the rendered
- * messages, but a client with allow_responses notes each reply subject. */
-static void limit_batches(struct plan *p)
-{
-    uint32_t one_by_one = p->group_count + p->queue_count + p->link_count;
-    uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
-                         (p->has_ending ? p->queue_member_count : 0);
-
-    p->delivers_singly |= p->is_kept;
-    p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
-    p->batch_visits = 0;
-    if (receivers < RECEIVERS_COUNTED_MIN)
-        return;
-    /* However many they are, that is ordinary work. */
-    p->batch_visits =
-        (uint16_t)(receivers < STEP_VISITS_A_READING ? receivers : STEP_VISITS_A_READING);
-    if (p->delivers_singly)
-        return;
-    for (uint32_t i = 0; i < p->member_count; i++)
-        one_by_one += p->members[i]->peer->allows_responses;
-    if (one_by_one > PLAN_BATCH_WORK_MAX / PLAN_BATCH_MIN)
-        p->batch_max = PLAN_BATCH_MIN;
-    else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
-        p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
-}
-
 static void plan_clear(struct plan *p)
 {
     p->group_count = p->queue_count = p->queue_member_count = p->remote_count = 0;
@@ -781,34 +726,6 @@ static bool collect_matches(struct builder *builder, struct account *account)
     builder->depends_on_subject = true;
     cache->match_count = 0;
     return true;
-}
-
-/* Removes the members of queue groups that a work queue stands in for. */
-static void leave_out_workers(struct plan_cache *cache, const struct work_hooks *hooks)
-{
-    const struct subscription *intakes[WORK_QUEUE_RULES_MAX];
-    uint32_t intake_count = 0;
-    uint32_t kept = 0;
-
-    for (uint32_t i = 0; i < cache->match_count && intake_count < WORK_QUEUE_RULES_MAX; i++) {
-        const struct subscription *sub = cache->matches[i].sub;
-
-        if (sub->peer->type == PEER_INTERNAL && !subscription_is_plain(sub))
-            intakes[intake_count++] = sub;
-    }
-    for (uint32_t i = 0; i < cache->match_count; i++) {
-        const struct subscription *sub = cache->matches[i].sub;
-        bool is_kept = true;
-
-        for (uint32_t k = 0; k < intake_count && is_kept; k++) {
-            is_kept = sub == intakes[k] ||
-                      !bytes_equal(subscription_queue(sub), subscription_queue(intakes[k])) ||
-                      !hooks->stands_in_for(intakes[k], sub);
-        }
-        if (is_kept)
-            cache->matches[kept++] = cache->matches[i];
-    }
-    cache->match_count = kept;
 }
 
 /* Notes that the node itself receives messages to this subject. */
@@ -847,7 +764,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     if (!collect_matches(&builder, account))
         return false;
     if (builder.has_work_queues)
-        leave_out_workers(cache, atomic_load(&account->work_hooks));
+        atomic_load(&account->work_hooks)->leave_out_workers(cache);
     p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
     p->is_special = p->is_stored || p->may_wait;
     p->crosses_accounts = p->crosses_accounts || service_import_matches(account, plan_subject(p));
@@ -859,11 +776,11 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         queue_key_ignore_affinity(p, cache, key_rules);
     sort_matches(cache);
     plain_count = add_groups(p, cache);
-    if (plain_count >= COPIES_MIN)
-        note_copies(p, cache, (uint32_t)plain_count);
+    if (plain_count >= PLAN_COPIES_MIN)
+        plan_note_copies(p, cache, (uint32_t)plain_count);
     if (plain_count < 0 || !add_queues(p, cache, (uint32_t)plain_count))
         return false;
-    limit_batches(p);
+    plan_limit_batches(p);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly &&
                     p->plain_shards == 0 && p->remote_count == 0;
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);

@@ -227,6 +227,11 @@ struct plan *plan_find_cheap(struct shard *shard, struct account *account, struc
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 
+/* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, and limit the batches. */
+#define PLAN_COPIES_MIN 1000 /* fewer deliveries are never heavy work */
+void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
+void plan_limit_batches(struct plan *p);
+
 /* Whether the plan is still up to date. */
 bool plan_is_current(const struct plan *plan);
 

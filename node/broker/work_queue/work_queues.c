@@ -59,6 +59,7 @@ static void note_subscription(struct account *account, struct subscription *sub,
         account_count_silent(account, sub, true);
 }
 
+/* Members without credit get jobs only while there is no worker. Another node with the rule is no member. */
 static bool stands_in_for(const struct subscription *intake, const struct subscription *member)
 {
     const struct work_queue *q = (const struct work_queue *)intake->peer;
@@ -70,6 +71,34 @@ static bool stands_in_for(const struct subscription *intake, const struct subscr
             return member->origin == 0;
     }
     return false;
+}
+
+/* Removes the members of queue groups that a work queue stands in for. */
+static void leave_out_workers(struct plan_cache *cache)
+{
+    const struct subscription *intakes[WORK_QUEUE_RULES_MAX];
+    uint32_t intake_count = 0;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < cache->match_count && intake_count < WORK_QUEUE_RULES_MAX; i++) {
+        const struct subscription *sub = cache->matches[i].sub;
+
+        if (sub->peer->type == PEER_INTERNAL && !subscription_is_plain(sub))
+            intakes[intake_count++] = sub;
+    }
+    for (uint32_t i = 0; i < cache->match_count; i++) {
+        const struct subscription *sub = cache->matches[i].sub;
+        bool is_kept = true;
+
+        for (uint32_t k = 0; k < intake_count && is_kept; k++) {
+            is_kept = sub == intakes[k] ||
+                      !bytes_equal(subscription_queue(sub), subscription_queue(intakes[k])) ||
+                      !stands_in_for(intakes[k], sub);
+        }
+        if (is_kept)
+            cache->matches[kept++] = cache->matches[i];
+    }
+    cache->match_count = kept;
 }
 
 static void free_jobs(struct work_queue *q, struct job_list *list)
@@ -125,7 +154,7 @@ static void free_account(struct account *account)
 }
 
 static const struct work_hooks hooks = {.note_subscription = note_subscription,
-                                        .stands_in_for = stands_in_for,
+                                        .leave_out_workers = leave_out_workers,
                                         .take = jobs_take,
                                         .receive = workers_receive,
                                         .client_left = workers_client_left,

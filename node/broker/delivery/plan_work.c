@@ -1,0 +1,59 @@
+/* How much work the messages of a plan are: see plan.h. */
+#include "node/broker/account/subscription.h"
+#include "node/broker/delivery/plan.h"
+#include "node/broker/output/batch.h"
+#include "node/broker/shard/peer.h"
+#include "node/broker/shard/step.h"
+
+#define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
+#define COPIES_SEEN_BITS 65536
+
+/* If clients receive very many copies of each message, one message is much work. A client is recognized by one bit, so
+ * the number of clients is an estimate. */
+void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count)
+{
+    uint64_t seen[COPIES_SEEN_BITS / 64] = {0};
+    uint32_t deliveries = 0;
+    uint32_t clients = 0;
+
+    for (uint32_t i = 0; i < plain_count; i++) {
+        const struct plan_match *match = &cache->matches[i];
+        uint32_t bit = peer_cid_hash(match->sub->peer->cid) % COPIES_SEEN_BITS;
+
+        if (match->place != 0)
+            continue;
+        deliveries++;
+        clients += (seen[bit / 64] >> bit % 64 & 1) == 0;
+        seen[bit / 64] |= UINT64_C(1) << bit % 64;
+    }
+    if (deliveries < PLAN_COPIES_MIN || deliveries / 4 < clients)
+        return;
+    p->copies = deliveries;
+    p->delivers_singly = true;
+}
+
+/* Limits the time that one batch takes, and lets a step end after it. The members of a group share the rendered
+ * messages, but a client with allow_responses notes each reply subject. */
+void plan_limit_batches(struct plan *p)
+{
+    uint32_t one_by_one = p->group_count + p->queue_count + p->link_count;
+    uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
+                         (p->has_ending ? p->queue_member_count : 0);
+
+    p->delivers_singly |= p->is_kept;
+    p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
+    p->batch_visits = 0;
+    if (receivers < RECEIVERS_COUNTED_MIN)
+        return;
+    /* However many they are, that is ordinary work. */
+    p->batch_visits =
+        (uint16_t)(receivers < STEP_VISITS_A_READING ? receivers : STEP_VISITS_A_READING);
+    if (p->delivers_singly)
+        return;
+    for (uint32_t i = 0; i < p->member_count; i++)
+        one_by_one += p->members[i]->peer->allows_responses;
+    if (one_by_one > PLAN_BATCH_WORK_MAX / PLAN_BATCH_MIN)
+        p->batch_max = PLAN_BATCH_MIN;
+    else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
+        p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
+}
