@@ -27,6 +27,7 @@ static const struct endpoint {
     {"/accountz", "Accounts", accountz_write, false},
     {"/accstatz", "Traffic of accounts", accstatz_write, false},
     {"/trafficz", "Busiest subjects and clients", trafficz_write, false},
+    {"/queuez", "Work queues", queuez_write, false},
     {"/leafz", NULL, leafz_write, false},
     {"/gatewayz", NULL, gatewayz_write, false},
     {"/jsz", NULL, jsz_write, false},

@@ -26,6 +26,7 @@ struct monitor_facts {
     uint64_t token_key_failures;
     uint64_t token_keys_failing;
     const struct broker *broker;
+    const struct shard *home;
     const struct options *options;
     uint64_t now_ns; /* by the clock that shards use */
     struct usage usage;

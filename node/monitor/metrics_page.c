@@ -262,6 +262,7 @@ void metrics_write(struct request *request)
     put_heavy_work(&facts->broker->accounts, out);
     for (size_t i = 0; i < sizeof last_value_metrics / sizeof last_value_metrics[0]; i++)
         put_last_value_metric(&facts->broker->accounts, &last_value_metrics[i], out);
+    put_work_queue_metrics(facts->home, out);
     tls_report_write(&facts->certificates, "natter_", out);
     metrics_put_log_events(out, "natter_log_events_total");
     metrics_put_lost_lines(out, "natter_log_lost_lines_total");

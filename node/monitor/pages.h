@@ -21,6 +21,10 @@ page_fn leafz_write;    /* /leafz */
 /* nats-server has no such pages. */
 page_fn metrics_write;  /* /metrics */
 page_fn trafficz_write; /* /trafficz */
+page_fn queuez_write;   /* /queuez */
+
+/* Writes the part of /metrics about work queues. */
+void put_work_queue_metrics(const struct shard *home, struct buffer *out);
 
 page_fn account_info_write; /* the details of the account "acc"; only in the system account */
 

@@ -85,7 +85,7 @@ static const struct system_page {
     {"LEAFZ", leafz_write},       {"GATEWAYZ", gatewayz_write}, {"JSZ", jsz_write},
     {"RAFTZ", nothing_write},     {"IPQUEUESZ", nothing_write}, {"EXPVARZ", expvar_write},
     {"PROFILEZ", profile_write},  {"INFO", account_info_write}, {"STATZ", accstatz_write},
-    {"TRAFFICZ", trafficz_write},
+    {"TRAFFICZ", trafficz_write}, {"QUEUEZ", queuez_write},
 };
 
 static const struct system_page *find_page(const char *name)

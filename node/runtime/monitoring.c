@@ -92,6 +92,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .leafnodes = leafnodes_count(broker->leafnodes),
         .of_leafs = leafnodes_traffic(broker->leafnodes),
         .broker = broker,
+        .home = &node->workers[0].shard,
         .options = node_options(node),
         .now_ns = clock_now_ns(),
         .shards = node->worker_count,

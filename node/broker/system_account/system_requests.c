@@ -197,7 +197,7 @@ static char *answer_by_runtime(struct system_account *system, struct waiting_req
     return answer->unfinished == NULL ? end_answer(request) : NULL;
 }
 
-/* The names and their answers are those of nats-server, except TRAFFICZ, DRAIN, UNDRAIN and MOVE. */
+/* The names and their answers are those of nats-server, except TRAFFICZ, QUEUEZ, DRAIN, UNDRAIN and MOVE. */
 static const struct request_kind kinds[] = {
     {"", TO_ALL, answer_statsz, true, false},
     {"STATSZ", TO_ALL | TO_THIS, answer_statsz, true, false},
@@ -210,6 +210,7 @@ static const struct request_kind kinds[] = {
     {"HEALTHZ", TO_ALL | TO_THIS, answer_by_runtime, false, false},
     {"LEAFZ", TO_ALL | TO_THIS | TO_ACCOUNT, answer_by_runtime, false, false},
     {"TRAFFICZ", TO_ALL | TO_THIS | TO_ACCOUNT, answer_by_runtime, false, false},
+    {"QUEUEZ", TO_ALL | TO_THIS | TO_ACCOUNT, answer_by_runtime, false, false},
     {"GATEWAYZ", TO_ALL | TO_THIS, answer_by_runtime, false, false},
     {"JSZ", TO_ALL | TO_THIS | TO_ACCOUNT, answer_by_runtime, false, false},
     {"RAFTZ", TO_ALL | TO_THIS, answer_by_runtime, false, false},

@@ -42,6 +42,7 @@ static inline void fill_facts(void *arg, struct monitor_facts *out)
     out->server_id = "NA1";
     out->server_name = "a \"node\"";
     out->broker = &fixture.broker;
+    out->home = fixture.shards[0];
     out->options = &fixture.options;
     out->now_ns = fixture.now_ns;
     out->usage.wall_ns = WALL_NS + fixture.now_ns;
