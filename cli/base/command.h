@@ -33,6 +33,7 @@
     X(lookup)                                                                                      \
     X(subjects)                                                                                    \
     X(services)                                                                                    \
+    X(queues)                                                                                      \
     X(accounts)                                                                                    \
     X(incidents)                                                                                   \
     X(watch)                                                                                       \

@@ -139,7 +139,9 @@ static void put_bytes(struct buffer *cell, const json_t *value)
 
 static void put_ms(struct buffer *cell, const json_t *value)
 {
-    if (json_is_number(value))
+    if (json_number_value(value) >= 999.5)
+        buffer_printf(cell, "%.1f s", json_number_value(value) / 1000);
+    else if (json_is_number(value))
         buffer_printf(cell, "%.3g ms", json_number_value(value));
 }
 

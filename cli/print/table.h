@@ -29,7 +29,7 @@ enum table_kind {
     TABLE_RTT,     /* text such as "49.413µs", as "0.05 ms" */
     TABLE_FLAG,    /* "yes", or "no" if it is false or missing */
     TABLE_PERCENT, /* as "3.5%" */
-    TABLE_MS,      /* milliseconds, as "1.5 ms" */
+    TABLE_MS,      /* milliseconds, as "1.5 ms" or "12.0 s" */
     TABLE_AGE,     /* time since a moment, as "3m5s" */
     TABLE_LEFT,    /* time until a moment, as "42s" */
     TABLE_LIST,    /* texts, as "a, b" */

@@ -55,6 +55,8 @@ static const struct route routes[] = {
     {HTTP_GET, ROLE_VIEWER, "/leafnodes", api_leafnodes, WHOLE_CLUSTER, "account node" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/traffic", api_traffic, ONE_ACCOUNT,
      "account cluster node sort recent limit"},
+    {HTTP_GET, ROLE_VIEWER, "/queues", api_queues, ONE_ACCOUNT,
+     "account cluster subject group" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/history", api_history, WHOLE_CLUSTER, "samples hour node sum"},
     {HTTP_GET, ROLE_VIEWER, "/problems", api_problems, WHOLE_CLUSTER, ""},
     {HTTP_GET, ROLE_VIEWER, "/incidents", api_incidents, ONE_ACCOUNT,

@@ -14,6 +14,7 @@ api_function api_nodes_list, api_nodes_one, api_nodes_config, api_nodes_drain, a
 api_function api_clients, api_kick;
 api_function api_routes, api_leafnodes;
 api_function api_traffic;
+api_function api_queues;
 api_function api_history;
 api_function api_problems;
 api_function api_incidents, api_daemons;

@@ -24,12 +24,13 @@ function routePool(program) {
     return version && Number(version[1]) >= 10 ? 'pool_size: -1' : ''
 }
 
-function configuration(program, name, folder, routes, more) {
+function configuration(program, name, folder, routes, more, ofShop) {
     return `
         server_name: ${name}, listen: "127.0.0.1:-1", http: "127.0.0.1:-1", ports_file_dir: "${folder}"
         accounts {
           SYS { users: [{ user: admin, password: pw }] }
-          SHOP { users: [{ user: ann, password: pw }] }
+          SHOP { users: [{ user: ann, password: pw }]
+            ${ofShop} }
         }
         system_account: SYS, no_auth_user: ann
         cluster { name: east, listen: "127.0.0.1:-1", routes: ${JSON.stringify(routes)}, no_advertise: true, ${routePool(program)} }
@@ -37,9 +38,11 @@ function configuration(program, name, folder, routes, more) {
 }
 
 export class Cluster {
-    /** Starts two servers and waits until each has a route to the other. <more> is added to both configurations. */
-    static async start(program, more = '') {
+    /** Starts two servers and waits until each has a route to the other. <more> is added to both configurations,
+     * and <ofShop> to their account SHOP. */
+    static async start(program, more = '', ofShop = '') {
         const cluster = new Cluster()
+        cluster.ofShop = ofShop
         cluster.folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-cluster-'))
         const one = await cluster.startServer(program, 'east-1', [], more)
         const two = await cluster.startServer(program, 'east-2', [one.routeUrl], more)
@@ -55,7 +58,7 @@ export class Cluster {
 
     async startServer(program, name, routes, more) {
         const file = path.join(this.folder, `${name}.conf`)
-        fs.writeFileSync(file, configuration(program, name, this.folder, routes, more))
+        fs.writeFileSync(file, configuration(program, name, this.folder, routes, more, this.ofShop ?? ''))
         const server = { name, arguments: ['-c', file], program: new Program(program, ['-c', file]) }
         const ports = path.join(this.folder, `${path.basename(program)}_${server.program.child.pid}.ports`)
         server.ports = await until(() => {

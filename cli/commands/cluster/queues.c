@@ -1,0 +1,64 @@
+/* natter queues: lists the work queues. */
+#include "cli/base/report.h"
+#include "cli/print/output.h"
+#include "cli/query/listing.h"
+
+static const struct table_column columns[] = {
+    {"SUBJECT", "subject", TABLE_LONG, 0},
+    {"GROUP", "group", TABLE_LONG, 0},
+    {"CLUSTER", "cluster", TABLE_TEXT, 4},
+    {"OWNER", "owner", TABLE_ID, 3},
+    {"DEPTH", "depth", TABLE_NUMBER, 0},
+    {"OLDEST", "oldest_ms", TABLE_MS, 0},
+    {"IN FLIGHT", "in_flight", TABLE_NUMBER, 0},
+    {"WORKERS", "workers", TABLE_NUMBER, 0},
+    {"FINISHED", "finished", TABLE_COUNT, 2},
+    {"TIMED OUT", "timed_out", TABLE_ALARM, 1},
+    {"LOST", "lost", TABLE_ALARM, 0},
+};
+
+static bool note_missing(const json_t *document)
+{
+    size_t count = json_array_size(json_object_get(document, "missing_nodes"));
+
+    if (count > 0)
+        report_notice("this leaves out %zu node%s that did not answer", count,
+                      REPORT_PLURAL(count));
+    return true;
+}
+
+static enum command_status run_queues(const void *options)
+{
+    const struct daemon_list_options *o = options;
+    char none[LISTING_NONE_MAX];
+    struct listing listing = {
+        .list = "queues",
+        .none = none,
+        .is_of_account = true,
+        .columns = columns,
+        .column_count = sizeof columns / sizeof columns[0],
+        .print_more = note_missing,
+    };
+
+    if (!output_open(&o->daemon.common))
+        return COMMAND_USAGE;
+    listing_write_none(none, "no work queues", o);
+    listing.path = listing_path("/queues?");
+    return listing_run(&listing, o);
+}
+
+const struct command command_queues = {
+    .name = "queues",
+    .peer = COMMAND_OF_LOOKUPD,
+    .summary = "list the work queues",
+    .details = "Shows how many jobs wait (DEPTH), how long the oldest has waited, and how many\n"
+               "are with workers (IN FLIGHT). FINISHED, TIMED OUT and LOST count since the\n"
+               "nodes started. --json also has the reasons of the losses.\n",
+    .examples = "  natter queues\n"
+                "  natter queues --account SHOP --json | jq '.queues[].depth'\n",
+    .groups = (const struct args_group *const[]){&daemon_subjects_group, &daemon_group, NULL},
+    .operands = (const struct args_operand[]){{.name = NULL}},
+    .defaults = &(const struct daemon_list_options)DAEMON_LIST_OPTIONS_DEFAULT,
+    .options_bytes = sizeof(struct daemon_list_options),
+    .run = run_queues,
+};

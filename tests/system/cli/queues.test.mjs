@@ -1,0 +1,55 @@
+// natter queues, with two nodes, a lookup daemon, and natter reply --command as the worker.
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import fs from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
+import { after, test } from 'node:test'
+import { freePort, until } from '../support.js'
+import { Cluster, natterNode } from './cluster.mjs'
+import { bin, endAll, Program, run, serves, start } from './natter.mjs'
+
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-queues-'))
+
+after(() => {
+    endAll()
+    fs.rmSync(folder, { recursive: true })
+})
+
+test('the parts of two nodes add up, and a worker that stops finishes its job and takes no other', async () => {
+    const [port, http] = [await freePort(), await freePort()]
+    const config = path.join(folder, 'lookupd.conf')
+    fs.writeFileSync(config, 'system_account: SYS')
+    const daemon = new Program(path.join(bin, 'natter-lookupd'), ['-c', config, '-a', '127.0.0.1', '-p', `${port}`, '--http', `127.0.0.1:${http}`, '--gate', ''])
+    await serves(daemon, http, 'connect')
+    const cluster = await Cluster.start(natterNode, `lookupd: ["127.0.0.1:${port}"]`,
+        'work_queues: [ { subject: "jobs.>", group: workers, max_wait: 10m, max_work: 10m } ]')
+    const [one, two] = cluster.servers
+    const list = (...args) => run(['queues', '-l', `http://127.0.0.1:${http}`, '--account', 'SHOP', ...args])
+    const shows = (wanted) => until(async () => {
+        const { queues: [queue] } = JSON.parse((await list('--json')).stdout)
+        assert.deepEqual(queue, { ...queue, ...wanted })
+        return true
+    }, JSON.stringify(wanted))
+    const fifo = path.join(folder, 'fifo')
+    execFileSync('mkfifo', [fifo])
+    const work = (server, command) => start(['reply', '-s', server.url, 'jobs.>', '--queue', 'workers', '--command', command, '--command-timeout', '10m'])
+
+    const slow = work(two, `cat ${fifo}`)
+    await shows({ workers: 1, depth: 0 })
+    for (const server of [one, two, one]) await run(['pub', '-s', server.url, 'jobs.a', ''])
+    await shows({ received: 3, depth: 2, in_flight: 1, unfinished: 3 })
+    assert.match((await list()).stdout, /^jobs\.> +workers +east +east-[12] +2 +[\d.]+ m?s +1 +1 +0 +0 +0$/m)
+
+    slow.child.kill('SIGTERM')
+    await shows({ workers: 0, in_flight: 1 })
+    fs.writeFileSync(fifo, '')
+    assert.equal((await slow.ends()).status, 0)
+    await shows({ finished: 1, depth: 2, in_flight: 0 })
+
+    const failing = work(one, 'exit 3')
+    await shows({ finished: 3, unfinished: 0, timed_out: 0, lost: 0 })
+    await failing.signalled('SIGTERM')
+    await cluster.stop()
+    await daemon.signalled('SIGTERM')
+})
