@@ -210,17 +210,21 @@ test('the answers of a full daemon are called incomplete, and not empty', async 
     }
 });
 
-test('a user who is limited to an account gets its services, subjects and clients', async () => {
+test('a user who is limited to an account gets its services, work queues, subjects and clients', async () => {
     const small = new Cluster();
     try {
         const daemon = await small.daemon({ http: 'users: [ { user: store, password: sesame, accounts: [STORE] } ]' });
-        const node = await small.node({ config: 'accounts { STORE { users: [ { user: store, password: sesame } ] } }' });
+        const node = await small.node({ config: `accounts { STORE { users: [ { user: store, password: sesame } ],
+            work_queues: [ { subject: "jobs.>", group: workers, max_wait: 10m, max_work: 10m } ] } }` });
         const client = await connect({ servers: node.url, user: 'store', pass: 'sesame', name: 'stock-1', reconnect: false });
         (await client.services.add({ name: 'stock', version: '1.4.0' })).addEndpoint('level', () => {});
+        client.subscribe('jobs.>', { queue: 'workers', callback: () => {} });
+        for (let i = 0; i < 3; i++) client.publish('jobs.print');
         const headers = { authorization: `Basic ${btoa('store:sesame')}` };
         await until(async () => (await fetch(`${daemon.url}/services/stock`, { headers })).ok, 'the new daemon knows the service');
         page = await browser.look(daemon, '', { user: 'store:sesame' });
         await page.sees('stock', 'main.services');
+        await page.sees(/jobs\.>\s+workers\s+(n\d+\s+)?2\s+[\d.]+ m?s\s+1\s+1\s/, '.queues');
         await page.seesNot('Nodes', 'nav');
         await page.goTo('subjects');
         await page.sees('level', 'main');
