@@ -82,6 +82,8 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await start('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });
         const full = await cluster.daemon({ lines: 'max_subjects: 100' });
         targets.full = full.httpPort;
+        await start('idle', 'work_queues: [ { subject: jobs, group: workers, max_wait: 10m } ]', { daemons: [] });
+        (await client(nodes.idle.port, message('jobs', 1))).destroy(); // it waits during the other tests
         await start('crowded', 'debug: false', { daemons: [full], cluster: 'crowded' });
         const leafPort = await freePort();
         await start('hub', `leafnodes { listen: "127.0.0.1:${leafPort}" }`, { daemons: [], cluster: 'hub' });
@@ -98,7 +100,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
     // --- metrics ---
 
     it('promtool accepts the pages', async () => {
-        for (const name of ['a', 'secure', 'daemon']) {
+        for (const name of ['a', 'secure', 'idle', 'daemon']) {
             const { status, stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input: await page(name), encoding: 'utf8' });
             assert.deepEqual([status, stdout, stderr], [0, '', ''], name);
         }
@@ -250,6 +252,9 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await lonely.kill();
         await prometheus.fires('NatterLookupdDown lonely');
     });
+
+    it('NatterJobsWait: a queue has no workers', () => until(async () =>
+        (await prometheus.query('ALERTS{alertname="NatterJobsWait",alertstate="firing",subject="jobs"}')).length > 0, 'NatterJobsWait fires'));
 
     it('each alert has fired, and has a section in the docs', async () => {
         const fired = new Set((await prometheus.query('count by (alertname) (max_over_time(ALERTS{alertstate="firing"}[1h]))'))

@@ -339,6 +339,25 @@ tests:
               description: From 85% the node slows publishers down, and from 95% it disconnects clients.
               runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
+  - name: jobs that keep waiting, also when another node becomes the owner
+    interval: 1m
+    input_series:
+      - series: natter_work_queue_oldest_seconds{instance="a:8222", account="SHOP", subject="jobs", group="workers"}
+        values: 2x2 25x2 0x10
+      - series: natter_work_queue_oldest_seconds{instance="b:8222", account="SHOP", subject="jobs", group="workers"}
+        values: 0x5 25x10
+    alert_rule_test:
+      - alertname: NatterJobsWait
+        eval_time: 7m45s
+      - alertname: NatterJobsWait
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, account: SHOP, subject: jobs, group: workers}
+            exp_annotations:
+              summary: Jobs of jobs wait for workers
+              description: The oldest job for group workers in account SHOP has waited 25s. Jobs are lost after max_wait.
+              runbook: docs/guides/alerts.md#natterjobswait
+
   - name: certificates that expire in less than a week
     interval: 1m
     input_series:

@@ -132,6 +132,17 @@ groups:
           runbook: docs/guides/alerts.md#nattermessageslost
 
       # --- what fails next ---
+      - alert: NatterJobsWait
+        # Jobs that are lost fire NatterMessagesLost.
+        expr: max by (namespace, account, subject, group) (natter_work_queue_oldest_seconds) > 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Jobs of {{ $labels.subject }} wait for workers
+          description: The oldest job for group {{ $labels.group }} in account {{ $labels.account }} has waited {{ $value | humanizeDuration }}. Jobs are lost after max_wait.
+          runbook: docs/guides/alerts.md#natterjobswait
+
       - alert: NatterMemoryNearlyUsedUp
         expr: natter_memory_used_bytes / natter_memory_limit_bytes > 0.8
         for: 5m
