@@ -1,64 +1,124 @@
 #include "lib/login/fair_queue.h"
 
+#include "lib/base/bytes.h"
+#include "lib/base/list.h"
+
 #include <assert.h>
-#include <stddef.h>
+#include <stdlib.h>
 
-/* Puts a new item into the round behind its network's last item, and behind its user's last one within the network. */
-static void choose_rounds(const struct fair_queue *queue, struct fair_item *item)
+/* --- lanes ------------------------------------------------------------------------------------ */
+
+static uint32_t hash_of(const struct fair_lane *lane)
 {
-    bool is_first = true;
+    uint64_t words[] = {(uintptr_t)lane->parent, lane->key};
 
-    item->network_round = queue->network_round;
-    item->user_round = 0;
-    for (const struct fair_item *other = queue->first; other != NULL; other = other->next) {
-        if (other->network != item->network)
-            continue;
-        item->network_round = other->network_round + 1;
-        if (is_first)
-            item->user_round = other->user_round;
-        if (other->user == item->user)
-            item->user_round = other->user_round + 1;
-        is_first = false;
-    }
+    return bytes_hash(bytes_of((const char *)words, sizeof words));
 }
 
-void fair_queue_add(struct fair_queue *queue, struct fair_item *item, uint64_t network,
+static bool is_same_lane(const void *item, const void *key)
+{
+    const struct fair_lane *a = item;
+    const struct fair_lane *b = key;
+
+    return a->parent == b->parent && a->key == b->key;
+}
+
+/* Finds or adds a lane. NULL when out of memory. */
+static struct fair_lane *get_lane(struct fair_queue *queue, struct fair_lane *parent, uint64_t key)
+{
+    struct fair_lane wanted = {.parent = parent, .key = key};
+    struct fair_lane *lane = table_find(&queue->lanes, hash_of(&wanted), is_same_lane, &wanted);
+
+    if (lane != NULL)
+        return lane;
+    lane = malloc(sizeof *lane);
+    if (lane == NULL || !table_add(&queue->lanes, hash_of(&wanted), lane)) {
+        free(lane);
+        return NULL;
+    }
+    *lane = wanted;
+    QUEUE_ADD(parent, lane);
+    return lane;
+}
+
+static void free_if_empty(struct fair_queue *queue, struct fair_lane *lane)
+{
+    if (lane->count > 0)
+        return;
+    QUEUE_REMOVE(lane->parent, lane);
+    table_remove(&queue->lanes, hash_of(lane), lane);
+    free(lane);
+}
+
+/* A lane that has had its turn goes to the end only now, so that it is behind those that have come since then. */
+static struct fair_lane *take_turn(struct fair_lane *parent)
+{
+    struct fair_lane *lane = parent->oldest;
+
+    if (lane->had_turn) {
+        lane->had_turn = false;
+        QUEUE_REMOVE(parent, lane);
+        QUEUE_ADD(parent, lane);
+    }
+    parent->oldest->had_turn = true;
+    return parent->oldest;
+}
+
+static struct fair_lane *find_longest(const struct fair_lane *parent)
+{
+    struct fair_lane *longest = parent->newest;
+
+    for (struct fair_lane *lane = longest; lane != NULL; lane = lane->older) {
+        if (lane->count > longest->count)
+            longest = lane;
+    }
+    return longest;
+}
+
+/* --- items ------------------------------------------------------------------------------------ */
+
+bool fair_queue_add(struct fair_queue *queue, struct fair_item *item, uint64_t network,
                     uint64_t user)
 {
-    struct fair_item **at = &queue->first;
-    uint64_t network_round;
+    struct fair_lane *of_network = get_lane(queue, &queue->networks, network);
+    struct fair_lane *of_user = of_network == NULL ? NULL : get_lane(queue, of_network, user);
 
-    item->network = network;
-    item->user = user;
-    choose_rounds(queue, item);
-    network_round = item->network_round;
-    for (; *at != NULL && (*at)->network_round <= network_round; at = &(*at)->next) {
-        struct fair_item *later = *at;
-
-        if (later->network != network || later->user_round <= item->user_round)
-            continue;
-        /* The new item takes the place of this one, which moves behind the others of its round. */
-        item->next = later->next;
-        item->network_round = later->network_round;
-        *at = item;
-        item = later;
+    *item = (struct fair_item){.lane = of_user, .network = network, .user = user};
+    if (of_user == NULL) {
+        if (of_network != NULL)
+            free_if_empty(queue, of_network);
+        return false;
     }
-    item->network_round = network_round;
-    item->next = *at;
-    *at = item;
+    QUEUE_ADD(&of_user->items, item);
+    of_user->count++;
+    of_network->count++;
     queue->count++;
+    return true;
+}
+
+struct fair_item *fair_queue_remove(struct fair_queue *queue, struct fair_item *item)
+{
+    struct fair_lane *of_user = item->lane;
+    struct fair_lane *of_network;
+
+    if (of_user == NULL)
+        return NULL;
+    of_network = of_user->parent;
+    QUEUE_REMOVE(&of_user->items, item);
+    item->lane = NULL;
+    of_user->count--;
+    of_network->count--;
+    queue->count--;
+    free_if_empty(queue, of_user);
+    free_if_empty(queue, of_network);
+    return item;
 }
 
 struct fair_item *fair_queue_take(struct fair_queue *queue)
 {
-    struct fair_item *item = queue->first;
-
-    if (item == NULL)
+    if (queue->count == 0)
         return NULL;
-    queue->first = item->next;
-    queue->network_round = item->network_round;
-    queue->count--;
-    return item;
+    return fair_queue_remove(queue, take_turn(take_turn(&queue->networks))->items.oldest);
 }
 
 struct fair_item *fair_queue_take_all(struct fair_queue *queue,
@@ -66,36 +126,24 @@ struct fair_item *fair_queue_take_all(struct fair_queue *queue,
                                                         const void *key),
                                       const void *key)
 {
-    struct fair_item **at = &queue->first;
     struct fair_item *taken = NULL;
-    struct fair_item **taken_end = &taken;
+    const struct fair_lane *lane;
 
-    while (*at != NULL) {
-        struct fair_item *item = *at;
-
-        if (!is_wanted(item, key)) {
-            at = &item->next;
-            continue;
+    for (uint32_t at = 0; (lane = table_next(&queue->lanes, &at)) != NULL;) {
+        for (struct fair_item *item = lane->items.newest; item != NULL; item = item->older) {
+            if (!is_wanted(item, key))
+                continue;
+            item->next = taken;
+            taken = item;
         }
-        *at = item->next;
-        item->next = NULL;
-        *taken_end = item;
-        taken_end = &item->next;
-        queue->count--;
     }
+    for (struct fair_item *item = taken; item != NULL; item = item->next)
+        fair_queue_remove(queue, item);
     return taken;
 }
 
 struct fair_item *fair_queue_take_last(struct fair_queue *queue)
 {
-    struct fair_item **at = &queue->first;
-    struct fair_item *last;
-
-    assert(queue->first != NULL);
-    while ((*at)->next != NULL)
-        at = &(*at)->next;
-    last = *at;
-    *at = NULL;
-    queue->count--;
-    return last;
+    assert(queue->count > 0);
+    return fair_queue_remove(queue, find_longest(find_longest(&queue->networks))->items.newest);
 }

@@ -108,6 +108,7 @@ bool password_thread_add(struct password_thread *thread, struct password_check *
     bool is_running;
     bool is_known;
 
+    check->item.lane = NULL;
     if (check->verify == NULL)
         known_passwords_digest(&thread->known, check->hash, check->given, &check->digest);
     pthread_mutex_lock(&thread->lock);
@@ -117,8 +118,8 @@ bool password_thread_add(struct password_thread *thread, struct password_check *
     is_known =
         is_running && check->verify == NULL && known_passwords_has(&thread->known, &check->digest);
     if (is_running && !is_known) {
-        fair_queue_add(&thread->queue, &check->item, network,
-                       bytes_hash(bytes_of_str(check->hash)));
+        is_running = fair_queue_add(&thread->queue, &check->item, network,
+                                    bytes_hash(bytes_of_str(check->hash)));
         pthread_cond_signal(&thread->changed);
         if (thread->queue.count > thread->queue_max)
             refused = check_of(fair_queue_take_last(&thread->queue));
@@ -131,17 +132,12 @@ bool password_thread_add(struct password_thread *thread, struct password_check *
     return is_running;
 }
 
-static bool is_item(const struct fair_item *item, const void *wanted)
-{
-    return item == wanted;
-}
-
 bool password_thread_cancel(struct password_thread *thread, struct password_check *check)
 {
     bool was_waiting;
 
     pthread_mutex_lock(&thread->lock);
-    was_waiting = fair_queue_take_all(&thread->queue, is_item, &check->item) != NULL;
+    was_waiting = fair_queue_remove(&thread->queue, &check->item) != NULL;
     pthread_mutex_unlock(&thread->lock);
     return was_waiting;
 }

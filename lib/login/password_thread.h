@@ -60,7 +60,7 @@ struct password_thread {
 void password_thread_init(struct password_thread *thread, uint32_t queue_max, uint32_t rest);
 
 /* Queues a check for a client from <network> (address_network() in lib/net/address.h). False if the thread cannot be
- * started or is stopping; then done() is not called. */
+ * started or is stopping, or when out of memory; then done() is not called. */
 bool password_thread_add(struct password_thread *thread, struct password_check *check,
                          uint64_t network);
 

@@ -6,6 +6,8 @@
 #include <criterion/criterion.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 struct request {
     struct fair_item item; /* first */
@@ -53,7 +55,7 @@ Test(fair_queue, serves_each_network_once_a_round)
     add(&r[6], "10.0.0.2", "b2");
     add(&r[7], "2001:db8:0:1::1", "d1");
     cr_expect_eq(queue.count, 8);
-    cr_expect_str_eq(take_all(), "a1 b1 c1 d1 a2 c2 b2 a3 ");
+    cr_expect_str_eq(take_all(), "a1 b1 c1 d1 a2 b2 c2 a3 ");
     cr_expect_eq(queue.count, 0);
 }
 
@@ -86,7 +88,7 @@ Test(fair_queue, users_of_one_network_take_turns)
     cr_expect_str_eq(((struct request *)fair_queue_take(&queue))->name, "ali1");
     add_for(&r[7], "10.0.0.1", 3, "bob1");
     add_for(&r[8], "10.0.0.1", 3, "bob2");
-    cr_expect_str_eq(take_all(), "x1 eve1 x2 bob1 eve2 ali2 bob2 ali3 ");
+    cr_expect_str_eq(take_all(), "x1 eve1 x2 bob1 ali2 eve2 bob2 ali3 ");
 }
 
 Test(fair_queue, last_item_belongs_to_the_network_with_the_most)
@@ -99,4 +101,31 @@ Test(fair_queue, last_item_belongs_to_the_network_with_the_most)
     cr_expect_str_eq(((struct request *)fair_queue_take_last(&queue))->name, "a2");
     add(&r[3], "10.0.0.3", "c1");
     cr_expect_str_eq(take_all(), "a1 b1 c1 ");
+}
+
+/* The items in the middle are on a page that nobody may read. */
+Test(fair_queue, adds_and_removes_without_walking_through_the_items)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    struct request *middle =
+        mmap(NULL, page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    struct request r[6];
+
+    cr_assert_neq(middle, MAP_FAILED);
+    add(&r[0], "10.0.0.1", "a1");
+    add(&r[1], "10.0.0.1", "a2");
+    add(&middle[0], "10.0.0.1", "a3");
+    add(&middle[1], "10.0.0.2", "b1");
+    add(&r[2], "10.0.0.1", "a4");
+    cr_assert_eq(mprotect(middle, page, PROT_NONE), 0);
+    add(&r[3], "10.0.0.1", "a5");
+    add(&r[4], "10.0.0.1", "a6");
+    add(&r[5], "10.0.0.3", "c1");
+    cr_expect_eq(fair_queue_remove(&queue, &r[3].item), &r[3].item);
+    cr_expect_null(fair_queue_remove(&queue, &r[3].item));
+    cr_expect_eq(fair_queue_take(&queue), &r[0].item);
+    cr_assert_eq(mprotect(middle, page, PROT_READ | PROT_WRITE), 0);
+    cr_expect_str_eq(take_all(), "b1 c1 a2 a3 a4 a6 ");
+    cr_expect_eq(table_slots(&queue.lanes), 0, "an empty queue owns no memory");
+    munmap(middle, page);
 }
