@@ -33,10 +33,12 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     shard->step.sender = p;
     shard->step.blocks_others = p->type == PEER_ROUTE;
     shard->delivery->vain_searches = 0;
-    shard->is_bulk = in.len >= TURN_BULK_BYTES;
+    shard->is_bulk = in.len >= TURN_BULK_BYTES || p->is_in_burst;
     traffic_begin_input(p, now_ns);
     taken = p->kind->input(p, in, holder);
     delivery_flush(shard);
+    /* If each message takes a whole step, its receivers would otherwise be written before the next one. */
+    p->is_in_burst = shard->step.is_over && p->is_suspended && taken < in.len;
     step_end(shard);
     shard->is_bulk = false;
     delivery_note_receivers(shard, p);

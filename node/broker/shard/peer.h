@@ -140,7 +140,8 @@ struct peer {
 
     /* used for every published message */
     struct parser_limits limits;
-    bool is_suspended;        /* see peer_suspend() */
+    bool is_suspended : 1;    /* see peer_suspend() */
+    bool is_in_burst : 1;     /* the end of a step has interrupted its last input */
     bool has_delaying_limit;  /* any message may have to wait: see login_rate_limit.h */
     bool is_in_handshake : 1; /* TLS or WebSocket: no NATS operations yet */
     bool has_ponged : 1;      /* was sent its first PONG */

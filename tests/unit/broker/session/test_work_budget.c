@@ -226,6 +226,40 @@ Test(work_budget, step_ends_between_batches_for_many_receivers)
     expect_several_steps(10);
 }
 
+/* Otherwise there would be one write for each message and receiver. */
+Test(work_budget, receivers_are_not_written_after_each_step_of_a_burst)
+{
+    struct peer *p = &subscriber->peer;
+    struct bytes rest;
+    unsigned steps = 0;
+    unsigned writes = 0;
+
+    say(subscriber, "SUB a 1\r\nSUB b 2\r\n");
+    for (int i = 0; i < CROWD; i++)
+        say(join(0), "SUB a 1\r\nSUB b 2\r\n");
+    for (int i = 0; i < 20; i++)
+        add_line("PUB %c 0\r\n\r\n", "ab"[i % 2]);
+    fixture.work_ns_a_reading = STEP_NS;
+    for (rest = bytes_of(lines, lines_len); rest.len > 0; steps++) {
+        cr_assert_lt(steps, 100);
+        fixture_serve();
+        fixture.now_ns += CLOCK_NS_A_SECOND; /* ends a pause */
+        peer_resume(&publisher->peer);
+        rest = bytes_after(rest, turn_input(&publisher->peer, rest, NULL, fixture.now_ns));
+        writes += p->queue == &p->flow->peers;
+    }
+    fixture.work_ns_a_reading = 0;
+    cr_expect_geq(steps, 5);
+    cr_expect_eq(writes, 1);
+    cr_expect_eq(count_of(heard(subscriber), "MSG "), 20);
+
+    fixture_serve();
+    fixture.now_ns += CLOCK_NS_A_SECOND;
+    peer_resume(&publisher->peer);
+    turn_input(&publisher->peer, bytes_of_str("PUB a 0\r\n\r\n"), NULL, fixture.now_ns);
+    cr_expect_eq(p->queue, &p->flow->peers, "the burst is over");
+}
+
 Test(work_budget, batch_is_shorter_if_it_is_rendered_for_many_receivers)
 {
     say(subscriber, "SUB a first\r\n");
