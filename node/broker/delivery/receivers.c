@@ -256,20 +256,25 @@ static bool render_with_id(struct shard *shard, const struct plan_group *g,
     return batch_render(&d->batch, &shard->writer, &form, &all);
 }
 
-/* Gives a kept message to the readers (catch_up.h) in a group. Neighbours with equal ids share the text. */
-static void deliver_to_readers(struct shard *shard, const struct plan_group *g,
-                               const struct history_progress *progress)
+/* Gives a kept message to the readers (catch_up.h) in a group. Neighbours with equal ids share the text. Returns
+ * the number of readers. */
+static uint32_t deliver_to_readers(struct shard *shard, const struct plan_group *g,
+                                   const struct history_progress *progress)
 {
     struct delivery *d = shard->delivery;
     struct selection all = batch_select_all(&d->batch, &(struct form){.headers = g->headers});
     struct event_id rendered = {0};
     struct event_id id;
+    uint32_t readers = 0;
 
     for (uint32_t i = next_accepting_member(d, g, 0); i < g->member_count;
          i = next_accepting_member(d, g, i + 1)) {
         struct subscription *sub = d->current.plan->members[g->member_at + i];
 
-        if (!is_for_reader(d, sub) || subscription_is_exhausted(sub) ||
+        if (!is_for_reader(d, sub))
+            continue;
+        readers++;
+        if (subscription_is_exhausted(sub) ||
             !catch_up_advance(client_of(sub->peer), d->source.kept.position, progress,
                               g->rule != NULL, &id))
             continue;
@@ -284,6 +289,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g,
         }
     }
     batch_drop_pieces(&d->batch);
+    return readers;
 }
 
 /* The same as deliver_group(), for subscribers that may have a rule, or get stored messages. */
@@ -336,6 +342,7 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     const struct plan *p = d->current.plan;
     uint32_t reached = p->is_stored;
     uint32_t count = d->batch.count;
+    uint32_t readers = 0;
     struct block *payloads[BATCH_MAX];
 
     *is_delivered = p->may_wait || p->is_kept || may_be_replayed(shard);
@@ -353,12 +360,16 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
 
         history_copy_progress(d->source.account, &progress);
         for (uint32_t i = 0; i < p->group_count; i++)
-            deliver_to_readers(shard, &p->groups[i], &progress);
+            readers += deliver_to_readers(shard, &p->groups[i], &progress);
     }
     for (uint32_t i = 0; i < count; i++)
         payloads[i] = NULL;
-    for (uint32_t i = 0; i < p->group_count; i++)
-        reached += deliver_waiting_group(shard, &p->groups[i], payloads);
+    if (readers == p->member_count && shard->trace == NULL) {
+        reached += readers; /* saves a second walk through thousands of clients */
+    } else {
+        for (uint32_t i = 0; i < p->group_count; i++)
+            reached += deliver_waiting_group(shard, &p->groups[i], payloads);
+    }
     for (uint32_t i = 0; i < count; i++) {
         if (payloads[i] != NULL)
             block_unref(payloads[i]);
