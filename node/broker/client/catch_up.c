@@ -23,6 +23,12 @@ struct small_id {
     size_t len;
 };
 
+/* The history of one account, and how far a reader has come in it. */
+struct place {
+    struct account *account;
+    uint64_t cursor;
+};
+
 struct reader {
     struct deadline deadline; /* first */
     struct timers *timers;
@@ -31,8 +37,8 @@ struct reader {
     /* Live: the messages that it had before, and that may still arrive. Behind: see <excused> in history.h. */
     struct small_id had;
     struct position last; /* of the last live message, which several subscriptions may match */
-    struct account *accounts[CATCH_UP_ACCOUNTS_MAX];
-    uint64_t cursors[CATCH_UP_ACCOUNTS_MAX];
+    struct place *places; /* <account_count> of them; nearly always that is <sole> */
+    struct place sole;
     uint32_t
         issuer; /* this node's source. By that a restarted node knows that an id is not from its cluster */
     uint8_t account_count;
@@ -128,7 +134,7 @@ static void refresh_id(struct reader *r)
     load_id(&r->reached, &before);
     load_id(&r->reached, &id);
     for (uint32_t i = 0; i < r->account_count; i++) {
-        history_copy_progress(r->accounts[i], &progress);
+        history_copy_progress(r->places[i].account, &progress);
         follow_progress(r, &progress, &id);
     }
     if (!event_id_equal(&id, &before))
@@ -151,7 +157,7 @@ static void on_due(struct deadline *deadline, uint64_t now_ns)
 static bool has_account(const struct reader *r, const struct account *account)
 {
     for (uint32_t i = 0; i < r->account_count; i++) {
-        if (r->accounts[i] == account)
+        if (r->places[i].account == account)
             return true;
     }
     return false;
@@ -177,7 +183,8 @@ bool catch_up_advance(struct client *c, struct position position,
         return false;
     if (has_rule && c->peer.outbox.pending > WAITING_PASS_BYTES) {
         r->state = READER_BEHIND;
-        memset(r->cursors, 0, sizeof r->cursors);
+        for (uint32_t i = 0; i < r->account_count; i++)
+            r->places[i].cursor = 0;
         return false;
     }
     r->last = position;
@@ -266,8 +273,8 @@ static bool send_portion(struct reader *r, struct event_id *id)
 
     load_id(&r->had, &had);
     for (uint32_t i = 0; is_done && i < r->account_count; i++) {
-        p.account = r->accounts[i];
-        is_done = history_read(p.account, &r->cursors[i], shard->now_ns, &p.reading);
+        p.account = r->places[i].account;
+        is_done = history_read(p.account, &r->places[i].cursor, shard->now_ns, &p.reading);
     }
     r->has_gap = p.reading.has_gap;
     if (p.sub != NULL)
@@ -287,7 +294,7 @@ static void excuse_all(struct reader *r)
     struct event_id had = {0};
 
     for (uint32_t i = 0; i < r->account_count; i++)
-        history_cover_all(r->accounts[i], &had);
+        history_cover_all(r->places[i].account, &had);
     save_id(r, &r->had, &had);
 }
 
@@ -359,6 +366,7 @@ bool catch_up_begin(struct client *c, struct bytes subject, struct bytes sid)
     r->deadline.act = on_due;
     r->timers = &c->peer.shard->timers;
     r->client = c;
+    r->places = &r->sole;
     r->sid_len = (uint16_t)sid.len;
     memcpy(r->sid, sid.data, sid.len);
     if (subject.len >= sizeof CATCH_UP_PREFIX - 1) {
@@ -376,10 +384,21 @@ static void add_account(struct reader *r, struct account *account, const struct 
     if (!subscription_is_plain(sub) || !history_exists(account) || has_account(r, account) ||
         !last_values_overlap(account, subscription_pattern(sub)))
         return;
-    if (r->account_count == CATCH_UP_ACCOUNTS_MAX)
+    if (r->account_count == CATCH_UP_ACCOUNTS_MAX) {
         r->has_gap = true;
-    else
-        r->accounts[r->account_count++] = account;
+        return;
+    }
+    if (r->account_count == 1) {
+        struct place *places = calloc(CATCH_UP_ACCOUNTS_MAX, sizeof *places);
+
+        if (places == NULL) {
+            peer_close(&r->client->peer, STATUS_OUT_OF_MEMORY);
+            return;
+        }
+        places[0] = r->sole;
+        r->places = places;
+    }
+    r->places[r->account_count++] = (struct place){.account = account};
 }
 
 /* False if the id is from another cluster, or has the local source of another node, which is then removed. If this node
@@ -396,8 +415,8 @@ static bool check_sources(const struct reader *r, struct event_id *id)
         bool is_known = false;
 
         for (uint32_t a = 0; a < r->account_count && !is_known; a++)
-            is_known = source == history_source(r->accounts[a], server_id) ||
-                       history_knows(r->accounts[a], source);
+            is_known = source == history_source(r->places[a].account, server_id) ||
+                       history_knows(r->places[a].account, source);
         knows_any |= is_known;
         if (is_known || (source & HISTORY_LOCAL) == 0)
             id->last[id->count++] = id->last[i];
@@ -436,7 +455,7 @@ void catch_up_start(struct client *c)
         return;
     if (!r->has_id)
         excuse_all(r);
-    r->issuer = history_source(r->accounts[0], c->peer.shard->broker->server_id);
+    r->issuer = history_source(r->places[0].account, c->peer.shard->broker->server_id);
     event_id_shorten(&id, 0, r->issuer);
     save_id(r, &r->reached, &id);
 }
@@ -457,6 +476,8 @@ void catch_up_end(struct client *c, const struct bytes *sid)
     timers_cancel(r->timers, &r->deadline.timer);
     free(r->reached.bytes);
     free(r->had.bytes);
+    if (r->places != &r->sole)
+        free(r->places);
     free(r);
     c->waiting->reader = NULL;
 }
@@ -476,5 +497,8 @@ size_t catch_up_bytes(const struct client *c)
 {
     const struct reader *r = reader_of(c);
 
-    return r == NULL ? 0 : sizeof *r + r->sid_len + r->reached.len + r->had.len;
+    if (r == NULL)
+        return 0;
+    return sizeof *r + r->sid_len + r->reached.len + r->had.len +
+           (r->places == &r->sole ? 0 : CATCH_UP_ACCOUNTS_MAX * sizeof *r->places);
 }

@@ -143,7 +143,7 @@ static struct plan_match *add_match(const struct builder *builder, struct subscr
     if (!GROW(cache->matches, cache->match_cap, cache->match_count + 1))
         return NULL;
     match = &cache->matches[cache->match_count++];
-    *match = (struct plan_match){.sub = sub, .shard = sub->peer->shard->index};
+    *match = (struct plan_match){.sub = sub, .shard = (uint8_t)sub->peer->shard->index};
     match->headers = match->shard == cache->own_shard && sub->peer->headers;
     match->hides_replies = match->shard == cache->own_shard && sub->peer->hides_replies;
     if (!subscription_is_plain(sub))
@@ -345,7 +345,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
         match->cid = sub->peer->cid;
         match->tier = sub->origin != 0 && !subscription_is_plain(sub)
                           ? PLAN_LEAF_TIER
-                          : route_tier(route, builder->affinity);
+                          : (uint8_t)route_tier(route, builder->affinity);
         match->origin = sub->origin;
         match->headers = false;
     } else {

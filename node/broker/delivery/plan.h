@@ -179,11 +179,11 @@ struct plan {
  * read only fields that cannot change while the account is locked. */
 struct plan_match {
     struct subscription *sub;
-    uint8_t place; /* of the link that it belongs to: see struct plan_link; 0: a client */
-    uint64_t cid;  /* of that link */
-    unsigned shard;
-    unsigned tier;                /* distance: see queue_affinity */
-    uint64_t origin;              /* the cluster of leaf nodes that it belongs to; 0: none */
+    uint64_t cid;    /* of the link that it belongs to */
+    uint64_t origin; /* the cluster of leaf nodes that it belongs to; 0: none */
+    uint8_t place;   /* of that link: see struct plan_link; 0: a client */
+    uint8_t shard;
+    uint8_t tier;                 /* distance: see queue_affinity */
     bool headers;                 /* a client on this shard that accepts headers */
     bool is_silent;               /* a member of a queue group: see silent_member.h */
     bool hides_replies;           /* such a client gets no reply subjects */

@@ -408,3 +408,14 @@ Test(catch_up, burst_of_kept_messages_counts_towards_the_end_of_a_step)
     publish("c.a", "12345678901234567890");
     cr_assert_geq(step_visits(&feed->peer.shard->step) - visits, 20 * STEP_VISITS_AN_OPERATION);
 }
+
+Test(catch_up, idle_reader_of_one_account_needs_at_most_200_bytes)
+{
+    struct client *c;
+
+    begin(CHAT);
+    publish("c.a", "a");
+    c = resume("c.>");
+    cr_expect_str_eq(events(c), "a live ");
+    cr_expect_leq(catch_up_bytes(c), 200);
+}
