@@ -2,7 +2,9 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/work_queue/work_queues.h"
 #include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
+#include "tests/unit/support/out_of_memory.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -316,6 +318,48 @@ Test(work_queue, last_node_finishes_its_jobs_and_counts_those_that_wait)
     fixture_carry();
     cr_expect_str_empty(heard(c));
     expect_part(heard(publisher), "Nats-Job-Lost: shutdown");
+}
+
+Test(work_queue, leaf_node_learns_of_the_queue_and_sends_it_jobs)
+{
+    struct client *c = worker_on(1, "jobs.a");
+    struct leaf *leaf;
+    const char *text;
+
+    fake_leafs_begin();
+    begin_with(RULE(""));
+    leaf = fake_leaf_joins("west");
+    say(join(0), "");
+    configure("work_queues: {subject: \"jobs.*\", group: w}");
+    say(join(0), "");
+    text = fake_leaf_heard(leaf);
+    expect_part(text, "LS+ jobs.* w 1\r\n");
+    cr_expect_null(strstr(text, "jobs.a"), "%s", text);
+    fake_leaf_say(leaf, "LMSG jobs.a | w 1\r\n1\r\nLMSG jobs.a | w 1\r\n2\r\n");
+    cr_expect_str_eq(jobs_of(c), "1");
+    cr_expect_eq(stats().depth, 1);
+}
+
+Test(work_queue, no_job_vanishes_uncounted_when_memory_runs_out)
+{
+    bool has_failed = true;
+
+    for (uint32_t nth = 1; has_failed; nth++) {
+        struct client *c = join(0);
+        struct work_queue_stats s;
+
+        begin_with(RULE("dead_letter: in, max_pending: 600"));
+        publisher = join(0);
+        out_of_memory_begin(nth, false);
+        say(c, "SUB jobs.> w 1\r\n");
+        say(publisher, REQUEST("1") JOB("a", "2") JOB("a", "3") JOB("a", "4") JOB("a", "5"));
+        has_failed = out_of_memory_end();
+        s = stats();
+        cr_expect_eq(s.received, s.handed_over + s.depth + s.lost[LOSS_WORK_QUEUE_FULL] +
+                                     s.lost[LOSS_OUT_OF_MEMORY]);
+        fixture_close();
+        begin();
+    }
 }
 
 /* --- a cluster -------------------------------------------------------------------------------- */
