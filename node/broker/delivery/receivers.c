@@ -519,13 +519,14 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
             send_to_queue_shard(shard, q, member - q->local_count, first);
         }
     }
-    if (q->has_work_queue)
+    if (q->has_work_queue) {
         reached +=
             atomic_load(&d->source.account->work_hooks)
                 ->take(shard, plan_text(d->current.plan, q->name_at, q->name_len), undeliverable);
-    else if (d->current.rule.reroutes)
+    } else if (d->current.rule.reroutes) {
         reached += queue_reroute(shard, plan_text(d->current.plan, q->name_at, q->name_len),
                                  undeliverable);
+    }
     return reached;
 }
 

@@ -69,7 +69,7 @@ bool unrouted_publish(struct client *c, const struct event *e)
     mapped = subject_mapping_apply_once(shard, unrouted, e->subject, out);
     if (mapped.outcome == MAPPING_CHANGED && shard->trace != NULL)
         message_trace_note_unrouted(shard->trace, mapped.subject);
-    if (mapped.outcome == MAPPING_CHANGED && !tracing_is_only(shard))
+    if (mapped.outcome == MAPPING_CHANGED && !tracing_is_only(shard)) {
         unrouted_publish_copy(
             shard, &(struct source){.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT},
             e,
@@ -78,5 +78,6 @@ bool unrouted_publish(struct client *c, const struct event *e)
                                                   ? "no_service"
                                                   : "no_subscriber",
                                     .payload_max = c->peer.limits.payload_max});
+    }
     return !step_is_over(shard, STEP_VISITS_AN_OPERATION);
 }

@@ -289,11 +289,12 @@ static void choose_owner(struct work_queue *q, uint64_t rank)
     }
     if (owner != q->owner)
         set_owner(q, owner);
-    if (q->stats.is_owner != (owner == NULL) && q->nodes != NULL)
+    if (q->stats.is_owner != (owner == NULL) && q->nodes != NULL) {
         log_ratelimited(LOG_INFO, "work_queue.owner",
                         "account=%s subject=\"%s\" group=\"%s\" is_this_node=%s",
                         q->owned_by->account->name, q->rule.subject, q->rule.group,
                         owner == NULL ? "yes" : "no");
+    }
     q->stats.is_owner = owner == NULL;
 }
 

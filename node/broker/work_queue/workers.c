@@ -177,15 +177,14 @@ struct note {
     uint64_t id;   /* of the job */
     struct bytes sid;
     struct bytes group;
-    const struct event *message; /* NULL: none */
+    const struct event *message;
 };
 
 static void handle_note(struct shard *shard, const struct note *note);
 
 static void send_note(struct shard *shard, unsigned to, const struct note *note)
 {
-    static const struct event nothing;
-    const struct event *e = note->message == NULL ? &nothing : note->message;
+    const struct event *e = note->message;
     struct message m;
     char *tail;
 
@@ -237,9 +236,14 @@ void workers_receive(struct shard *shard, const struct shard_messages_record *re
 static void answer_note(struct shard *shard, unsigned to, const struct note *note,
                         enum note_kind kind)
 {
-    send_note(
-        shard, to,
-        &(struct note){.kind = kind, .account = note->account, .cid = note->cid, .id = note->id});
+    static const struct event nothing;
+
+    send_note(shard, to,
+              &(struct note){.kind = kind,
+                             .account = note->account,
+                             .cid = note->cid,
+                             .id = note->id,
+                             .message = &nothing});
 }
 
 /* --- on the worker's shard -------------------------------------------------------------------- */
