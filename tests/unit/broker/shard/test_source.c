@@ -20,7 +20,9 @@ static const char *const kinds[SOURCE_KINDS] = {
     [SOURCE_SHARD] = "shard",
     [SOURCE_SHARD_QUEUE] = "shard, for a queue group",
     [SOURCE_SHARD_REROUTED] = "shard, rerouted",
-    [SOURCE_SHARD_LINKS] = "shard, for links"};
+    [SOURCE_SHARD_LINKS] = "shard, for links",
+    [SOURCE_SHARD_JOB] = "shard, for a work queue",
+    [SOURCE_WORK_NOTE] = "shard, about a job in flight"};
 
 static void write_places(FILE *out, unsigned places)
 {
