@@ -505,8 +505,10 @@ static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
 static bool give_to_named(struct work_queue *q, struct route *route, struct job *job,
                           const uint64_t numbers[JOB_NUMBERS])
 {
-    struct job_worker *w = find_worker(q, NULL, numbers[JOB_WORKER]);
+    struct job_worker *w;
 
+    workers_take_changes(q); /* no job may follow NOTE_FENCE to a client that has left */
+    w = find_worker(q, NULL, numbers[JOB_WORKER]);
     if (w == NULL || q->owner == NULL || q->owner->cid != route->peer.cid) {
         send_line(q, route, "LEFT", (uint64_t[]){numbers[JOB_WORKER], 0}, bytes_of("", 0));
         return false;

@@ -85,7 +85,7 @@ static void fake_ring_commit(void *arg, unsigned to, size_t len)
     ring->count++;
 }
 
-static bool carry_one(unsigned from, unsigned to)
+static bool carry_one(unsigned from, unsigned to, bool ends_turn)
 {
     struct fake_ring *ring = &fixture.rings[from][to];
     struct record *record = ring->first;
@@ -101,10 +101,17 @@ static bool carry_one(unsigned from, unsigned to)
         fixture.longest = record->len;
     delivery_receive(fixture.shards[to], from, bytes_of(record->data, record->len));
     step_end(fixture.shards[to]);
-    turn_end(fixture.shards[to]);
+    if (ends_turn)
+        turn_end(fixture.shards[to]);
     free(record->data);
     free(record);
     return true;
+}
+
+void fixture_carry_within_turn(unsigned from, unsigned to)
+{
+    while (carry_one(from, to, false))
+        continue;
 }
 
 void fixture_carry(void)
@@ -116,7 +123,7 @@ void fixture_carry(void)
         for (unsigned from = 0; from < fixture.shard_count; from++) {
             shard_messages_retry(fixture.shards[from]);
             for (unsigned to = 0; to < fixture.shard_count; to++)
-                has_moved = carry_one(from, to) || has_moved;
+                has_moved = carry_one(from, to, true) || has_moved;
         }
     }
     fixture_check();

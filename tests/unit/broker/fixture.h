@@ -119,6 +119,9 @@ void take(struct client *c, size_t n);
 /* Carries records between the shards until there are none. */
 void fixture_carry(void);
 
+/* Carries the records of one ring. The turn of the receiving shard goes on. */
+void fixture_carry_within_turn(unsigned from, unsigned to);
+
 /* Serves the peers that are ready in all shards, as the runtime does in each turn. Their outboxes stay as they are. */
 void fixture_serve(void);
 

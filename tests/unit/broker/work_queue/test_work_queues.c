@@ -452,6 +452,27 @@ Test(shared_queue, other_node_gives_credit_and_returns_what_it_has_no_room_for)
     expect_part(fake_route_heard(b), WQ "LEFT 1 0\r\n");
 }
 
+Test(shared_queue, job_returns_if_its_worker_has_left_earlier_in_the_turn)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "3 1");
+    drain();
+    c = worker_on(1, "jobs.>");
+    fake_route_say(b, "JMSG $G jobs.a w 1 0 0 5 0 0 1\r\n1\r\n");
+    cr_expect_str_eq(jobs_of(c), "1");
+    respond(c, 0);
+    fixture.is_still = true;
+    leave(c);
+    fixture_carry_within_turn(1, 0);
+    fixture.is_still = false;
+    fake_route_say(b, "JMSG $G jobs.a w 1 0 0 6 0 0 1\r\n2\r\n");
+    expect_part(fake_route_heard(b), "JMSG $G jobs.a w 0 0 0 ");
+    cr_expect_eq(lost(LOSS_WORKER_GONE), 0);
+}
+
 Test(shared_queue, draining_owner_passes_on_its_jobs_and_announces_until_the_next_one_does)
 {
     struct fake_route *b;
