@@ -53,6 +53,7 @@ packages_full=(
     libnginx-mod-stream   # nginx with the PROXY protocol
     libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery
+    beanstalkd            # the benchmark of work queues
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
     qemu-user-static      # programs for arm64

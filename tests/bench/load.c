@@ -24,6 +24,7 @@ static const struct {
     {"as", mode_as, "the same without a user and as --user: remaining share of the rate"},
     {"stall", mode_stall, "the same while one of --subs is stopped: remaining rate of the others"},
     {"request", mode_request, "request and reply: --pairs, --outstanding"},
+    {"jobs", mode_jobs, "empty jobs through a work queue: --subs, --beanstalkd"},
     {"paced", mode_paced, "latency at --rate messages a second"},
     {"neighbour", mode_neighbour,
      "latency at --rate, while a client of another account attacks the node"},

@@ -24,6 +24,10 @@ void mode_stall(const struct load_options *options);
 /* LOAD_PAIRS requesters and responders with LOAD_OUTSTANDING requests each: rate and latency. */
 void mode_request(const struct load_options *options);
 
+/* Empty jobs to jobs.empty, which LOAD_SUBS members of the group "workers" finish at once: rate. The broker has a work
+ * queue for "jobs.>" with max_in_flight: 100, or is beanstalkd. */
+void mode_jobs(const struct load_options *options);
+
 /* LOAD_RATE messages a second to one subscriber: latency. */
 void mode_paced(const struct load_options *options);
 

@@ -56,6 +56,7 @@ static const struct row {
     [LOAD_USER] = {"user", 0, 9, "log in as bench1, bench2, ...; 0: without a user"},
     [LOAD_RESUMED] = {"resumed", 0, IS_SWITCH, "resume the first TLS session"},
     [LOAD_RELAY] = {"relay", 0, IS_SWITCH, "the broker is natter-relay"},
+    [LOAD_BEANSTALKD] = {"beanstalkd", 0, IS_SWITCH, "jobs: the broker is beanstalkd"},
 };
 
 void load_options_print(void)

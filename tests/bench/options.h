@@ -37,11 +37,12 @@ enum load_number {
     LOAD_ATTACK,        /* the only attack of the mode neighbour; 0: all */
     LOAD_LIMIT_MS,      /* longest node time that the mode neighbour accepts; 0: any */
     LOAD_OWN, /* each subject has its own subscriber; without LOAD_SUBJECTS, its own publisher, too */
-    LOAD_QUEUE,   /* the subscribers are one queue group */
-    LOAD_TLS,     /* enum tls_suite of all connections */
-    LOAD_USER,    /* log in as bench1, bench2, ...; 0: without a user */
-    LOAD_RESUMED, /* resume the first TLS session */
-    LOAD_RELAY,   /* the broker is natter-relay */
+    LOAD_QUEUE,      /* the subscribers are one queue group */
+    LOAD_TLS,        /* enum tls_suite of all connections */
+    LOAD_USER,       /* log in as bench1, bench2, ...; 0: without a user */
+    LOAD_RESUMED,    /* resume the first TLS session */
+    LOAD_RELAY,      /* the broker is natter-relay */
+    LOAD_BEANSTALKD, /* the broker is beanstalkd */
     LOAD_NUMBERS
 };
 
