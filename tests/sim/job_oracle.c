@@ -17,6 +17,7 @@ struct job {
     unsigned node;
     struct sim_client *requester; /* NULL: it is no request */
     struct sim_client *taker;     /* the worker's; NULL: none yet */
+    uint64_t published_ns;
     uint64_t taken_ns;
     bool is_finished;
     bool is_dead;
@@ -58,6 +59,8 @@ static struct oracle {
     unsigned first;
     struct counts before;
     bool has_killed;
+    bool
+        has_restricted; /* such a worker at another node sends jobs back, and later ones pass these */
 } o;
 
 /* --- the nodes' counters ---------------------------------------------------------------------- */
@@ -179,6 +182,13 @@ static unsigned count_held(const struct sim_client *c, uint64_t age_max_ns)
     return count;
 }
 
+static bool is_for(const struct job *job, const struct job_worker *worker)
+{
+    return worker->kind == WORKER_NARROW
+               ? number_of(job) % 3 == 1
+               : worker->kind == WORKER_FOR_ALL || number_of(job) % 3 != 2;
+}
+
 static void on_finish(struct deadline *deadline, uint64_t now_ns)
 {
     struct job *job = (struct job *)deadline;
@@ -208,11 +218,14 @@ static void receive_job(struct sim_client *c, const struct sim_received *m)
 
     while (worker->client != c)
         worker++;
+    if (!is_for(job, worker))
+        sim_fail("c%u gets job %d, which is not for it", c->index, number_of(job));
     if (m->reply.len == 0 || m->reply.len >= REPLY_MAX)
         sim_fail("job %d has no usable reply subject", number_of(job));
     if (count_held(c, JOB_MAX_WORK_NS - SLACK_NS) >= o.max_in_flight)
         sim_fail("c%u gets job %d, but has no room", c->index, number_of(job));
-    if ((o.promises & JOBS_IN_ORDER) != 0 && worker->last[job->node] > (unsigned)number_of(job))
+    if ((o.promises & JOBS_IN_ORDER) != 0 && !o.has_restricted &&
+        worker->last[job->node] > (unsigned)number_of(job))
         sim_fail("c%u gets job %d after job %u", c->index, number_of(job), worker->last[job->node]);
     worker->last[job->node] = (unsigned)number_of(job);
     worker->idle_since_ns = o.sim->now_ns;
@@ -223,12 +236,16 @@ static void receive_job(struct sim_client *c, const struct sim_received *m)
         sim_set(o.sim, &job->finish, sim_between(o.sim, 0, work_ns));
 }
 
-void job_worker_begin(struct job_worker *worker, struct sim_node *node)
+void job_worker_begin(struct job_worker *worker, struct sim_node *node, enum job_worker_kind kind)
 {
-    *worker = (struct job_worker){.client = sim_client_new(o.sim, node->host.index),
+    *worker = (struct job_worker){.kind = kind,
+                                  .client = sim_client_new(o.sim, node->host.index),
                                   .idle_since_ns = o.sim->now_ns};
     worker->client->receive = receive_job;
-    sim_client_subscribe(worker->client, "jobs.>", "workers");
+    o.has_restricted |= kind == WORKER_RESTRICTED;
+    if (kind == WORKER_RESTRICTED)
+        sim_client_sayf(worker->client, "CONNECT {\"user\":\"restricted\",\"pass\":\"x\"}\r\n");
+    sim_client_subscribe(worker->client, kind == WORKER_NARROW ? "jobs.1" : "jobs.>", "workers");
 }
 
 void job_worker_leave(struct job_worker *worker)
@@ -239,10 +256,32 @@ void job_worker_leave(struct job_worker *worker)
     sim_client_unsubscribe(worker->client, 1);
 }
 
+/* Two nodes with different neighbours may choose different owners. */
+static bool are_on_one_side(const struct sim_node *a, const struct sim_node *b)
+{
+    for (const struct sim_node *n = o.sim->nodes; n < o.sim->nodes + o.sim->node_count; n++) {
+        if ((n == a || sim_node_route(a, n) != NULL) != (n == b || sim_node_route(b, n) != NULL))
+            return false;
+    }
+    return true;
+}
+
 static bool reaches_waiting_jobs(const struct sim_node *node)
 {
     for (const struct sim_node *n = o.sim->nodes; n < o.sim->nodes + o.sim->node_count; n++) {
-        if (job_oracle_depth(n) > 0 && (n == node || sim_node_route(node, n) != NULL))
+        if (job_oracle_depth(n) > 0 && are_on_one_side(node, n))
+            return true;
+    }
+    return false;
+}
+
+/* The stats do not name subjects. But in a phase without losses, each job waits until a worker has it. */
+static bool could_take_one(const struct job_worker *worker)
+{
+    if (worker->kind == WORKER_FOR_ALL || (o.promises & JOBS_NONE_LOST) == 0)
+        return worker->kind == WORKER_FOR_ALL;
+    for (const struct job *job = o.jobs + o.first; job < o.jobs + o.count; job++) {
+        if (job->taker == NULL && is_for(job, worker) && job->published_ns <= worker->idle_since_ns)
             return true;
     }
     return false;
@@ -253,13 +292,15 @@ static void watch_worker(struct job_worker *worker)
     struct sim *sim = o.sim;
     const struct sim_node *node = worker->client->socket.node;
     unsigned held = count_held(worker->client, JOB_MAX_WORK_NS + SLACK_NS);
+    /* Each job that a worker may not receive can cost it a round trip to the owner. */
+    uint64_t hops = worker->kind == WORKER_RESTRICTED ? 2000 : 20;
 
     if (worker->is_leaving && held == 0 && node->host.state == HOST_UP)
         sim_client_leave(worker->client);
     if (worker->is_leaving || held >= o.max_in_flight || sim->now_ns < o.excused_until_ns ||
-        node->broker.is_lame_duck || !reaches_waiting_jobs(node))
+        node->broker.is_lame_duck || !reaches_waiting_jobs(node) || !could_take_one(worker))
         worker->idle_since_ns = sim->now_ns;
-    if (sim->now_ns - worker->idle_since_ns > 4 * SLACK_NS + 20 * sim->network.latency_ns)
+    if (sim->now_ns - worker->idle_since_ns > 4 * SLACK_NS + hops * sim->network.latency_ns)
         sim_fail("c%u of %s has room while jobs wait", worker->client->index, node->host.name);
 }
 
@@ -313,7 +354,8 @@ void job_oracle_publish(struct sim_node *node, size_t size)
         at->publisher_since_ns = o.sim->now_ns;
         sim_client_sayf(at->publisher, "SUB answer.%u.* 1\r\n", at->publisher->index);
     }
-    *job = (struct job){.finish.act = on_finish, .node = node->host.index};
+    *job = (struct job){
+        .finish.act = on_finish, .node = node->host.index, .published_ns = o.sim->now_ns};
     /* The worker's node must know the subscription for the answers. */
     if (o.sim->now_ns - at->publisher_since_ns > SIM_SECOND_NS && sim_happens(o.sim, 3)) {
         job->requester = at->publisher;
@@ -340,11 +382,22 @@ struct sim_client *job_oracle_listen(struct sim_node *node)
 
 /* --- phases ----------------------------------------------------------------------------------- */
 
-/* The stats do not show jobs between two shards, so the node first delivers these. */
-void job_oracle_kill(struct sim_node *node)
+/* The stats do not show jobs between two shards, and max_work has begun for those on their way to a worker. */
+static void empty_rings(const struct sim_node *node)
 {
     while (node->ways.waiting > 0)
         sim_run(o.sim, 10 * SIM_US_NS);
+}
+
+void job_oracle_pause(struct sim_node *node)
+{
+    empty_rings(node);
+    sim_node_pause(node);
+}
+
+void job_oracle_kill(struct sim_node *node)
+{
+    empty_rings(node);
     o.has_killed = true;
     (sim_happens(o.sim, 2) ? sim_node_crash : sim_node_stop)(node);
 }
@@ -397,6 +450,9 @@ void job_oracle_begin(unsigned promises)
     o.promises = promises;
     o.first = o.count;
     o.has_killed = false;
+    o.has_restricted = false;
+    for (const struct job_worker *w = o.workers; w < o.workers + JOB_WORKERS_MAX; w++)
+        o.has_restricted |= job_worker_is_there(w) && w->kind == WORKER_RESTRICTED;
 }
 
 void job_oracle_init(struct sim *sim, unsigned max_in_flight)

@@ -3,7 +3,7 @@
  * At all times:
  *   - No job arrives twice, be it at workers or as a dead letter, and no request gets two answers.
  *   - No worker has more than max_in_flight jobs that are younger than max_work.
- *   - No worker has room for long while jobs wait at a node that it can reach.
+ *   - No worker has room for long while jobs wait at a node on its side of the network.
  *
  * When nothing moves, job_oracle_balance() demands the exact sum:
  *
@@ -24,7 +24,15 @@
 #define JOB_WORK_NS_MAX (400 * SIM_MS_NS) /* the longest job of a worker that does not hang */
 #define JOB_MAX_WORK_NS (2 * SIM_SECOND_NS)
 
+/* Jobs have the subjects jobs.0 to jobs.2. */
+enum job_worker_kind {
+    WORKER_FOR_ALL,
+    WORKER_NARROW,    /* it subscribes only to jobs.1 */
+    WORKER_RESTRICTED /* it logs in as "restricted", who must not be allowed to receive jobs.2 */
+};
+
 struct job_worker {
+    enum job_worker_kind kind;
     struct sim_client *client; /* NULL: it has not begun yet */
     bool hangs;                /* it never responds to the jobs that it gets now */
     bool is_leaving;           /* it has unsubscribed, and disconnects after its last job */
@@ -54,7 +62,7 @@ void job_oracle_publish(struct sim_node *node, size_t size);
 struct job_worker *job_oracle_worker(unsigned index);
 bool job_worker_is_there(const struct job_worker *worker);
 
-void job_worker_begin(struct job_worker *worker, struct sim_node *node);
+void job_worker_begin(struct job_worker *worker, struct sim_node *node, enum job_worker_kind kind);
 void job_worker_leave(struct job_worker *worker); /* in order */
 
 /* Connects a client that receives the dead letters. */
@@ -66,7 +74,8 @@ void job_oracle_run(uint64_t ns);
 /* Workers may be idle for so long from now on, because the nodes must first notice a fault or its end. */
 void job_oracle_excuse(uint64_t ns);
 
-/* Stops or crashes a node at once. */
+/* Pauses a node; stops or crashes it. Both first let it deliver the records between its shards. */
+void job_oracle_pause(struct sim_node *node);
 void job_oracle_kill(struct sim_node *node);
 
 /* The numbers of the jobs that wait at a node, and that its workers have. */

@@ -21,6 +21,7 @@ struct run {
     struct conf *conf;
     struct auth *with[2]; /* equal, for reloads */
     struct auth *without;
+    struct sim_node *plain; /* it lacks the rule for now, and has no workers; NULL: none */
 };
 
 /* --- jobs and workers ------------------------------------------------------------------------- */
@@ -45,27 +46,37 @@ static struct job_worker *pick_worker(struct run *run)
     return job_oracle_worker(sim_below(run->sim, JOB_WORKERS_MAX));
 }
 
+/* True if there is a new worker for all jobs. */
 static bool add_worker(struct run *run, struct job_worker *worker)
 {
     struct sim_node *node = sim_pick_node(run->sim, HOST_UP);
 
-    if (job_worker_is_there(worker) || node == NULL)
+    if (job_worker_is_there(worker) || node == NULL || node == run->plain)
         return false;
-    job_worker_begin(worker, node);
-    return true;
+    job_worker_begin(worker, node,
+                     sim_happens(run->sim, 4) ? (enum job_worker_kind)(1 + sim_below(run->sim, 2))
+                                              : WORKER_FOR_ALL);
+    return worker->kind == WORKER_FOR_ALL;
 }
 
-/* Afterwards at least two workers are there, and none hangs. */
+/* Afterwards at least two workers take all jobs, and none hangs. */
 static void staff(struct run *run)
 {
     unsigned count = 0;
 
     for (unsigned i = 0; i < JOB_WORKERS_MAX; i++) {
-        job_oracle_worker(i)->hangs = false;
-        count += job_worker_is_there(job_oracle_worker(i)) && !job_oracle_worker(i)->is_leaving;
+        struct job_worker *worker = job_oracle_worker(i);
+
+        worker->hangs = false;
+        count +=
+            job_worker_is_there(worker) && !worker->is_leaving && worker->kind == WORKER_FOR_ALL;
     }
     for (unsigned tries = 0; count < 2 || tries < 2; tries++) {
-        count += add_worker(run, pick_worker(run));
+        struct job_worker *worker = pick_worker(run);
+
+        if (count < 2 && worker->kind != WORKER_FOR_ALL)
+            job_worker_leave(worker);
+        count += add_worker(run, worker);
         job_oracle_run(SIM_MS_NS);
     }
 }
@@ -148,7 +159,7 @@ static void run_shifts(struct run *run)
 
 static void run_failures(struct run *run)
 {
-    job_oracle_begin(0);
+    job_oracle_begin(JOBS_ALL_ANSWERED);
     change_workers(run, true);
     publish(run, 2 * JOB_MAX_WORK_NS);
 }
@@ -204,8 +215,35 @@ static void drain(struct run *run, struct sim_node *node)
             sim_fail("%s drains, but its workers still get jobs", node->host.name);
     }
     sim_node_leave(node);
-    while (sim_node_runs(node))
-        publish(run, 20 * SIM_MS_NS);
+}
+
+static bool has_stopped(const struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        if (sim->nodes[i].is_leaving)
+            return false;
+    }
+    return true;
+}
+
+/* The node then sends jobs as a nats-server does. */
+static void remove_rule(struct run *run)
+{
+    run->plain = sim_pick_node(run->sim, HOST_UP);
+    dismiss_workers(run->plain);
+    publish(run, 2 * JOB_WORK_NS_MAX);
+    sim_node_reload(run->plain, run->without);
+    for (unsigned i = sim_below(run->sim, 5); i < 5; i++)
+        publish(run, 400 * SIM_MS_NS);
+}
+
+static void restore_rule(struct run *run)
+{
+    if (run->plain == NULL)
+        return;
+    sim_node_reload(run->plain, run->with[0]);
+    run->plain = NULL;
+    publish(run, 500 * SIM_MS_NS);
 }
 
 static void run_restart(struct run *run)
@@ -216,36 +254,39 @@ static void run_restart(struct run *run)
     job_oracle_begin(NO_LOSS);
     if (!has_workers)
         dismiss_workers(NULL);
+    if (sim->node_count >= 4 && sim_happens(sim, 2))
+        remove_rule(run);
     for (unsigned i = 0; i < sim->node_count && sim->node_count > 1; i++) {
+        if (&sim->nodes[i] == run->plain)
+            continue;
         drain(run, &sim->nodes[i]);
-        sim_node_start(&sim->nodes[i]);
+        if (sim->node_count >= 4 && i + 1 < sim->node_count && &sim->nodes[i + 1] != run->plain &&
+            sim_happens(sim, 3))
+            drain(run, &sim->nodes[++i]); /* two at a time */
+        while (!has_stopped(sim))
+            publish(run, 20 * SIM_MS_NS);
+        faults_start_all_nodes(sim);
         if (has_workers)
             staff(run);
         while (!sim_mesh_is_full(sim))
             publish(run, 200 * SIM_MS_NS);
         publish(run, 200 * SIM_MS_NS);
     }
+    restore_rule(run);
 }
 
 static void run_reload(struct run *run)
 {
     struct sim *sim = run->sim;
-    struct sim_node *plain = sim_pick_node(sim, HOST_UP);
 
     job_oracle_begin(NO_LOSS);
     for (unsigned i = 0; i < 4; i++) {
         publish(run, 100 * SIM_MS_NS);
         sim_node_reload(sim_pick_node(sim, HOST_UP), run->with[i % 2]);
     }
-    if (sim->node_count == 1)
-        return;
-    dismiss_workers(plain);
-    publish(run, 2 * JOB_WORK_NS_MAX);
-    sim_node_reload(plain, run->without);
-    for (unsigned i = sim_below(sim, 5); i < 5; i++)
-        publish(run, 400 * SIM_MS_NS);
-    sim_node_reload(plain, run->with[0]);
-    publish(run, 500 * SIM_MS_NS);
+    if (sim->node_count > 1)
+        remove_rule(run);
+    restore_rule(run);
 }
 
 static void run_kill(struct run *run)
@@ -279,7 +320,7 @@ static void run_partition(struct run *run)
     publish(run, 200 * SIM_MS_NS);
     job_oracle_excuse(what <= 1 ? 3 * NOTICE_NS : NOTICE_NS);
     if (what == 0)
-        sim_node_pause(node);
+        job_oracle_pause(node);
     else if (what == 1)
         sim_cut_one_way(sim, sim_bit(node->host.index), side);
     else
@@ -299,16 +340,19 @@ static void run_partition(struct run *run)
 
 static void configure(struct run *run, unsigned max_in_flight)
 {
-    struct auth_sources sources = {0};
+    struct auth_sources sources = {.no_auth_user = "any"};
     struct conf_error error;
-    char text[256];
+    char text[512];
 
     snprintf(text, sizeof text,
+             "authorization { users: [ {user: any, password: x}, {user: restricted, password: x, "
+             "permissions: {subscribe: {deny: \"jobs.2\"}}} ] }\n"
              "work_queues: [ { subject: \"jobs.>\", group: workers, max_in_flight: %u, "
              "max_work: \"%ds\", max_wait: \"%ds\", max_pending: 400kb, dead_letter: dead } ]",
              max_in_flight, (int)(JOB_MAX_WORK_NS / SIM_SECOND_NS), MAX_WAIT_SECONDS);
     run->conf = conf_read_text(bytes_of_str(text), NULL, &error);
     assert(run->conf != NULL);
+    sources.authorization = conf_find(conf_root(run->conf), "authorization");
     run->without = auth_build(&sources, &(struct auth_listener){0});
     sources.work_queues = conf_find(conf_root(run->conf), "work_queues");
     for (unsigned i = 0; i < 2; i++)
