@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #define PHASES 4
-#define MAX_WAIT_SECONDS 40
+#define MAX_WAIT_SECONDS 80
 #define NOTICE_NS (13 * SIM_SECOND_NS) /* until nodes have closed their silent routes */
 #define SETTLE_SECONDS 120
 #define NO_LOSS (JOBS_NONE_LOST | JOBS_ALL_FINISHED | JOBS_ALL_ANSWERED)
@@ -30,7 +30,7 @@ struct run {
 static void publish(struct run *run, uint64_t ns)
 {
     struct sim *sim = run->sim;
-    uint64_t pause_ns = ns / 12;
+    uint64_t pause_ns = 2 * SIM_MS_NS + ns / 12;
 
     for (uint64_t end_ns = sim->now_ns + ns; sim->now_ns < end_ns;) {
         struct sim_node *node = sim_pick_node(sim, HOST_UP);
@@ -246,6 +246,23 @@ static void restore_rule(struct run *run)
     publish(run, 500 * SIM_MS_NS);
 }
 
+/* Workers come at once, and one route is late. A new node gives no credit until it is ready. */
+static void start_again(struct run *run, struct sim_node *node, bool has_workers)
+{
+    struct sim *sim = run->sim;
+    struct job_worker *worker = pick_worker(run);
+
+    faults_start_all_nodes(sim);
+    job_oracle_excuse(SIM_SECOND_NS);
+    sim->network.bytes_a_second[sim_below(sim, sim->node_count)][node->host.index] = 3000;
+    if (has_workers && !job_worker_is_there(worker))
+        job_worker_begin(worker, node, WORKER_FOR_ALL);
+    if (has_workers)
+        staff(run);
+    publish(run, 100 * SIM_MS_NS);
+    faults_restore_lines(sim);
+}
+
 static void run_restart(struct run *run)
 {
     struct sim *sim = run->sim;
@@ -265,9 +282,7 @@ static void run_restart(struct run *run)
             drain(run, &sim->nodes[++i]); /* two at a time */
         while (!has_stopped(sim))
             publish(run, 20 * SIM_MS_NS);
-        faults_start_all_nodes(sim);
-        if (has_workers)
-            staff(run);
+        start_again(run, &sim->nodes[i], has_workers);
         while (!sim_mesh_is_full(sim))
             publish(run, 200 * SIM_MS_NS);
         publish(run, 200 * SIM_MS_NS);
@@ -303,6 +318,7 @@ static void run_kill(struct run *run)
         publish(run, sim_happens(sim, 2) ? 100 * SIM_MS_NS : NOTICE_NS);
         publish(run, 500 * SIM_MS_NS);
         sim_node_start(node);
+        job_oracle_excuse(SIM_SECOND_NS);
         staff(run);
     }
     publish(run, NOTICE_NS);

@@ -206,6 +206,10 @@ void workers_client_left(struct client *c);
 
 enum queue_rank queue_owner_rank(const struct shard *home);
 
+/* Whether this node has just started and is not ready yet. It may then lack the route for a response, so it gives the
+ * owner no credit. The queue is looked at again when that ends. */
+bool queue_owner_is_joining(struct work_queue *q);
+
 /* Chooses the owner, announces or withdraws the group, and tells the other nodes of changes. */
 void queue_owner_update(struct work_queue *q);
 

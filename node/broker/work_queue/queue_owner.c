@@ -16,6 +16,9 @@
 /* A former owner announces the group for so long after the new one. Third servers learn of both on different routes. */
 #define OVERLAP_NS (250 * CLOCK_NS_A_MS)
 
+/* A new node waits at most so long for its routes before its workers take jobs. */
+#define JOINING_NS CLOCK_NS_A_SECOND
+
 /* Jobs stay in their queue while so much waits for the route, and try again after this time. */
 #define ROUTE_BUSY_BYTES ((size_t)1 << 20)
 #define ROUTE_RETRY_NS CLOCK_NS_A_MS
@@ -204,6 +207,17 @@ enum queue_rank queue_owner_rank(const struct shard *home)
         return RANK_DRAINING;
     return broker->cluster == NULL || broker->cluster->admission.is_ready ? RANK_READY
                                                                           : RANK_UNREADY;
+}
+
+bool queue_owner_is_joining(struct work_queue *q)
+{
+    const struct admission *admission = &q->peer.shard->broker->cluster->admission;
+    uint64_t end_ns = admission->wait_until_ns - ADMISSION_WAIT_NS + JOINING_NS;
+
+    if (queue_owner_rank(q->peer.shard) != RANK_UNREADY || q->peer.shard->now_ns >= end_ns)
+        return false;
+    queue_look_at(q, end_ns);
+    return true;
 }
 
 static uint64_t score_of(const struct work_queue *q, const char *server_id)

@@ -514,6 +514,8 @@ void workers_dispatch(struct work_queue *q)
     struct worker_list idle = {0};
     struct job_worker *w;
 
+    if (q->owner != NULL && queue_owner_is_joining(q))
+        return;
     while ((w = q->ready.oldest) != NULL && (q->waiting.oldest != NULL || q->owner != NULL)) {
         bool has_owner_elsewhere = w->node == NULL && q->owner != NULL;
 
