@@ -84,10 +84,11 @@ static void on_answer(void *arg, uint32_t tag, struct bytes json)
             queues->lacks_memory = true;
             break;
         }
-        if (json_object_get(queues->rows, key) == NULL)
+        if (json_object_get(queues->rows, key) == NULL) {
             set(queues, queues->rows, key,
                 json_pack("{s:s, s:s, s:s, s:{}}", "subject", subject, "group", group, "cluster",
                           cluster, "lost_by_reason"));
+        }
         add_part(queues, json_object_get(queues->rows, key), part, node);
         free(key);
     }
