@@ -40,6 +40,42 @@ void auth_error_at_key(struct auth_reading *r, const struct conf_value *value)
         auth_report(r, value->key_place, "unknown field \"%.200s\"", conf_shown_key(value));
 }
 
+void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *known)
+{
+    if (!value->used_as_variable)
+        auth_report(r, value->key_place, "unknown field \"%.200s\"; expected %s",
+                    conf_shown_key(value), known);
+}
+
+bool auth_read_flag(struct auth_reading *r, const struct conf_value *value)
+{
+    if (value->kind != CONF_BOOL)
+        auth_error(r, value, value->key, "true or false");
+    return value->kind == CONF_BOOL && value->boolean;
+}
+
+int64_t auth_read_count(struct auth_reading *r, const struct conf_value *value, int64_t max)
+{
+    if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= max)
+        return value->integer;
+    auth_report(r, value->place, "%s: expected a number from 1 to %lld%s", value->key,
+                (long long)max, value->kind == CONF_STRING ? ", without quotes" : "");
+    return 0;
+}
+
+/* Reads the text as it was written, because the configuration language takes 1m for a million. */
+int64_t auth_duration_ns(const struct conf_value *value)
+{
+    struct bytes text =
+        conf_is_text(value) ? bytes_of(value->text, value->text_len) : bytes_of("", 0);
+    uint64_t seconds;
+    int64_t ns;
+
+    if (bytes_to_u64(text, UINT32_MAX, &seconds))
+        return (int64_t)(seconds * CLOCK_NS_A_SECOND);
+    return conf_parse_duration(text, &ns) ? ns : 0;
+}
+
 /* Whether a value is false or "disabled". */
 static bool is_false(const struct conf_value *value)
 {
@@ -157,9 +193,7 @@ static void read_user_limits(struct auth_reading *r, const struct conf_value *bl
 
 static uint8_t read_confirms(struct auth_reading *r, const struct conf_value *value)
 {
-    if (value->kind != CONF_BOOL)
-        auth_error(r, value, value->key, "true or false");
-    return value->kind == CONF_BOOL && value->boolean ? CONFIRMS_ON : CONFIRMS_OFF;
+    return auth_read_flag(r, value) ? CONFIRMS_ON : CONFIRMS_OFF;
 }
 
 void auth_read_user_field(struct auth_reading *r, const struct conf_value *value, struct user *user)

@@ -38,6 +38,9 @@ bool auth_is_key(const struct conf_value *value, const char *names);
 /* Reports an unknown key, unless the value is only used as a variable. */
 void auth_error_at_key(struct auth_reading *r, const struct conf_value *value);
 
+/* The same, and lists the <known> keys. */
+void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *known);
+
 /* Reports a security feature of nats-server that natter does not support, unless its value is
  * false. <instead> tells the user what to do. */
 void auth_error_missing(struct auth_reading *r, const struct conf_value *value,
@@ -60,6 +63,13 @@ void auth_read_text(struct auth_reading *r, const struct conf_value *value, cons
 void auth_read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out);
 void auth_read_user_field(struct auth_reading *r, const struct conf_value *value,
                           struct user *user);
+
+/* Read true or false, and a number from 1 to <max>. They return false or 0 after reporting an error. */
+bool auth_read_flag(struct auth_reading *r, const struct conf_value *value);
+int64_t auth_read_count(struct auth_reading *r, const struct conf_value *value, int64_t max);
+
+/* Returns a duration or a number of seconds in nanoseconds, or 0 if the value is neither. It reports nothing. */
+int64_t auth_duration_ns(const struct conf_value *value);
 
 /* Adds the entries of authorization.tokens to r->auth, or reports errors. */
 void tokens_read(struct auth_reading *r, const struct conf_value *list);

@@ -39,16 +39,12 @@ static void read_field(struct auth_reading *r, const struct conf_value *value,
         rule->group = read_word(r, value);
     else if (auth_is_key(value, "key_header"))
         rule->header = read_header(r, value);
-    else if (!auth_is_key(value, "key_token single_active"))
-        auth_error_at_key(r, value);
-    else if (auth_is_key(value, "single_active") && value->kind == CONF_BOOL)
-        rule->is_single_active = value->boolean;
+    else if (auth_is_key(value, "key_token"))
+        rule->token = (uint32_t)auth_read_count(r, value, UINT16_MAX);
     else if (auth_is_key(value, "single_active"))
-        auth_error(r, value, "single_active", "true or false");
-    else if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= UINT16_MAX)
-        rule->token = (uint32_t)value->integer;
+        rule->is_single_active = auth_read_flag(r, value);
     else
-        auth_report(r, value->place, "key_token: expected the number of a token, from 1");
+        auth_error_at_field(r, value, "subject, group, key_token, key_header or single_active");
 }
 
 /* Returns what is wrong with a rule, or NULL. */
@@ -62,7 +58,7 @@ static const char *find_fault(const struct key_rule *rule)
         return "an entry needs exactly one of key_token, key_header and single_active";
     if (rule->token > subject_token_count(rule->pattern) &&
         rule->pattern.data[rule->pattern.len - 1] != '>')
-        return "the subject has fewer tokens than key_token says";
+        return "the subject has fewer tokens than key_token says; the first token is 1";
     return NULL;
 }
 

@@ -6,22 +6,14 @@
 
 #define AGE_SECONDS_MAX (INT64_C(10) * 365 * 24 * 3600)
 
-/* Reads the text as it was written, because the configuration language takes 1m for a million. */
 void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
 {
-    struct bytes text =
-        conf_is_text(value) ? bytes_of(value->text, value->text_len) : bytes_of("", 0);
-    uint64_t seconds;
-    int64_t ns;
+    int64_t ns = auth_duration_ns(value);
 
-    if (bytes_equal_str(text, "-1")) {
+    if (conf_is_text(value) && bytes_equal_str(bytes_of(value->text, value->text_len), "-1")) {
         *out_ns = -1;
         return;
     }
-    if (bytes_to_u64(text, AGE_SECONDS_MAX, &seconds))
-        ns = (int64_t)(seconds * CLOCK_NS_A_SECOND);
-    else if (!conf_parse_duration(text, &ns))
-        ns = 0;
     if (ns > 0 && ns <= AGE_SECONDS_MAX * (int64_t)CLOCK_NS_A_SECOND) {
         *out_ns = ns;
     } else {
@@ -30,22 +22,6 @@ void last_value_read_age(struct auth_reading *r, const struct conf_value *value,
                     "24h, or -1 for no limit",
                     value->key);
     }
-}
-
-static void read_keep(struct auth_reading *r, const struct conf_value *value, uint32_t *out)
-{
-    if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= LAST_VALUE_KEEP_MAX)
-        *out = (uint32_t)value->integer;
-    else
-        auth_report(r, value->place, "keep: expected a number from 1 to %d", LAST_VALUE_KEEP_MAX);
-}
-
-static void read_flag(struct auth_reading *r, const struct conf_value *value, bool *out)
-{
-    if (value->kind == CONF_BOOL)
-        *out = value->boolean;
-    else
-        auth_error(r, value, value->key, "true or false");
 }
 
 static void read_grace(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
@@ -86,9 +62,9 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
             if (auth_is_key(value, "max_age"))
                 last_value_read_age(r, value, &rule.max_age_ns);
             else if (auth_is_key(value, "keep"))
-                read_keep(r, value, &rule.keep);
+                rule.keep = (uint32_t)auth_read_count(r, value, LAST_VALUE_KEEP_MAX);
             else if (auth_is_key(value, "ends_with_client"))
-                read_flag(r, value, &rule.ends_with_client);
+                rule.ends_with_client = auth_read_flag(r, value);
             else if (auth_is_key(value, "grace"))
                 read_grace(r, value, &rule.grace_ns);
             else if (!auth_is_key(value, "subject"))

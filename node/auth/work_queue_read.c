@@ -8,7 +8,7 @@
 
 /* Leaves *out unchanged after reporting an error. <check> may be NULL. */
 static void read_name(struct auth_reading *r, const struct conf_value *value,
-                      enum status (*check)(struct bytes), const char **out)
+                      enum status (*check)(struct bytes), const char *example, const char **out)
 {
     const char *text = auth_text(r, value, value->key);
     struct bytes name = bytes_of_str(text == NULL ? "" : text);
@@ -17,34 +17,33 @@ static void read_name(struct auth_reading *r, const struct conf_value *value,
         (check == NULL || check(name) == STATUS_OK))
         *out = text;
     else if (text != NULL)
-        auth_report(r, value->place, "work_queues: %s is not valid, or has more than %d bytes",
-                    value->key, WORK_QUEUE_NAME_MAX);
+        auth_report(
+            r, value->place,
+            "work_queues: %s is not valid; expected up to %d bytes without spaces, such as %s",
+            value->key, WORK_QUEUE_NAME_MAX, example);
 }
 
-static void read_number(struct auth_reading *r, const struct conf_value *value, int64_t max,
-                        int64_t *out)
+/* <limit> describes <minutes_max>. */
+static int64_t read_time(struct auth_reading *r, const struct conf_value *value, int minutes_max,
+                         const char *limit)
 {
-    if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= max)
-        *out = value->integer;
-    else
-        auth_report(r, value->place, "%s: expected a number from 1 to %lld", value->key,
-                    (long long)max);
+    int64_t ns = auth_duration_ns(value);
+
+    if (ns <= 0 || ns > minutes_max * MINUTE_NS)
+        auth_report(r, value->place, "%s: expected a duration such as 30s, above 0 and up to %s",
+                    value->key, limit);
+    return ns;
 }
 
-/* Reads the text as it was written, because the configuration language takes 1m for a million. */
-static void read_time(struct auth_reading *r, const struct conf_value *value, int minutes_max,
-                      int64_t *out_ns)
+/* In RabbitMQ, # is the wildcard for the remaining tokens. */
+static void read_subject(struct auth_reading *r, const struct conf_value *value, const char **out)
 {
-    struct bytes text = bytes_of(value->text, conf_is_text(value) ? value->text_len : 0);
-    uint64_t seconds;
+    const char *dot;
 
-    if (bytes_to_u64(text, UINT32_MAX, &seconds))
-        *out_ns = (int64_t)(seconds * CLOCK_NS_A_SECOND);
-    else if (!conf_parse_duration(text, out_ns))
-        *out_ns = 0;
-    if (*out_ns <= 0 || *out_ns > minutes_max * MINUTE_NS)
-        auth_report(r, value->place, "%s: expected a duration above 0 and up to %dm, such as 30s",
-                    value->key, minutes_max);
+    read_name(r, value, subject_check_subscription, "\"jobs.>\"", out);
+    dot = *out == NULL ? NULL : strrchr(*out, '.');
+    if (dot != NULL && strcmp(dot, ".#") == 0)
+        auth_warn(r, value->place, "work_queues: # is no wildcard; write > instead");
 }
 
 static void read_members(struct auth_reading *r, const struct conf_value *entry,
@@ -52,21 +51,24 @@ static void read_members(struct auth_reading *r, const struct conf_value *entry,
 {
     for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
         if (auth_is_key(value, "subject"))
-            read_name(r, value, subject_check_subscription, &rule->subject);
+            read_subject(r, value, &rule->subject);
         else if (auth_is_key(value, "group"))
-            read_name(r, value, NULL, &rule->group);
+            read_name(r, value, NULL, "workers", &rule->group);
         else if (auth_is_key(value, "dead_letter"))
-            read_name(r, value, subject_check_publish, &rule->dead_letter);
+            read_name(r, value, subject_check_publish, "dead.jobs, without wildcards",
+                      &rule->dead_letter);
         else if (auth_is_key(value, "max_in_flight"))
-            read_number(r, value, WORK_QUEUE_IN_FLIGHT_MAX, &rule->max_in_flight);
+            rule->max_in_flight = auth_read_count(r, value, WORK_QUEUE_IN_FLIGHT_MAX);
         else if (auth_is_key(value, "max_pending"))
-            read_number(r, value, INT64_C(1) << 40, &rule->max_pending);
+            rule->max_pending = auth_read_count(r, value, INT64_C(1) << 40);
         else if (auth_is_key(value, "max_work"))
-            read_time(r, value, 24 * 60, &rule->max_work_ns);
+            rule->max_work_ns = read_time(r, value, 24 * 60, "24h");
         else if (auth_is_key(value, "max_wait"))
-            read_time(r, value, 10, &rule->max_wait_ns);
+            rule->max_wait_ns = read_time(r, value, 10, "10m; for longer waits, store the jobs");
         else
-            auth_error_at_key(r, value);
+            auth_error_at_field(r, value,
+                                "subject, group, max_in_flight, max_work, max_wait, "
+                                "max_pending or dead_letter");
     }
 }
 
@@ -100,10 +102,13 @@ void work_queue_read(struct auth_reading *r, const struct conf_value *list,
                                        .max_work_ns = MINUTE_NS,
                                        .max_wait_ns = MINUTE_NS / 2,
                                        .max_pending = 8 << 20};
+        unsigned errors = r->errors;
         const char *fault;
 
         if (entry->kind == CONF_MAP)
             read_members(r, entry, &rule);
+        if (r->errors != errors)
+            continue;
         fault = find_fault(option, &rule);
         if (fault != NULL)
             auth_report(r, entry->place, "work_queues: %s", fault);

@@ -16,6 +16,18 @@ Test(work_queue_option, m_means_minutes_and_the_rest_has_defaults)
               rule->dead_letter == NULL);
 }
 
+Test(work_queue_option, wildcard_of_rabbitmq_causes_a_warning)
+{
+    cr_expect_not_null(build_auth("work_queues: { subject: \"a.#\", group: w }"));
+    cr_expect_not_null(strstr(warnings, "write > instead"), "%s", warnings);
+}
+
+Test(work_queue_option, invalid_subject_is_not_reported_as_missing)
+{
+    cr_expect_null(build_auth("work_queues: { subject: \"a..b\", group: w }"));
+    cr_expect_null(strstr(complaints, "needs a subject"), "%s", complaints);
+}
+
 Test(work_queue_option, invalid_entries_are_rejected)
 {
     static const char *const rows[][2] = {
@@ -27,7 +39,10 @@ Test(work_queue_option, invalid_entries_are_rejected)
         {"{ subject: a, group: w, dead_letter: \"b.*\" }", "dead_letter is not valid"},
         {"{ subject: \"a.>\", group: w, dead_letter: a.dead }", "its own entry"},
         {"{ subject: \"a.*\", group: w }, { subject: \"*.b\", group: w }", "must not overlap"},
-        {"{ subject: a, group: w, credit: 1 }", "unknown field"},
+        {"{ subject: a, group: w, credit: 1 }",
+         "unknown field \"credit\"; expected subject, group"},
+        {"{ subject: a, group: w, max_pending: \"8mb\" }", "without quotes"},
+        {"{ subject: a, group: w, max_work: 25h }", "up to 24h"},
     };
     char text[200];
 
