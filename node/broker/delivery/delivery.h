@@ -176,6 +176,22 @@ static inline struct shard_batch delivery_for_shard(const struct delivery *d, un
     return batch;
 }
 
+/* The same for the queue groups <names>, and only for the chain of messages that begins at <first>. */
+static inline struct shard_batch delivery_chain_for_shard(const struct delivery *d, unsigned to,
+                                                          enum source_kind kind, struct bytes names,
+                                                          uint16_t first)
+{
+    struct shard_batch batch = delivery_for_shard(d, to, kind);
+
+    batch.source.queues = names;
+    batch.next = d->scratch.next;
+    batch.at = first;
+    batch.count = 0;
+    for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at])
+        batch.count++;
+    return batch;
+}
+
 /* Describes a message of a batch as its publisher has sent it. */
 static inline struct event delivery_event_of(struct bytes subject, const struct message *m)
 {

@@ -291,15 +291,9 @@ struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct pee
 /* Sends the chain of messages to the home shard. */
 static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t first)
 {
-    struct delivery *d = shard->delivery;
-    struct shard_batch batch = delivery_for_shard(d, SHARD_HOME, SOURCE_REFUSED);
+    struct shard_batch batch =
+        delivery_chain_for_shard(shard->delivery, SHARD_HOME, SOURCE_REFUSED, names, first);
 
-    batch.source.queues = names;
-    batch.next = d->scratch.next;
-    batch.at = first;
-    batch.count = 0;
-    for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at])
-        batch.count++;
     shard_messages_send(shard, &batch);
     return batch.count;
 }

@@ -438,15 +438,10 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
     struct delivery *d = shard->delivery;
     bool is_first = (d->current.rule.members & TO_SHARDS) != 0;
     struct shard_batch batch =
-        delivery_for_shard(d, d->current.plan->remotes[q->remote_at + remote].at,
-                           is_first ? SOURCE_SHARD_QUEUE : SOURCE_SHARD_REROUTED);
+        delivery_chain_for_shard(d, d->current.plan->remotes[q->remote_at + remote].at,
+                                 is_first ? SOURCE_SHARD_QUEUE : SOURCE_SHARD_REROUTED,
+                                 plan_text(d->current.plan, q->name_at, q->name_len), first);
 
-    batch.source.queues = plan_text(d->current.plan, q->name_at, q->name_len);
-    batch.next = d->scratch.next;
-    batch.at = first;
-    batch.count = 0;
-    for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at])
-        batch.count++;
     d->results.receiver_shards |= UINT64_C(1) << batch.to;
     shard_messages_send(shard, &batch);
 }

@@ -132,19 +132,6 @@ void job_unlink(struct work_queue *q, struct job *job)
 
 /* --- new jobs --------------------------------------------------------------------------------- */
 
-static void send_to_home(struct shard *shard, struct bytes group, uint16_t first, uint32_t count)
-{
-    struct delivery *d = shard->delivery;
-    struct shard_batch batch = delivery_for_shard(d, SHARD_HOME, SOURCE_SHARD_JOB);
-
-    batch.source.queues = group;
-    batch.next = d->scratch.next;
-    batch.at = first;
-    batch.count = count;
-    d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
-    shard_messages_send(shard, &batch);
-}
-
 /* max_pending applies at the end of the turn, when the workers with room have got their jobs. */
 static void add_jobs(struct work_queue *q, struct delivery *d, uint16_t first)
 {
@@ -173,20 +160,21 @@ static void add_jobs(struct work_queue *q, struct delivery *d, uint16_t first)
 uint32_t jobs_take(struct shard *shard, struct bytes group, uint16_t first)
 {
     struct delivery *d = shard->delivery;
+    struct shard_batch batch =
+        delivery_chain_for_shard(d, SHARD_HOME, SOURCE_SHARD_JOB, group, first);
     struct work_queue *q;
-    uint32_t count = 0;
 
-    for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at])
-        count++;
-    if (count == 0 || tracing_is_only(shard))
-        return count;
-    if (shard->index != SHARD_HOME)
-        send_to_home(shard, group, first, count);
-    else if ((q = queue_find(d->source.account, plan_subject(d->current.plan), group)) != NULL)
+    if (batch.count == 0 || tracing_is_only(shard))
+        return batch.count;
+    if (shard->index != SHARD_HOME) {
+        d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+        shard_messages_send(shard, &batch);
+    } else if ((q = queue_find(d->source.account, batch.subject, group)) != NULL) {
         add_jobs(q, d, first);
-    else
-        delivery_lose(shard, LOSS_NO_QUEUE_MEMBER, count, NULL);
-    return count;
+    } else {
+        delivery_lose(shard, LOSS_NO_QUEUE_MEMBER, batch.count, NULL);
+    }
+    return batch.count;
 }
 
 /* --- losses ----------------------------------------------------------------------------------- */
