@@ -308,6 +308,21 @@ static void time_out(struct work_queue *q, struct job *job)
     job_free(q, job);
 }
 
+/* Explains an expired job that more room would not have saved. */
+static void warn_without_worker(const struct work_queue *q, const struct job *job)
+{
+    struct bytes subject = job_event(job).subject;
+
+    for (const struct job_worker *w = q->workers; w != NULL; w = w->next) {
+        if (subject_matches(w->pattern, subject))
+            return;
+    }
+    log_ratelimited(
+        LOG_WARN, "work_queue.no_worker", "account=%s subject=\"%.*s\" group=\"%s\" reason=\"%s\"",
+        q->owned_by->account->name, BYTES_ARG(subject), q->rule.group,
+        "no worker has subscribed to this subject in this queue group, at a node with the rule");
+}
+
 static void end_old_jobs(struct work_queue *q)
 {
     uint64_t now_ns = q->peer.shard->now_ns;
@@ -320,8 +335,12 @@ static void end_old_jobs(struct work_queue *q)
     while ((job = q->flying.oldest) != NULL &&
            job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && has_time(q))
         time_out(q, job);
-    while ((job = q->waiting.oldest) != NULL &&
-           job->arrived_ns + (uint64_t)q->rule.max_wait_ns <= now_ns && has_time(q)) {
+    for (bool is_first = true;
+         (job = q->waiting.oldest) != NULL &&
+         job->arrived_ns + (uint64_t)q->rule.max_wait_ns <= now_ns && has_time(q);
+         is_first = false) {
+        if (is_first && q->owner == NULL)
+            warn_without_worker(q, job);
         job_unlink(q, job);
         job_lose(q, job, LOSS_JOB_EXPIRED);
     }

@@ -278,6 +278,19 @@ Test(work_queue, requester_and_dead_letters_learn_of_full_and_expired)
     expect_part(heard(dead), "job_expired\r\n\r\n1\r\n");
 }
 
+Test(work_queue, log_says_when_no_worker_has_subscribed_to_an_expired_job)
+{
+    begin_with(RULE("max_wait: 1s"));
+    worker_on(0, "jobs.a");
+    fixture_keep_log();
+    say(publisher, JOB("a", "1") JOB("a", "2"));
+    pass(1.1);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
+    say(publisher, JOB("b", "3"));
+    pass(1.1);
+    expect_part(fixture_log(), "work_queue.no_worker account=$G subject=\"jobs.b\" group=\"w\"");
+}
+
 Test(work_queue, dead_letters_do_not_circle)
 {
     begin_with("work_queues: [ {subject: jobs.a, group: w, max_wait: 1s, dead_letter: jobs.b}\n"
@@ -380,6 +393,13 @@ static void drain(void)
 {
     membership_set_drained(&test_cluster, true);
     say(join(0), "");
+}
+
+Test(shared_queue, log_names_a_rule_that_only_another_node_has)
+{
+    fixture_keep_log();
+    node_with_rule("b", "3 1");
+    expect_part(fixture_log(), "work_queue.rule_missing account=$G subject=\"jobs.>\" group=\"w\"");
 }
 
 Test(shared_queue, owner_announces_the_group_and_not_its_workers)
