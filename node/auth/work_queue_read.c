@@ -4,6 +4,7 @@
 #include "lib/nats/subject.h"
 #include "node/auth/auth_read.h"
 
+#define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending or dead_letter"
 #define MINUTE_NS (60 * (int64_t)CLOCK_NS_A_SECOND)
 
 /* Leaves *out unchanged after reporting an error. <check> may be NULL. */
@@ -16,11 +17,12 @@ static void read_name(struct auth_reading *r, const struct conf_value *value,
     if (name.len > 0 && name.len <= WORK_QUEUE_NAME_MAX && bytes_is_word(name) &&
         (check == NULL || check(name) == STATUS_OK))
         *out = text;
-    else if (text != NULL)
+    else if (text != NULL) {
         auth_report(
             r, value->place,
             "work_queues: %s is not valid; expected up to %d bytes without spaces, such as %s",
             value->key, WORK_QUEUE_NAME_MAX, example);
+    }
 }
 
 /* <limit> describes <minutes_max>. */
@@ -55,8 +57,7 @@ static void read_members(struct auth_reading *r, const struct conf_value *entry,
         else if (auth_is_key(value, "group"))
             read_name(r, value, NULL, "workers", &rule->group);
         else if (auth_is_key(value, "dead_letter"))
-            read_name(r, value, subject_check_publish, "dead.jobs, without wildcards",
-                      &rule->dead_letter);
+            read_name(r, value, subject_check_publish, "dead.jobs", &rule->dead_letter);
         else if (auth_is_key(value, "max_in_flight"))
             rule->max_in_flight = auth_read_count(r, value, WORK_QUEUE_IN_FLIGHT_MAX);
         else if (auth_is_key(value, "max_pending"))
@@ -66,9 +67,7 @@ static void read_members(struct auth_reading *r, const struct conf_value *entry,
         else if (auth_is_key(value, "max_wait"))
             rule->max_wait_ns = read_time(r, value, 10, "10m; for longer waits, store the jobs");
         else
-            auth_error_at_field(r, value,
-                                "subject, group, max_in_flight, max_work, max_wait, "
-                                "max_pending or dead_letter");
+            auth_error_at_field(r, value, FIELDS);
     }
 }
 

@@ -480,11 +480,12 @@ enum status work_queues_on_line(struct route *route, struct account *account, st
     while (q != NULL &&
            (q->is_removed || !bytes_equal(q->pattern, pattern) || !bytes_equal(q->group, group)))
         q = q->next;
-    if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY)
+    if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY) {
         log_ratelimited(LOG_WARN, "work_queue.rule_missing",
                         "account=%s subject=\"%.*s\" group=\"%.*s\" peer=\"%s\" reason=\"%s\"",
                         account->name, BYTES_ARG(pattern), BYTES_ARG(group), route_name(route),
                         "only the other node has this rule; give all nodes the same work_queues");
+    }
     if (q == NULL || !is_shared(q))
         return STATUS_OK;
     queue_mark_dirty(q);
