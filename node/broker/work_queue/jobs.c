@@ -85,6 +85,21 @@ struct event job_event(const struct job *job)
                           .has_headers = job->header_len > 0};
 }
 
+struct job *job_copy(struct work_queue *q, const struct job *job, const struct event *content)
+{
+    struct event e = job_event(job);
+    struct job *copy;
+
+    e.payload = content->payload;
+    e.header_len = content->header_len;
+    copy = job_new(q, &e, job->arrived_ns);
+    if (copy != NULL) {
+        copy->refused = job->refused;
+        copy->may_respond = job->may_respond;
+    }
+    return copy;
+}
+
 /* --- the order -------------------------------------------------------------------------------- */
 
 /* Such jobs come in runs that are in order, so the search begins at the previous one. */

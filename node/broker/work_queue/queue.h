@@ -22,7 +22,7 @@ struct job {
     uint32_t subject_len;
     uint32_t reply_len;
     uint32_t header_len;
-    uint32_t size;    /* headers and payload */
+    uint32_t size;    /* headers and payload; a large job drops them when its flight begins */
     bool is_marked;   /* it may be the <cursor> of a worker */
     bool may_respond; /* its worker may publish to the requester's reply subject */
     char text[];      /* subject, the requester's reply subject, headers, payload */
@@ -55,6 +55,7 @@ struct job_worker {
     uint64_t cid;
     unsigned shard;
     uint32_t in_flight;
+    uint32_t user;      /* a hash of the name of its user; 0: it has none */
     bool is_restricted; /* its user has permissions */
     bool is_stopped;    /* its client is closing */
     struct bytes pattern;
@@ -125,6 +126,7 @@ struct work_account {
     struct work_queue *queues; /* locked */
     struct table flying;       /* jobs by id */
     uint64_t last_id;          /* of a worker */
+    struct random random;      /* for job ids. They reveal its state, so it is not the shard's */
     struct job *spare;         /* small jobs to use again, linked by <newer> */
     uint32_t spare_count;
     uint64_t bytes;   /* of all jobs, also spare ones */
@@ -149,6 +151,9 @@ struct work_queue *queue_find(const struct account *account, struct bytes subjec
 struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns);
 void job_free(struct work_queue *q, struct job *job);
 struct event job_event(const struct job *job);
+
+/* job_new() for a copy of <job> that has the headers and payload of <content>. */
+struct job *job_copy(struct work_queue *q, const struct job *job, const struct event *content);
 
 /* Adds a job to the waiting ones by its age, and takes it out again. */
 void job_insert(struct work_queue *q, struct job *job);

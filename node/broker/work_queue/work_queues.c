@@ -261,6 +261,7 @@ static bool apply_rules(struct shard *home, struct account *account)
             return false;
         *all = (struct work_account){
             .next = home->broker->work.first, .account = account, .home = home};
+        random_init(&all->random, random_next(&home->random));
         home->broker->work.first = account->work = all;
     }
     account_write(account);

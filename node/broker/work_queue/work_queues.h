@@ -53,8 +53,8 @@ static inline bool work_queues_is_response(const struct account *account, struct
 }
 
 /* The client's shard: ends the job, and passes the response on if the worker may publish to the requester's reply
- * subject. A user with permissions can only respond to the jobs of its own connection. Any other response is counted
- * as lost, as is a second or late one. */
+ * subject. A user with permissions can only respond to the jobs of the same user. Any other response is counted as
+ * lost, as is a second or late one. */
 void work_queues_respond(struct client *c, const struct event *e);
 
 /* Call it when a route has been registered, and when it has closed. */

@@ -7,6 +7,9 @@
 
 #include <stdlib.h>
 
+/* A job in flight keeps a payload only up to this size, since max_pending does not limit such jobs. */
+#define KEPT_PAYLOAD_MAX 128
+
 /* --- coming and going ------------------------------------------------------------------------- */
 
 static uint64_t worker_bytes(const struct job_worker *w)
@@ -79,6 +82,13 @@ bool workers_have(const struct work_queue *q, const struct subscription *sub)
     return table_find(&q->by_sub, hash_of(sub), has_sub, sub) != NULL;
 }
 
+static uint32_t user_of(const struct client *c)
+{
+    struct bytes name = bytes_of_str(login_user_name(&c->login));
+
+    return name.len == 0 ? 0 : bytes_hash(name);
+}
+
 /* Without memory, the subscription stays an ordinary member of its group. */
 static struct job_worker *add_worker(struct work_queue *q, struct subscription *sub)
 {
@@ -88,6 +98,7 @@ static struct job_worker *add_worker(struct work_queue *q, struct subscription *
         return NULL;
     w->sub = sub;
     w->cid = sub->peer->cid;
+    w->user = user_of(client_of(sub->peer));
     if (table_add(&q->by_sub, hash_of(sub), w))
         return w;
     free_if_unused(w);
@@ -172,12 +183,12 @@ enum note_kind {
 struct note {
     enum note_kind kind;
     struct account *account;
-    unsigned from; /* shard */
-    uint64_t cid;  /* of the worker; 0 in a response of a user without permissions */
-    uint64_t id;   /* of the job */
-    struct bytes sid;
+    unsigned from;    /* shard */
+    uint64_t cid;     /* of the worker; 0 in a response of a user without permissions */
+    uint64_t id;      /* of the job */
+    struct bytes sid; /* in a response with a <cid>: the bytes of user_of(), unless that is 0 */
     struct bytes group;
-    const struct event *message;
+    const struct event *message; /* a job that returns brings its payload back */
 };
 
 static void handle_note(struct shard *shard, const struct note *note);
@@ -243,7 +254,7 @@ static void answer_note(struct shard *shard, unsigned to, const struct note *not
                              .account = note->account,
                              .cid = note->cid,
                              .id = note->id,
-                             .message = &nothing});
+                             .message = note->kind == NOTE_JOB ? note->message : &nothing});
 }
 
 /* --- on the worker's shard -------------------------------------------------------------------- */
@@ -297,7 +308,9 @@ static void deliver_job(struct shard *shard, const struct note *note)
 
 void work_queues_respond(struct client *c, const struct event *e)
 {
+    uint32_t user = c->login.permissions == NULL ? 0 : user_of(c);
     struct note note = {.kind = NOTE_RESPONSE,
+                        .sid = bytes_of((const char *)&user, user == 0 ? 0 : sizeof user),
                         .account = c->account,
                         .cid = c->login.permissions == NULL ? 0 : c->peer.cid,
                         .message = e};
@@ -312,7 +325,8 @@ void work_queues_respond(struct client *c, const struct event *e)
 void workers_client_left(struct client *c)
 {
     answer_note(c->peer.shard, SHARD_HOME,
-                &(struct note){.account = c->account, .cid = c->peer.cid}, NOTE_LEFT);
+                &(struct note){.kind = NOTE_LEFT, .account = c->account, .cid = c->peer.cid},
+                NOTE_LEFT);
 }
 
 /* --- jobs in flight --------------------------------------------------------------------------- */
@@ -349,15 +363,14 @@ bool worker_accepts(const struct job_worker *w, struct job *job)
     return accepts;
 }
 
-void worker_hand_over(struct job_worker *w, struct job *job)
+static void begin_flight(struct job_worker *w, struct job *job, struct event e)
 {
     struct work_queue *q = w->queue;
     struct shard *home = q->peer.shard;
     char reply[sizeof JOB_REPLY_PREFIX + BYTES_U64_MAX] = JOB_REPLY_PREFIX;
     size_t len = sizeof JOB_REPLY_PREFIX - 1;
-    struct event e = job_event(job);
 
-    job->id = random_next(&home->random) | UINT64_C(1) << 63;
+    job->id = random_next(&q->owned_by->random) | UINT64_C(1) << 63;
     if (!table_add(&q->owned_by->flying, (uint32_t)job->id, job)) {
         job_lose(q, job, LOSS_OUT_OF_MEMORY);
         return;
@@ -377,6 +390,20 @@ void worker_hand_over(struct job_worker *w, struct job *job)
                              .sid = w->sid,
                              .group = q->group,
                              .message = &e});
+}
+
+void worker_hand_over(struct job_worker *w, struct job *job)
+{
+    struct work_queue *q = w->queue;
+    struct job *flying = job->size <= KEPT_PAYLOAD_MAX
+                             ? job
+                             : job_copy(q, job, &(struct event){.payload = bytes_of("", 0)});
+    bool is_copied = flying != job;
+
+    if (flying != NULL)
+        begin_flight(w, flying, job_event(job));
+    if (is_copied)
+        job_free(q, job);
 }
 
 void worker_end_flight(struct job *job)
@@ -399,7 +426,9 @@ static void finish_job(struct shard *home, const struct note *note, struct job *
     struct event response = *note->message;
     struct work_queue *q;
 
-    if (job == NULL || (note->cid != 0 && note->cid != job->worker->cid)) {
+    if (job == NULL ||
+        (note->cid != 0 && note->cid != job->worker->cid &&
+         !bytes_equal(note->sid, bytes_of((const char *)&job->worker->user, sizeof(uint32_t))))) {
         lost.reason = job == NULL ? LOSS_LATE_RESPONSE : LOSS_PUBLISH_DENIED;
         lost_count(home, &lost);
         return;
@@ -418,18 +447,21 @@ static void finish_job(struct shard *home, const struct note *note, struct job *
     home->has_new_interest = true; /* so the turn ends early if nobody else is ready */
 }
 
-static void take_back(struct job *job, bool is_closing)
+static void take_back(struct job *job, const struct note *note)
 {
     struct job_worker *w = job->worker;
     struct work_queue *q = w->queue;
+    struct job *whole = job_copy(q, job, note->message);
 
-    w->is_stopped |= is_closing;
+    w->is_stopped |= note->kind == NOTE_CLOSING;
     account_read(q->owned_by->account);
     look_at_client(w);
     account_read_end(q->owned_by->account);
     q->stats.handed_over--;
     worker_end_flight(job);
-    job_insert(q, job);
+    job_free(q, job);
+    if (whole != NULL)
+        job_insert(q, whole);
 }
 
 /* A client is being freed, so the requesters learn of it at the end of the turn. */
@@ -468,7 +500,7 @@ static void handle_note(struct shard *shard, const struct note *note)
         if (note->kind == NOTE_RESPONSE)
             finish_job(shard, note, job);
         else if (job != NULL)
-            take_back(job, note->kind == NOTE_CLOSING);
+            take_back(job, note);
     }
 }
 

@@ -142,6 +142,53 @@ Test(work_queue, large_job_with_headers_crosses_shards)
     cr_expect_str_eq(jobs_of(old), "2");
 }
 
+Test(work_queue, jobs_in_flight_keep_no_payload_and_return_whole)
+{
+    begin_with(RULE("max_in_flight: 9"));
+    for (unsigned shard = 0; shard < 3; shard += 2) {
+        struct client *c;
+
+        for (unsigned i = 0; i < 2; i++)
+            say_large(publisher, "jobs.a", 'x', 100000);
+        for (unsigned i = 0; i < 2; i++) { /* the second job returns from the first worker */
+            c = join(shard);
+            say(c, "SUB jobs.> w 1\r\nUNSUB 1 1\r\n");
+            cr_expect_eq(heard_bytes(c).len / 100000, 1);
+        }
+    }
+    cr_expect_eq(stats().in_flight, 4);
+    cr_expect_lt(atomic_load(&fixture.broker.global.job_bytes), 10000);
+}
+
+/* Four of its numbers would tell a worker the reply subjects that other accounts will get. */
+Test(work_queue, reply_subjects_do_not_reveal_the_random_numbers_of_the_shard)
+{
+    struct client *c = worker_on(0, "jobs.>");
+    struct random before;
+
+    begin_with(RULE(""));
+    before = fixture.shards[0]->random;
+    say(publisher, JOB("a", "1"));
+    cr_expect_str_eq(jobs_of(c), "1");
+    cr_expect_arr_eq(&before, &fixture.shards[0]->random, sizeof before);
+}
+
+/* An HTTP reader has no other way. */
+Test(work_queue, user_with_permissions_can_respond_on_another_connection)
+{
+    struct client *c;
+
+    configure("accounts { A { users: [ {user: pub, password: x}, {user: ann, password: x, "
+              "permissions: {publish: in}} ]\n" RULE("") "} }");
+    publisher = join_as(0, "pub");
+    c = join_as(1, "ann");
+    say(c, "SUB jobs.> w 1\r\n");
+    say(publisher, "SUB in 9\r\n" REQUEST("1"));
+    cr_assert_str_eq(jobs_of(c), "1");
+    respond(join_as(2, "ann"), 0);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+}
+
 Test(work_queue, other_subscribers_and_groups_get_each_message_at_once)
 {
     struct client *c = join(0);
