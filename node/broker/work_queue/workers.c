@@ -541,12 +541,24 @@ static bool give_job(struct job_worker *w)
     return true;
 }
 
+/* Workers that skip jobs can cause any amount of work, so they wait while their account is throttled. */
+static bool must_rest(struct work_queue *q)
+{
+    uint64_t now_ns = q->peer.shard->now_ns;
+    uint64_t pause_ns = work_budget_throttled_ns(&q->owned_by->account->work_budget, now_ns);
+
+    if (!q->has_marks || pause_ns == 0)
+        return false;
+    queue_look_at(q, now_ns + pause_ns);
+    return true;
+}
+
 void workers_dispatch(struct work_queue *q)
 {
     struct worker_list idle = {0};
     struct job_worker *w;
 
-    if (q->owner != NULL && queue_owner_is_joining(q))
+    if (q->owner != NULL ? queue_owner_is_joining(q) : must_rest(q))
         return;
     while ((w = q->ready.oldest) != NULL && (q->waiting.oldest != NULL || q->owner != NULL)) {
         bool has_owner_elsewhere = w->node == NULL && q->owner != NULL;

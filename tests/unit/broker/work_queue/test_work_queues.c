@@ -214,6 +214,24 @@ Test(work_queue, job_without_a_fitting_worker_holds_up_no_other)
     cr_expect_eq(stats().depth, 1);
 }
 
+Test(work_queue, search_among_jobs_that_a_worker_cannot_take_rests_with_its_account)
+{
+    struct client *c = worker_on(0, "jobs.b");
+
+    begin_with(RULE(""));
+    say(publisher, JOB("a", "1") JOB("b", "2") JOB("b", "3"));
+    cr_expect_str_eq(jobs_of(c), "2");
+    fixture.is_still = true;
+    respond(join(1), 0);
+    step_charge(fixture.shards[0], &fixture.broker.global, 10 * CLOCK_NS_A_MS);
+    fixture.is_still = false;
+    fixture_carry();
+    cr_expect_eq(stats().finished, 1);
+    cr_expect_str_empty(jobs_of(c));
+    pass(1);
+    cr_expect_str_eq(jobs_of(c), "3");
+}
+
 Test(work_queue, permissions_hold_for_jobs_and_responses)
 {
     struct client *ann, *bob;
