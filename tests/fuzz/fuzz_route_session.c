@@ -7,6 +7,7 @@
  *     N       node R disconnects, and connects again without sending anything
  *     H       the same, with a complete handshake
  *     V       the same for a node that has last values; this node gets the option by a reload
+ *     W       the same for a node that has work queues; this node gets rules by a reload, or with a rest loses them
  *     D       node R disconnects, and accepts the oldest dial
  *     d       the oldest dial fails
  *     A B     this client sends the rest      a b   it reads its output
@@ -125,6 +126,16 @@ static void run_step(struct bytes text)
         fake_route_introduces_itself(nodes[0]);
         configure("last_value: [ {subject: foo.k, keep: 2, max_age: 9s}, "
                   "{subject: \"foo.p.*\", ends_with_client: true, grace: 1s}, \"foo.>\" ]");
+    } else if (what == 'W' && rest.len > 0) {
+        configure("");
+    } else if (what == 'W') {
+        connect_node(0);
+        nodes[0]->version = NATTER_VERSION;
+        nodes[0]->more = ",\"work_queues\":true";
+        fake_route_introduces_itself(nodes[0]);
+        configure(
+            "work_queues: [ {subject: \"foo.*\", group: q, max_in_flight: 2, max_work: 3s, "
+            "max_wait: 5s, max_pending: 2000, dead_letter: dead}, {subject: dead, group: p} ]");
     } else if (what == 'D') {
         accept_dial();
     } else if (what == 'd' && asked_to_dial()[0] != '\0') {
