@@ -311,11 +311,13 @@ static bool send_step(struct play *play, const struct step *step, struct client 
 
 static bool expect_closed(struct play *play, const struct step *step, struct client *client)
 {
+    enum wire_state state;
+
     if (!take_first_info(play, step, client))
         return false;
-    while (wire_skip(&client->wire))
-        continue;
-    enum wire_state state = client->wire.len > 0 ? WIRE_OPEN : read_more(play, client);
+    do { /* a PING may also arrive during the wait */
+        state = client->wire.len > 0 ? WIRE_OPEN : read_more(play, client);
+    } while (state == WIRE_OPEN && wire_skip(&client->wire));
     if (state != WIRE_CLOSED)
         return report_unexpected(play, step, client, state);
     client->ended = true;
