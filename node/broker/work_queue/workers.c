@@ -553,8 +553,21 @@ static bool must_rest(struct work_queue *q)
     return true;
 }
 
+/* Each visit of a search is too short to count as heavy. So the account pays for a step that consists of them. */
+static void charge_search(struct work_queue *q, uint64_t visits, uint64_t given)
+{
+    struct shard *home = q->peer.shard;
+
+    if (home->step.is_over && q->owner == NULL && q->has_marks &&
+        visits > STEP_ORDINARY_VISITS_MAX + given * STEP_VISITS_AN_OPERATION &&
+        home->now_ns < atomic_load(&home->broker->shared_until_ns))
+        step_charge(home, q->owned_by->account, STEP_NS);
+}
+
 void workers_dispatch(struct work_queue *q)
 {
+    uint64_t visits = step_visits(&q->peer.shard->step);
+    uint64_t given = 0;
     struct worker_list idle = {0};
     struct job_worker *w;
 
@@ -565,17 +578,20 @@ void workers_dispatch(struct work_queue *q)
 
         QUEUE_REMOVE(&q->ready, w);
         w->is_ready = !has_owner_elsewhere && worker_room(w) > 0;
-        if (has_owner_elsewhere)
+        if (has_owner_elsewhere) {
             queue_owner_tell_credit(w);
-        else if (w->is_ready && give_job(w))
+        } else if (w->is_ready && give_job(w)) {
             QUEUE_ADD(&q->ready, w);
-        else if (w->is_ready)
+            given++;
+        } else if (w->is_ready) {
             QUEUE_ADD(&idle, w);
+        }
         if (step_is_over(q->peer.shard, 1)) {
             queue_mark_dirty(q);
             break;
         }
     }
+    charge_search(q, step_visits(&q->peer.shard->step) - visits, given);
     while ((w = idle.oldest) != NULL) {
         QUEUE_REMOVE(&idle, w);
         QUEUE_ADD(&q->ready, w);
