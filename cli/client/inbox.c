@@ -19,6 +19,7 @@ static struct {
     pthread_cond_t has_arrived;
     struct waiting *first;
     struct waiting **last; /* the link for the next message; NULL: the inbox is new */
+    size_t count;
     size_t bytes;
     uint64_t dropped_count;
     size_t open_count; /* subscriptions that may still receive messages */
@@ -47,6 +48,7 @@ static bool add(natsMsg *msg, bool is_reply)
         inbox.last = &inbox.first;
     *inbox.last = added;
     inbox.last = &added->next;
+    inbox.count++;
     inbox.bytes += size_of(msg);
     return true;
 }
@@ -117,6 +119,14 @@ natsStatus inbox_subscribe_to_replies(struct connection *c, const char *subject)
     return subscribe(c, subject, NULL, 0, &inbox);
 }
 
+natsStatus inbox_subscribe_briefly(struct connection *c, const char *subject,
+                                   natsSubscription **sub)
+{
+    natsStatus s = natsConnection_Subscribe(sub, c->nats, subject, on_message, NULL);
+
+    return s == NATS_OK ? natsSubscription_SetPendingLimits(*sub, -1, -1) : s;
+}
+
 static struct timespec wall_time_after(int64_t ms)
 {
     uint64_t ns = clock_wall_ns() + (uint64_t)ms * CLOCK_NS_A_MS;
@@ -138,6 +148,7 @@ struct inbox_message inbox_take(int64_t wait_ms)
     if (taken != NULL) {
         message = taken->message;
         inbox.first = taken->next;
+        inbox.count--;
         inbox.bytes -= size_of(message.msg);
         if (inbox.first == NULL)
             inbox.last = &inbox.first;
@@ -145,6 +156,16 @@ struct inbox_message inbox_take(int64_t wait_ms)
     pthread_mutex_unlock(&inbox.lock);
     free(taken);
     return message;
+}
+
+size_t inbox_waiting_count(void)
+{
+    size_t count;
+
+    pthread_mutex_lock(&inbox.lock);
+    count = inbox.count;
+    pthread_mutex_unlock(&inbox.lock);
+    return count;
 }
 
 uint64_t inbox_dropped_count(void)

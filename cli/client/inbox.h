@@ -24,6 +24,11 @@ natsStatus inbox_subscribe(struct connection *c, const char *subject, const char
 /* Subscribes to replies for other clients. Their messages have <is_reply> set. */
 natsStatus inbox_subscribe_to_replies(struct connection *c, const char *subject);
 
+/* Subscribes for a short time. The caller ends <*sub> with connection_unsubscribe(), also after an error. Its messages
+ * may still be taken after that. */
+natsStatus inbox_subscribe_briefly(struct connection *c, const char *subject,
+                                   natsSubscription **sub);
+
 struct inbox_message {
     natsMsg *msg;
     uint64_t arrived_ns; /* wall-clock time */
@@ -34,6 +39,7 @@ struct inbox_message {
  * within <wait_ms>, or if a subscription has ended. */
 struct inbox_message inbox_take(int64_t wait_ms);
 
+size_t inbox_waiting_count(void);
 uint64_t inbox_dropped_count(void);
 
 /* Unsubscribes from everything. Messages that the server has already sent still arrive. Returns

@@ -45,9 +45,7 @@ static natsStatus send_request(struct request *r)
     natsStatus s = natsInbox_Create(&r->inbox);
 
     if (s == NATS_OK)
-        s = natsConnection_SubscribeSync(&r->sub, nats, r->inbox);
-    if (s == NATS_OK)
-        s = natsSubscription_SetPendingLimits(r->sub, -1, INBOX_BYTES_MAX);
+        s = inbox_subscribe_briefly(r->connection, r->inbox, &r->sub);
     if (s != NATS_OK)
         return s;
     r->out.reply = r->inbox;
@@ -58,14 +56,12 @@ static natsStatus send_request(struct request *r)
 static bool print_reply(struct request *r, natsMsg *msg, uint64_t *printed)
 {
     double rtt_ms = (double)(clock_now_ns() - r->sent_ns) / (double)CLOCK_NS_A_MS;
-    int waiting_count = 0;
     char heading[64];
 
-    natsSubscription_GetPending(r->sub, &waiting_count, NULL);
     snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
     return output_message(&(struct output_message){
                .msg = msg, .number = ++*printed, .heading = heading, .rtt_ms = rtt_ms}) &&
-           (waiting_count > 0 || output_flush());
+           (inbox_waiting_count() > 0 || output_flush());
 }
 
 /* Reports the result after the time limit has passed. */
@@ -87,27 +83,34 @@ static enum command_status finish_after_timeout(const struct request *r)
     return COMMAND_TIMED_OUT;
 }
 
-static enum command_status report_no_reply(struct request *r, natsStatus status)
+/* Whether <msg> is the status 503. If so, reports it and sets <result>. natsSubscription_NextMsg() would discard its
+ * headers. */
+static bool is_refusal(const struct request *r, natsMsg *msg, enum command_status *result)
 {
-    if (status != NATS_NO_RESPONDERS)
-        return connection_failed(r->connection, status, "wait for the reply");
-    report_error("no subscribers for '%s'", r->out.subject);
-    return COMMAND_NO_RESPONDERS;
+    const char *reason = NULL;
+
+    if (!natsMsg_IsNoResponders(msg))
+        return false;
+    if (natsMsgHeader_Get(msg, "Nats-Job-Lost", &reason) == NATS_OK && reason != NULL) {
+        report_error("the job for '%s' was lost: %.*s", r->out.subject,
+                     (int)strspn(reason, "abcdefghijklmnopqrstuvwxyz_"), reason);
+    } else {
+        report_error("no subscribers for '%s'", r->out.subject);
+    }
+    *result = COMMAND_NO_RESPONDERS;
+    return true;
 }
 
 /* Whether all replies that arrived in time have been printed. Later ones may keep arriving. */
 static bool is_finished(struct request *r, uint64_t left_ms)
 {
-    int waiting_count = 0;
-
     if (left_ms > 0)
         return false;
     if (!r->is_late) {
-        natsSubscription_GetPending(r->sub, &waiting_count, NULL);
-        r->in_time_count = r->reply_count + (uint32_t)waiting_count;
+        r->in_time_count = r->reply_count + (uint32_t)inbox_waiting_count();
         r->is_late = true;
     }
-    return r->reply_count >= r->in_time_count;
+    return r->reply_count >= r->in_time_count || inbox_waiting_count() == 0;
 }
 
 /* Whether <msg> is the status that ends the answers to a request for last values. If so, reports it and sets
@@ -138,19 +141,29 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
     while (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies) {
         uint64_t now_ns = clock_now_ns();
         uint64_t left_ms = now_ns < deadline_ns ? (deadline_ns - now_ns) / CLOCK_NS_A_MS + 1 : 0;
-        natsMsg *msg = NULL;
+        bool has_ended = natsConnection_IsClosed(r->connection->nats);
         enum command_status result;
-        natsStatus s;
+        natsMsg *msg;
 
         if (is_finished(r, left_ms))
             return finish_after_timeout(r);
-        s = natsSubscription_NextMsg(&msg, r->sub,
-                                     left_ms < REQ_POLL_MS ? (int64_t)left_ms : REQ_POLL_MS);
-        if (s == NATS_OK && ends_values(r, msg, &result)) {
+        msg = inbox_take(left_ms < REQ_POLL_MS ? (int64_t)left_ms : REQ_POLL_MS).msg;
+        if (msg == NULL) {
+            if (!output_flush()) {
+                output_explain_failure();
+                return COMMAND_FAILED;
+            }
+            if (has_ended)
+                return connection_failed(r->connection, NATS_CONNECTION_CLOSED,
+                                         "wait for the reply");
+            if (connection_was_denied(r->connection))
+                return COMMAND_FAILED;
+        } else if (strcmp(natsMsg_GetSubject(msg), r->inbox) != 0) {
+            natsMsg_Destroy(msg); /* a late reply to an earlier request */
+        } else if (is_refusal(r, msg, &result) || ends_values(r, msg, &result)) {
             natsMsg_Destroy(msg);
             return result;
-        }
-        if (s == NATS_OK) {
+        } else {
             bool is_printed = print_reply(r, msg, printed);
 
             natsMsg_Destroy(msg);
@@ -159,10 +172,6 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
                 return COMMAND_FAILED;
             }
             r->reply_count++;
-        } else if (s != NATS_TIMEOUT && s != NATS_SLOW_CONSUMER) {
-            return report_no_reply(r, s);
-        } else if (s == NATS_TIMEOUT && connection_was_denied(r->connection)) {
-            return COMMAND_FAILED;
         }
     }
     return COMMAND_DONE;
@@ -176,7 +185,6 @@ static enum command_status request_once(const struct req_options *o, struct conn
                         .out = *out,
                         .wants_all_values = strcmp(out->subject, LAST_VALUE_SUBJECT) == 0 &&
                                             subject_has_wildcard(out->payload)};
-    int64_t lost_count = 0;
     natsStatus s = send_request(&r);
     enum command_status status = s == NATS_OK
                                      ? collect_replies(&r, printed)
@@ -186,8 +194,8 @@ static enum command_status request_once(const struct req_options *o, struct conn
         output_explain_failure();
         status = COMMAND_FAILED;
     }
-    if (natsSubscription_GetDropped(r.sub, &lost_count) == NATS_OK && lost_count > 0)
-        status = listen_report_lost((uint64_t)lost_count);
+    if (inbox_dropped_count() > 0)
+        status = listen_report_lost(inbox_dropped_count());
     connection_unsubscribe(connection, r.sub);
     natsInbox_Destroy(r.inbox);
     return status;
@@ -212,6 +220,7 @@ static enum command_status request_all(const struct req_options *o, const struct
                      ? request_once(o, &connection, &message->out, &printed)
                      : COMMAND_FAILED;
     }
+    inbox_close();
     connection_close(&connection);
     return status;
 }

@@ -34,6 +34,17 @@ test('a request without a reply exits with 5', async () => {
     await listener.signalled('SIGINT')
 })
 
+test('a request exits with 1 at once if the server goes away', async () => {
+    const own = await Broker.start()
+    const listener = await own.listen(['sub', 'mute', '-n', '1'])
+    const req = own.start(['req', 'mute', 'x', '-t', '1h'])
+    await listener.ends()
+    own.program.child.kill('SIGKILL')
+    await req.ends()
+    assert.equal(req.status, 1)
+    assert.match(req.stderr, /cannot wait for the reply/)
+})
+
 test('--raw and --json print replies for scripts', async () => {
     const reply = await broker.listen(['reply', 'script', 'answer'])
     const raw = await broker.run(['req', 'script', '', '--raw'])
