@@ -346,6 +346,13 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
     }
 }
 
+/* Such a block only sets an option of the global account. */
+static bool only_confirms(const struct conf_value *block)
+{
+    return block->kind == CONF_MAP && block->first != NULL && block->first->next == NULL &&
+           auth_is_key(block->first, "confirm_subscriptions");
+}
+
 /* An empty list of users, or an empty block, is easily taken for protection. */
 static void warn_if_open(struct auth_reading *r, const struct auth_sources *sources)
 {
@@ -353,7 +360,7 @@ static void warn_if_open(struct auth_reading *r, const struct auth_sources *sour
         sources->authorization != NULL ? sources->authorization : sources->accounts;
 
     if (r->auth->kind == AUTH_OPEN && block != NULL &&
-        (r->has_users || sources->authorization != NULL))
+        (r->has_users || (sources->authorization != NULL && !only_confirms(block))))
         auth_warn(r, block->place, "%s: there are no users, so everybody can log in", block->key);
 }
 

@@ -218,7 +218,8 @@ Test(auth, empty_token_or_user_is_rejected)
 Test(auth, configuration_that_lets_everybody_in_causes_a_warning)
 {
     static const char *const open[] = {"authorization { users: [] }", "authorization { }",
-                                       "accounts { A { users: [] } }"};
+                                       "accounts { A { users: [] } }",
+                                       "authorization { confirm_subscriptions: true, users: [] }"};
 
     for (size_t i = 0; i < sizeof open / sizeof open[0]; i++) {
         cr_assert_not_null(build_auth(open[i]));
@@ -228,6 +229,8 @@ Test(auth, configuration_that_lets_everybody_in_causes_a_warning)
     cr_assert_not_null(build_auth("authorization { user: a, password: \"\" }"));
     cr_expect_not_null(strstr(warnings, "this user has no password"), "%s", warnings);
     cr_assert_not_null(build_auth("accounts { A { } }"));
+    cr_expect_str_empty(warnings);
+    cr_assert_not_null(build_auth("authorization { confirm_subscriptions: true }"));
     cr_expect_str_empty(warnings);
 }
 
