@@ -80,7 +80,6 @@ static const struct metric metrics[] = {
     METRIC("in_flight", "gauge", in_flight, "Jobs that this node's workers have."),
     METRIC("workers", "gauge", workers, "Workers that are connected to this node."),
     METRIC("received_total", "counter", received, "Jobs that have entered the queue."),
-    METRIC("handed_over_total", "counter", handed_over, "Jobs sent to workers."),
     METRIC("finished_total", "counter", finished, "Jobs whose worker has responded."),
     METRIC("timed_out_total", "counter", timed_out, "Jobs without a response within max_work."),
     METRIC("lost_total", "counter", lost, "Jobs that were lost."),

@@ -46,6 +46,7 @@ Test(queuez, metrics_have_the_labels_of_the_rule)
     cr_expect_not_null(strstr(body, "\nnatter_work_queue_depth" LABELS "2\n"));
     cr_expect_not_null(strstr(body, "\nnatter_work_queue_oldest_seconds" LABELS "1.500"));
     cr_expect_not_null(strstr(body, "\nnatter_work_queue_lost_total" LABELS "0\n"));
+    cr_expect_null(strstr(body, "handed_over"), "it can drop, so it is no counter");
 }
 
 Test(queuez, losses_have_a_sum_and_their_reasons)
