@@ -77,7 +77,7 @@ static size_t collect_candidates(struct worker *worker, struct placement_candida
 
     form_groups(worker);
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
-        if (!may_move(conn) || peer_is_closing(conn->peer) ||
+        if (!may_move(conn) || peer_is_closing(conn->peer) || client_of(conn->peer)->is_finishing ||
             conn->peer->outbox.pending + client_waiting_bytes(client_of(conn->peer)) >
                 MOVE_PENDING_MAX)
             continue;

@@ -308,12 +308,14 @@ struct move_command {
     uint32_t *here; /* clients of this worker; all 0 between workers */
 };
 
-/* NULL if the peer is no client that can be moved. */
+/* NULL if the peer is no client that can be moved. A worker that finishes its jobs is chosen again, so that no other
+ * client is moved in its place. On a drained node, the others need not wait for it. */
 static const struct client *movable_client(struct peer *p, const struct move_command *move)
 {
     const struct client *client = client_of(p);
 
     return client != NULL && client->is_logged_in && !peer_is_ending(p) &&
+                   !(client->is_finishing && atomic_load(&p->shard->broker->is_drained)) &&
                    client->account->index < move->accounts
                ? client
                : NULL;

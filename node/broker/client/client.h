@@ -42,6 +42,7 @@ struct client {
     bool holds_values : 1;       /* see account/presence.h */
     bool has_subscribed : 1;     /* since its last PING: see session/held_pongs.h */
     bool has_jobs : 1;           /* it has received one from a work queue */
+    bool is_finishing : 1;       /* see work_queues_finish_client() */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */

@@ -58,6 +58,7 @@ struct work_state {
     unsigned rank; /* of this node, at the end of the last turn */
     bool is_finishing;
     bool is_stopping;
+    void (*_Atomic client_finished)(struct client *c); /* see work_queues_finish_client() */
 };
 
 #define BROKER_MOVE_ALL 1000

@@ -7,6 +7,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/system_account.h"
+#include "node/broker/work_queue/work_queues.h"
 
 #include <stdlib.h>
 
@@ -129,7 +130,7 @@ static uint64_t count_in(uint64_t slot, const struct client *c)
     return slot >> COUNT_BITS > c->peer.shard->now_ns / CLOCK_NS_A_SECOND ? slot & COUNT_MAX : 0;
 }
 
-void client_moves_close(struct client *client)
+static void close_now(struct client *client)
 {
     const char *lang = client->connect.lang; /* "nats.js", "nats.ws" or "nats.deno" */
     uint64_t end_s = client->peer.shard->now_ns / CLOCK_NS_A_SECOND + CLIENT_MOVES_RETURN_SECONDS;
@@ -143,6 +144,11 @@ void client_moves_close(struct client *client)
             continue;
     }
     peer_close_in_order(&client->peer, STATUS_KICKED);
+}
+
+void client_moves_close(struct client *client)
+{
+    work_queues_finish_client(client, close_now);
 }
 
 bool client_moves_is_returning(const struct client *client)

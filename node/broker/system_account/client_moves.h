@@ -38,7 +38,7 @@ void client_moves_request(struct system_account *system, uint64_t keep);
 
 #define CLIENT_MOVES_RETURN_SECONDS 5
 
-/* Closes a client to move it. */
+/* Closes a client to move it. A worker of a work queue first finishes its jobs. */
 void client_moves_close(struct client *client);
 
 /* Call it for a new connection. On a drained node, true once for each JavaScript client from the same address that

@@ -25,6 +25,7 @@ struct job {
     uint32_t size;    /* headers and payload; a large job drops them when its flight begins */
     bool is_marked;   /* it may be the <cursor> of a worker */
     bool may_respond; /* its worker may publish to the requester's reply subject */
+    bool is_awaited;  /* in flight: its worker's client is closed after its last job */
     char text[];      /* subject, the requester's reply subject, headers, payload */
 };
 
@@ -193,6 +194,9 @@ void worker_hand_over(struct job_worker *w, struct job *job);
 
 /* Ends a job's flight, and returns the worker's room. The job is then in no list. */
 void worker_end_flight(struct job *job);
+
+/* The same, and lets a client go that has only waited for this job. No batch may be in progress. */
+void worker_finish_flight(struct job *job);
 
 /* Makes a subscription a worker if it is one by the rule, or ends that. The account is locked for writing. */
 void workers_note(struct work_queue *q, struct subscription *sub, bool is_added);

@@ -304,7 +304,7 @@ static void time_out(struct work_queue *q, struct job *job)
         "a worker must respond to each job within max_work; it now has room for the next one");
     q->stats.timed_out++;
     q->peer.shard->step.ordinary_ns += step_ordinary_ns(1, 0);
-    worker_end_flight(job);
+    worker_finish_flight(job);
     job_refuse(q->peer.shard, account, e.reply, "max_work");
     job_free(q, job);
 }

@@ -29,8 +29,8 @@ struct work_queue_stats {
     uint64_t in_flight; /* at this node's workers */
     uint64_t workers;   /* subscriptions of this node's clients */
     /* Totals since the rule was added. handed_over = in_flight + finished + timed_out + lost[LOSS_WORKER_GONE]. */
-    uint64_t received; /* from publishers, not from other nodes with the rule */
-    uint64_t handed_over;
+    uint64_t received;    /* from publishers, not from other nodes with the rule */
+    uint64_t handed_over; /* drops when a job returns from the shard of its worker */
     uint64_t finished;
     uint64_t timed_out; /* no response within max_work */
     uint64_t lost[LOSS_COUNT];
@@ -69,6 +69,11 @@ enum status work_queues_on_job(struct route *route, struct account *account,
 
 /* Before a draining node closes its clients: its workers get no more jobs. True once none is in flight. */
 bool work_queues_finish(struct shard *home);
+
+/* The client's shard: gives the client no more jobs, and calls <finished> on that shard once it has none in flight,
+ * which can be at once. The client must stay on its shard, and <finished> must close it. All callers pass the same
+ * function. */
+void work_queues_finish_client(struct client *c, void (*finished)(struct client *c));
 
 /* Before the node stops: the waiting jobs go to another node, or are lost if there is none. True once they have left
  * and the node announces no queue any more. Call it until then, before cluster_flush(). */

@@ -177,7 +177,10 @@ enum note_kind {
     /* A client has left. The second note follows the last job for it, so the third follows the last that returns. */
     NOTE_LEFT,
     NOTE_FENCE,
-    NOTE_GONE
+    NOTE_GONE,
+    /* A client takes no more jobs. The answer follows the end of its last one. */
+    NOTE_FINISHING,
+    NOTE_FINISHED
 };
 
 struct note {
@@ -293,6 +296,10 @@ static void deliver_job(struct shard *shard, const struct note *note)
         answer_note(shard, SHARD_HOME, note, NOTE_RETURNED);
         return;
     }
+    if (c->is_finishing) {
+        answer_note(shard, SHARD_HOME, note, NOTE_CLOSING);
+        return;
+    }
     ended_soon = subscription_ends_soon(sub);
     if (peer_is_ending(p) || subscription_is_exhausted(sub) || !write_job(sub, *note->message)) {
         if (!peer_is_ending(p) && !subscription_is_exhausted(sub))
@@ -327,6 +334,27 @@ void workers_client_left(struct client *c)
     answer_note(c->peer.shard, SHARD_HOME,
                 &(struct note){.kind = NOTE_LEFT, .account = c->account, .cid = c->peer.cid},
                 NOTE_LEFT);
+}
+
+void work_queues_finish_client(struct client *c, void (*finished)(struct client *c))
+{
+    if (!c->has_jobs || atomic_load(&c->account->work_hooks) == NULL) {
+        finished(c);
+        return;
+    }
+    c->is_finishing = true;
+    atomic_store(&c->peer.shard->broker->work.client_finished, finished);
+    answer_note(c->peer.shard, SHARD_HOME,
+                &(struct note){.kind = NOTE_FINISHING, .account = c->account, .cid = c->peer.cid},
+                NOTE_FINISHING);
+}
+
+static void let_client_go(struct shard *shard, uint64_t cid)
+{
+    struct peer *p = shard_find(shard, cid);
+
+    if (p != NULL && !peer_is_ending(p))
+        atomic_load (&shard->broker->work.client_finished)(client_of(p));
 }
 
 /* --- jobs in flight --------------------------------------------------------------------------- */
@@ -376,6 +404,7 @@ static void begin_flight(struct job_worker *w, struct job *job, struct event e)
         return;
     }
     job->worker = w;
+    job->is_awaited = false;
     job->sent_ns = home->now_ns;
     QUEUE_ADD(&q->flying, job);
     w->in_flight++;
@@ -419,6 +448,33 @@ void worker_end_flight(struct job *job)
     free_if_unused(w);
 }
 
+/* Marks a job that the client still has, or tells its shard that there is none. */
+static void await_jobs(struct shard *home, const struct note *note)
+{
+    for (struct work_queue *q = note->account->work->queues; q != NULL; q = q->next) {
+        for (struct job *job = q->flying.newest; job != NULL; job = job->older) {
+            if (job->worker->cid == note->cid) {
+                job->worker->shard = note->from;
+                job->is_awaited = true;
+                return;
+            }
+        }
+    }
+    answer_note(home, note->from, note, NOTE_FINISHED);
+}
+
+void worker_finish_flight(struct job *job)
+{
+    const struct job_worker *w = job->worker;
+    const struct work_account *all = w->queue->owned_by;
+    struct note note = {
+        .kind = NOTE_FINISHING, .account = all->account, .from = w->shard, .cid = w->cid};
+
+    worker_end_flight(job);
+    if (job->is_awaited)
+        await_jobs(all->home, &note);
+}
+
 static void finish_job(struct shard *home, const struct note *note, struct job *job)
 {
     struct lost lost = {
@@ -435,7 +491,7 @@ static void finish_job(struct shard *home, const struct note *note, struct job *
     }
     q = job->worker->queue;
     q->stats.finished++;
-    worker_end_flight(job);
+    worker_finish_flight(job);
     response.kind = EVENT_PUBLISH;
     response.subject = lost.subject = job_event(job).reply;
     lost.reason = LOSS_PUBLISH_DENIED;
@@ -458,7 +514,7 @@ static void take_back(struct job *job, const struct note *note)
     look_at_client(w);
     account_read_end(q->owned_by->account);
     q->stats.handed_over--;
-    worker_end_flight(job);
+    worker_finish_flight(job);
     job_free(q, job);
     if (whole != NULL)
         job_insert(q, whole);
@@ -495,6 +551,10 @@ static void handle_note(struct shard *shard, const struct note *note)
         answer_note(shard, SHARD_HOME, note, NOTE_GONE);
     } else if (note->kind == NOTE_GONE) {
         abandon_jobs(note->account->work, note->cid);
+    } else if (note->kind == NOTE_FINISHING) {
+        await_jobs(shard, note);
+    } else if (note->kind == NOTE_FINISHED) {
+        let_client_go(shard, note->cid);
     } else {
         job = table_find(&note->account->work->flying, (uint32_t)note->id, has_id, &note->id);
         if (note->kind == NOTE_RESPONSE)

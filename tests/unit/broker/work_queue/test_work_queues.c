@@ -1,5 +1,6 @@
 /* Work queues, by what publishers, workers and other nodes send and receive. */
 #include "node/broker/cluster/membership.h"
+#include "node/broker/system_account/client_moves.h"
 #include "node/broker/work_queue/work_queues.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
@@ -396,6 +397,53 @@ Test(work_queue, last_node_finishes_its_jobs_and_counts_those_that_wait)
     fixture_carry();
     cr_expect_str_empty(heard(c));
     expect_part(heard(publisher), "Nats-Job-Lost: shutdown");
+}
+
+Test(work_queue, worker_gets_no_more_jobs_and_is_moved_after_its_last_response)
+{
+    begin_with(RULE("max_in_flight: 3"));
+    for (unsigned shard = 0; shard < 3; shard++) {
+        struct client *c = worker_on(shard, "jobs.>");
+        struct client *next;
+
+        reply_count = 0;
+        say(publisher, REQUEST("1") JOB("a", "2"));
+        cr_assert_str_eq(jobs_of(c), "12");
+        client_moves_close(c);
+        say(publisher, JOB("a", "3"));
+        respond(c, 1);
+        cr_assert_not(peer_is_ending(&c->peer));
+        cr_expect_str_empty(heard(c));
+        respond(c, 0);
+        cr_expect(peer_is_ending(&c->peer));
+        cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+
+        next = worker_on(shard, "jobs.>");
+        cr_assert_str_eq(jobs_of(next), "3");
+        respond(next, 2);
+        client_moves_close(next);
+        fixture_carry();
+        cr_expect(peer_is_ending(&next->peer), "it has no job");
+        leave(c);
+        leave(next);
+    }
+    cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
+}
+
+Test(work_queue, worker_that_does_not_respond_is_moved_after_max_work)
+{
+    struct client *c = worker_on(2, "jobs.>");
+
+    begin_with(RULE("max_work: 2s"));
+    say(publisher, JOB("a", "1"));
+    say(c, "UNSUB 1\r\n");
+    client_moves_close(c);
+    fixture_carry();
+    pass(1);
+    cr_expect_not(peer_is_ending(&c->peer));
+    pass(1.5);
+    fixture_carry();
+    cr_expect(peer_is_ending(&c->peer));
 }
 
 Test(work_queue, leaf_node_learns_of_the_queue_and_sends_it_jobs)
