@@ -307,10 +307,11 @@ static bool begin_subscribe(struct http_session *s, const struct http_request *r
             HTTP_PARAMETER_MISSING)
             continue;
         if (!bytes_is_word(bytes_of_str(subject)) || catch_up_is_subject(bytes_of_str(subject)) ||
-            subject_check_subscription(bytes_of_str(subject)) != STATUS_OK)
+            subject_check_subscription(bytes_of_str(subject)) != STATUS_OK) {
             return refuse(
                 s, 400,
                 "invalid subject: it must have no blanks or empty tokens, and > only at its end");
+        }
         buffer_printf(&s->to_broker, "SUB %s %s%s%u\r\n", subject, queue, queue[0] ? " " : "",
                       ++count);
     }
