@@ -26,11 +26,12 @@
 struct route_targets {
     const uint64_t *cids;
     uint32_t count;
+    unsigned shard;       /* that owns them all */
     struct bytes subject; /* differs from that of the plan for leaf connections that import it */
     struct bytes queues;  /* names of queue groups to serve, each followed by a blank */
 };
 
-/* --- on the home shard, which owns the routes ------------------------------------------------- */
+/* --- on the shard that owns the links --------------------------------------------------------- */
 
 static size_t rendered_bytes(const struct batch *batch)
 {
@@ -369,11 +370,11 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     struct delivery *d = shard->delivery;
     struct shard_batch batch;
 
-    if (shard->index == SHARD_HOME) {
+    if (shard->index == targets->shard) {
         append_to_routes(shard, targets, chain);
         return;
     }
-    batch = delivery_for_shard(d, SHARD_HOME, SOURCE_SHARD_LINKS);
+    batch = delivery_for_shard(d, targets->shard, SOURCE_SHARD_LINKS);
     batch.source.queues = targets->queues;
     batch.subject = targets->subject;
     batch.links = targets->cids;
@@ -381,12 +382,12 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     batch.next = chain->next;
     batch.at = chain->at;
     batch.count = chain->count;
-    d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+    d->results.receiver_shards |= UINT64_C(1) << targets->shard;
     shard_messages_send(shard, &batch);
 }
 
-/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours that know the
- * subject by the same name get the same bytes. */
+/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours on one shard that
+ * know the subject by the same name get the same bytes. */
 static uint32_t forward_plain(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -408,10 +409,11 @@ static uint32_t forward_plain(struct shard *shard)
             delivery_would_return(d, link->place, link->cid, link->origin, link->name.len > 0) ||
             (next < d->scratch.assignment_count && d->scratch.assignments[next].link == r))
             continue;
-        if (link->name.end != name_end) {
+        if (link->name.end != name_end || link->shard != targets.shard) {
             if (targets.count > 0)
                 send_to_routes(shard, &targets, &all);
             targets.count = 0;
+            targets.shard = link->shard;
             targets.subject = plan_subject_for(p, link->name);
             name_end = link->name.end;
         }
@@ -499,8 +501,10 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
 {
     struct delivery *d = shard->delivery;
     const struct plan_link *link = &d->current.plan->links[r];
-    struct route_targets targets = {
-        .cids = &link->cid, .count = 1, .subject = plan_subject_for(d->current.plan, link->name)};
+    struct route_targets targets = {.cids = &link->cid,
+                                    .count = 1,
+                                    .shard = link->shard,
+                                    .subject = plan_subject_for(d->current.plan, link->name)};
     bool is_plain = r < d->current.plan->plain_link_count;
 
     if (d->source.reroutes > 0) {
@@ -620,8 +624,10 @@ uint32_t forward_to_named(struct shard *shard)
     struct delivery *d = shard->delivery;
     struct selection all = {.count = d->batch.count};
     uint32_t count = (uint32_t)(d->current.links.len / sizeof *d->scratch.targets);
-    struct route_targets targets = {
-        .count = count, .subject = plan_subject(d->current.plan), .queues = d->source.queues};
+    struct route_targets targets = {.count = count,
+                                    .shard = shard->index,
+                                    .subject = plan_subject(d->current.plan),
+                                    .queues = d->source.queues};
 
     if (!reserve_scratch(d, count)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * count, NULL);
@@ -642,7 +648,8 @@ uint32_t forward_to_named(struct shard *shard)
 void forward_message(struct shard *shard, uint64_t cid, struct bytes subject, struct bytes queues,
                      uint16_t at)
 {
-    struct route_targets targets = {.cids = &cid, .count = 1, .subject = subject, .queues = queues};
+    struct route_targets targets = {
+        .cids = &cid, .count = 1, .shard = shard->index, .subject = subject, .queues = queues};
     struct selection one = {.next = shard->delivery->scratch.next, .at = at, .count = 1};
 
     append_to_routes(shard, &targets, &one);

@@ -385,11 +385,11 @@ static int compare_matches(const void *left, const void *right)
     if (order == 0)
         order = compare_numbers(a->tier, b->tier);
     if (order == 0)
+        order = compare_numbers(a->shard, b->shard);
+    if (order == 0)
         order = compare_numbers(a->cid, b->cid);
     if (order == 0)
         order = compare_numbers(a->origin, b->origin);
-    if (order == 0)
-        order = compare_numbers(a->shard, b->shard);
     if (order != 0)
         return order;
     if (!subscription_is_plain(a->sub))
@@ -483,8 +483,11 @@ static uint32_t take_link(struct plan *p, const struct plan_match *match, uint32
     }
     if (!GROW(p->links, p->link_cap, p->link_count + 1))
         return UINT32_MAX;
-    p->links[p->link_count] = (struct plan_link){
-        .cid = match->cid, .origin = match->origin, .name = match->name, .place = match->place};
+    p->links[p->link_count] = (struct plan_link){.cid = match->cid,
+                                                 .origin = match->origin,
+                                                 .name = match->name,
+                                                 .place = match->place,
+                                                 .shard = match->shard};
     p->link_places |= match->place;
     return p->link_count++;
 }

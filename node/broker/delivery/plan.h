@@ -118,6 +118,7 @@ struct plan_link {
     struct plan_name
         name; /* a leaf connection is listed once for each name that its account has for the subject */
     uint8_t place; /* TO_NODES, TO_LEAF_NODES or TO_HUBS: see source.h */
+    uint8_t shard; /* that owns the link */
 };
 
 struct plan {
