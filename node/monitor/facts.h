@@ -10,10 +10,10 @@
 #include "lib/net/tls/report.h"
 #include "node/broker/account/usage.h"
 #include "node/broker/cluster/admission.h"
+#include "node/broker/shard/shard.h"
 
 struct broker;
 struct options;
-struct shard;
 
 struct monitor_facts {
     const char *server_id;
@@ -45,11 +45,12 @@ struct monitor_facts {
     uint64_t memory_used_bytes;     /* what counts against the limit */
     uint64_t memory_limit_bytes;    /* 0: none */
     uint64_t shards;
-    uint64_t port;         /* for clients */
-    const char *http_host; /* address of the monitoring port */
-    uint64_t http_port;    /* 0 if it uses HTTPS */
-    uint64_t https_port;   /* 0 if it uses HTTP */
-    bool asks_who;         /* clients must authenticate */
+    uint64_t lock_wait_ns[SHARDS_MAX]; /* time that each shard has waited for locks */
+    uint64_t port;                     /* for clients */
+    const char *http_host;             /* address of the monitoring port */
+    uint64_t http_port;                /* 0 if it uses HTTPS */
+    uint64_t https_port;               /* 0 if it uses HTTP */
+    bool asks_who;                     /* clients must authenticate */
     int64_t auth_timeout_ns;
     uint64_t configured_wall_ns; /* when the options were last read */
 

@@ -120,6 +120,17 @@ static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
     }
 }
 
+static void put_lock_waits(const struct monitor_facts *facts, struct buffer *out)
+{
+    uint64_t wait_ns = 0;
+
+    for (uint64_t i = 0; i < facts->shards; i++)
+        wait_ns += facts->lock_wait_ns[i];
+    metrics_put_head(out, "natter_lock_wait_seconds_total", "counter",
+                     "Time that shards have waited for each other's locks.");
+    buffer_printf(out, "natter_lock_wait_seconds_total %.6f\n", (double)wait_ns / 1e9);
+}
+
 /* All reasons have a series from the start: Prometheus sees no increase in the first value of a new one. */
 static void put_lost(const struct losses *losses, struct buffer *out)
 {
@@ -260,6 +271,7 @@ void metrics_write(struct request *request)
     put_lost(&facts->broker->losses, out);
     put_lost_by_account(&facts->broker->accounts, out);
     put_heavy_work(&facts->broker->accounts, out);
+    put_lock_waits(facts, out);
     for (size_t i = 0; i < sizeof last_value_metrics / sizeof last_value_metrics[0]; i++)
         put_last_value_metric(&facts->broker->accounts, &last_value_metrics[i], out);
     put_work_queue_metrics(facts->home, out);

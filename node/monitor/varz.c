@@ -306,6 +306,10 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     page_number(page, "memory_limit", facts->memory_limit_bytes);
     page_number(page, "members", facts->members);
     page_number(page, "members_unreachable", facts->members_unreachable);
+    page_open(page, "lock_wait_ns", '[');
+    for (uint64_t i = 0; i < facts->shards; i++)
+        page_number(page, NULL, facts->lock_wait_ns[i]);
+    page_close(page, ']');
     put_last_values(page, &last_values);
     put_losses(page, &facts->broker->losses);
     page_close(page, '}');

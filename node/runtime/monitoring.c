@@ -104,6 +104,8 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .auth_timeout_ns = auth == NULL ? 0 : auth->timeout_ns,
         .configured_wall_ns = node->configured_wall_ns,
         .certificates = node->certificates};
+    for (unsigned i = 0; i < node->worker_count; i++)
+        facts->lock_wait_ns[i] = atomic_load(&node->workers[i].lock_wait_ns);
     node_measure(node, &facts->usage);
     collect_memory(node, facts);
     collect_cluster(broker->cluster, facts);

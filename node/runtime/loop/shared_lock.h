@@ -19,4 +19,7 @@ struct shared_lock {
 void shared_lock_init(struct shared_lock *lock);
 void shared_lock_fini(struct shared_lock *lock);
 
+/* From now on, adds the time that the calling thread waits for any lock to <wait_ns>. NULL ends that. */
+void shared_lock_count_waits(_Atomic uint64_t *wait_ns);
+
 #endif

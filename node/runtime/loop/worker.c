@@ -7,6 +7,7 @@
 #include "node/broker/shard/peer.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
+#include "node/runtime/loop/shared_lock.h"
 
 #include <assert.h>
 #include <malloc.h>
@@ -433,7 +434,9 @@ static void write_rest(struct peer *p)
 
 void worker_run(struct worker *worker)
 {
+    shared_lock_count_waits(&worker->lock_wait_ns);
     ev_run(worker->loop, 0);
+    shared_lock_count_waits(NULL);
     receive_rest(worker);
     for (struct peer *p = worker->shard.peers, *next; p != NULL; p = next) {
         next = p->next;
