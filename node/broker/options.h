@@ -38,6 +38,13 @@ enum queue_affinity {
     AFFINITY_ZONE  /* members in this node's zone, including this node */
 };
 
+/* When a node opens further connections to another node. */
+enum lanes_mode {
+    LANES_AUTO,   /* while the load needs them */
+    LANES_ALWAYS, /* as soon as a shard sends to that node */
+    LANES_NEVER
+};
+
 struct conf_value;
 struct auth;
 
@@ -194,6 +201,7 @@ struct options {
     int64_t cluster_forget_after_ns;
     /* bytes waiting to be sent to one route; further messages are dropped */
     int64_t cluster_max_pending;
+    int64_t cluster_lanes;            /* enum lanes_mode */
     int64_t cluster_auth_timeout_ns;  /* for the whole route handshake */
     int64_t cluster_ping_interval_ns; /* silence on a route before a PING */
     int64_t cluster_ping_max;         /* unanswered PINGs before the route is closed */

@@ -428,6 +428,10 @@ static const struct option options_table[] = {
      .zero_is_default = true, .is_reloadable = true,
      .help = "Maximum amount of data waiting to be sent to a node, at least max_payload. Further "
              "messages to this node are dropped and counted"},
+    {"cluster.lanes", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_CHOICE, FIELD(cluster_lanes),
+     .choices = "auto always never", .default_number = LANES_AUTO, .is_reloadable = true,
+     .help = "When a shard gets a connection of its own to another node: while it sends many "
+             "messages there (auto), as soon as it sends any (always), or never"},
     SERVER_PING_OPTIONS("cluster.", SECTION_CLUSTER, cluster_ping_interval_ns, cluster_ping_max),
     {"zone", NULL, "zone", "<name>", SECTION_CLUSTER, OPTION_TEXT, FIELD(zone),
      .default_label = "none",
@@ -558,7 +562,7 @@ static const struct unsupported_option unsupported_table[] = {
     {"cluster.authorization.users cluster.authorization.token",
      .feature = "tokens or several users for routes", .instead = "set one user and password"},
     {"cluster.pool_size cluster.accounts cluster.compression",
-     .ignored = "two nodes have one connection, without compression"},
+     .ignored = "nodes open connections as the load needs them, without compression"},
     {"cluster.write_deadline cluster.write_timeout",
      .ignored =
          "cluster.max_pending limits slow nodes, and cluster.ping_interval finds silent ones"},
