@@ -3,6 +3,7 @@
 
 #include "lib/base/clock.h"
 #include "node/broker/session/turn.h"
+#include "node/runtime/loop/input.h"
 #include "tests/unit/support/out_of_memory.h"
 #include "tests/unit/support/tls_keys.h"
 
@@ -334,51 +335,48 @@ Test(connection, busy_publisher_is_read_several_times_before_its_messages_are_wr
 
 /* --- publishers with many subscribers ---------------------------------------------------------- */
 
-#define SUBSCRIBERS 400
-#define PUBLISHES 10000
+#define SUBSCRIBERS 10
+#define PUBLISHES 1000
+#define PUBLISH "PUB x 0\r\n\r\n"
+#define PUBLISHED_BYTES (PUBLISHES * (sizeof PUBLISH - 1))
 
-static void read_bytes_max_of_publisher(struct worker *worker, void *bytes)
+/* Pretends that the read takes 5 ms, which would be short enough for a publisher that is alone, and that another
+ * account has just been active. */
+static void publish_and_read_slowly(struct worker *worker, void *publisher)
 {
-    *(uint32_t *)bytes = connection_at(worker, SUBSCRIBERS + 1)->read_bytes_max;
+    static char text[PUBLISHED_BYTES];
+    struct connection *conn = connection_at(worker, SUBSCRIBERS + 1);
+    int there = 0;
+
+    worker->shard.now_ns = clock_now_ns() - 5 * CLOCK_NS_A_MS;
+    worker->shard.ready.shared_ns = worker->shard.now_ns;
+    for (size_t i = 0; i < PUBLISHES; i++)
+        memcpy(text + i * (sizeof PUBLISH - 1), PUBLISH, sizeof PUBLISH - 1);
+    say_bytes(publisher, text, sizeof text);
+    while (there < (int)sizeof text)
+        cr_assert_eq(ioctl(conn->stream.fd, FIONREAD, &there), 0);
+    input_read(conn);
+    cr_expect(conn->read_bytes_max > 0 && conn->read_bytes_max < PUBLISHED_BYTES / 2, "%u",
+              conn->read_bytes_max);
 }
 
 /* Clients of other accounts are served between two of its reads. */
 Test(connection, high_fanout_publisher_gets_smaller_reads_beside_others, .timeout = TIMEOUT)
 {
-    static const char accounts[] = "no_auth_user: shop\n"
-                                   "accounts { SHOP { users: [ { user: shop, password: shop } ] }\n"
-                                   "           WEB { users: [ { user: web, password: web } ] } }\n";
-    static const char publish[] = "PUB x 0\r\n\r\n";
-    static char text[PUBLISHES * sizeof publish];
     static struct stream subscribers[SUBSCRIBERS];
     struct stream publisher;
-    struct stream other;
-    uint32_t bytes = 0;
-    size_t len = 0;
 
-    start_node_with(accounts);
+    start_node();
     for (unsigned i = 0; i < SUBSCRIBERS; i++) {
         join(&subscribers[i], "SUB x 1\r\n");
         move_client(i + 1, 0);
     }
     join(&publisher, "");
     move_client(SUBSCRIBERS + 1, 0);
-    dial(&other);
-    say_and_wait(&other, "CONNECT {\"verbose\":false,\"user\":\"web\",\"pass\":\"web\"}\r\n");
-    move_client(SUBSCRIBERS + 2, 0);
-    for (int i = 0; i < PUBLISHES; i++, len += strlen(publish))
-        memcpy(text + len, publish, strlen(publish));
-    for (int i = 0; i < 50 && bytes == 0; i++) { /* it may arrive in several pieces */
-        say_and_wait(&other, "");
-        say_bytes(&publisher, text, len);
-        say_and_wait(&publisher, "");
-        run_on_worker(0, read_bytes_max_of_publisher, &bytes);
-    }
-    cr_expect(bytes > 0 && bytes < 2 * len, "%u", bytes);
+    run_on_worker(0, publish_and_read_slowly, &publisher);
     for (unsigned i = 0; i < SUBSCRIBERS; i++)
         stream_close(&subscribers[i]);
     stream_close(&publisher);
-    stream_close(&other);
     stop_node();
 }
 
