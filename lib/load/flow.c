@@ -45,6 +45,7 @@ struct flow {
     unsigned publisher_count;
     unsigned subscriber_count;
     unsigned copies; /* deliveries of each message */
+    bool is_flood;   /* see flow_flood() */
     uint64_t begun_ns;
     uint64_t deadline_ns;
     uint64_t progress_ns; /* the next call of on_progress() */
@@ -68,13 +69,14 @@ static bool has_random_subjects(const struct flow *flow)
 static void name_subject(const struct flow *flow, unsigned index, char subject[FRAME_SUBJECT_MAX])
 {
     unsigned number = flow->options.is_own ? index : 0;
+    const char *prefix = flow->options.prefix != NULL ? flow->options.prefix : "bench";
 
     if (has_random_subjects(flow))
-        random_subjects_name(number, subject);
+        random_subjects_name(prefix, number, subject);
     else if (flow->options.subject != NULL)
         snprintf(subject, FRAME_SUBJECT_MAX, "%s", flow->options.subject);
     else
-        snprintf(subject, FRAME_SUBJECT_MAX, "bench.%04u", number);
+        snprintf(subject, FRAME_SUBJECT_MAX, "%s.%04u", prefix, number);
 }
 
 static void open_subscriber(struct flow *flow, unsigned index)
@@ -86,8 +88,12 @@ static void open_subscriber(struct flow *flow, unsigned index)
     name_subject(flow, index, subject);
     peer_open(peer, "subscriber", &flow->options.far);
     peer->frame_len = frame_delivery_len(strlen(subject), 0, flow->options.size);
-    if (has_random_subjects(flow) && !flow->options.is_own)
-        snprintf(subject, sizeof subject, ">");
+    if (has_random_subjects(flow) && !flow->options.is_own) {
+        if (flow->options.prefix != NULL)
+            snprintf(subject, sizeof subject, "%s.>", flow->options.prefix);
+        else
+            snprintf(subject, sizeof subject, ">");
+    }
     peer_sendf(peer, "SUB %s %s" FRAME_SID "\r\n", subject,
                flow->options.is_queue ? "workers " : "");
     peer_sync(peer);
@@ -155,7 +161,9 @@ struct flow *flow_open(const struct flow_options *options)
     flow->publishers = must_alloc(flow->publisher_count + 1, sizeof *flow->publishers);
     for (unsigned i = 0; i < flow->subscriber_count; i++)
         open_subscriber(flow, i);
-    for (unsigned i = 0; i < flow->publisher_count; i++)
+    /* With "shards: N", a node gives new connections to its shards in turn. In reverse order, a publisher never gets
+     * the shard of its own subscriber if N is even. */
+    for (unsigned i = flow->publisher_count; i-- > 0;)
         open_publisher(flow, i);
     if (options->is_across && flow->subscriber_count > 0) {
         for (unsigned i = 0; i < flow->publisher_count; i++)
@@ -232,7 +240,7 @@ static size_t room_in_flight(const struct flow *flow)
     size_t frame_len = flow->publishers[0].block.frame_len;
     size_t room;
 
-    if (flow->copies == 0)
+    if (flow->copies == 0 || flow->is_flood)
         return SIZE_MAX;
     if (in_flight >= IN_FLIGHT_BYTES_MAX)
         return 0;
@@ -366,7 +374,9 @@ static void serve(struct flow *flow, struct member *member, uint32_t events)
         serve_publisher(flow, member, events);
         return;
     }
-    peer_count(&member->peer, flow->buffer);
+    /* In a flood, one read in each turn could not keep up with many publishers. */
+    while (peer_count(&member->peer, flow->buffer) && flow->is_flood)
+        continue;
     flow->delivered += member->peer.frames - before;
 }
 
@@ -414,6 +424,9 @@ static void publish_and_count(struct flow *flow)
             alive_ns = now_ns;
         if (flow->delivered > before)
             flow->last_ns = now_ns;
+        if (flow->is_flood && flow->publishing == 0 &&
+            now_ns - alive_ns > FLOW_QUIET_MS * CLOCK_NS_A_MS)
+            return;
         if (now_ns - alive_ns > TIMEOUT_S * CLOCK_NS_A_SECOND)
             fail("no progress: %" PRIu64 " of %" PRIu64 " deliveries arrived", flow->delivered,
                  flow->expected);
@@ -525,7 +538,7 @@ uint64_t flow_published(const struct flow *flow, unsigned index)
     return published_by(&flow->publishers[index]);
 }
 
-struct flow_result flow_run(struct flow *flow, uint64_t duration_ms, uint64_t count)
+static struct flow_result run_unchecked(struct flow *flow, uint64_t duration_ms, uint64_t count)
 {
     struct flow_result result = {0};
     uint64_t cpu_before = cpu_ns(flow);
@@ -541,6 +554,23 @@ struct flow_result flow_run(struct flow *flow, uint64_t duration_ms, uint64_t co
     result.delivered = flow->expected;
     for (unsigned i = 0; i < flow->publisher_count; i++)
         result.published += published_by(&flow->publishers[i]);
+    return result;
+}
+
+struct flow_result flow_run(struct flow *flow, uint64_t duration_ms, uint64_t count)
+{
+    struct flow_result result = run_unchecked(flow, duration_ms, count);
+
     check_counts(flow, &result);
+    return result;
+}
+
+struct flow_result flow_flood(struct flow *flow, uint64_t duration_ms, uint64_t count)
+{
+    struct flow_result result;
+
+    flow->is_flood = true;
+    result = run_unchecked(flow, duration_ms, count);
+    result.delivered = flow->delivered;
     return result;
 }

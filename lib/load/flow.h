@@ -28,6 +28,7 @@ struct flow_options {
     unsigned subscribers;
     size_t size;              /* of payloads */
     const char *subject;      /* NULL: bench.0000, and with <is_own> bench.0001 ... */
+    const char *prefix;       /* the first token in place of "bench"; may be NULL */
     unsigned random_subjects; /* each message goes to a random one of so many; 0: all to one */
     /* Each subject has its own subscriber; without <random_subjects>, its own publisher, too. */
     bool is_own;
@@ -55,6 +56,11 @@ struct flow *flow_open(const struct flow_options *options);
 
 /* Publishes <count> messages, or for <duration_ms> if <count> is 0. Returns when all have arrived. */
 struct flow_result flow_run(struct flow *flow, uint64_t duration_ms, uint64_t count);
+
+/* The same, but publishers never wait for subscribers: only the broker can slow them down. Lost messages are no error.
+ * The run also ends when nothing has arrived for FLOW_QUIET_MS, and no other run may follow it. */
+#define FLOW_QUIET_MS 1000
+struct flow_result flow_flood(struct flow *flow, uint64_t duration_ms, uint64_t count);
 
 /* The number of messages that publisher <index> has sent in this run. */
 uint64_t flow_published(const struct flow *flow, unsigned index);

@@ -8,11 +8,9 @@
 
 #define DIGITS 7
 
-static const char publish[] = "PUB bench.";
-
-void random_subjects_name(uint32_t index, char name[FRAME_SUBJECT_MAX])
+void random_subjects_name(const char *prefix, uint32_t index, char name[FRAME_SUBJECT_MAX])
 {
-    snprintf(name, FRAME_SUBJECT_MAX, "bench.%0*u", DIGITS, index);
+    snprintf(name, FRAME_SUBJECT_MAX, "%s.%0*u", prefix, DIGITS, index);
 }
 
 static void put_digits(char *at, uint32_t number)
@@ -28,9 +26,11 @@ static uint64_t messages_in(const struct frame_block *block)
 
 static void write_subjects(struct random_subjects *subjects, struct frame_block *block)
 {
+    char *digits = (char *)memchr(block->data, '.', block->frame_len) + 1;
+
     for (uint64_t i = 0; i < messages_in(block); i++) {
         subjects->chosen[i] = random_below(&subjects->random, subjects->count);
-        put_digits(block->data + i * block->frame_len + strlen(publish), subjects->chosen[i]);
+        put_digits(digits + i * block->frame_len, subjects->chosen[i]);
     }
 }
 

@@ -22,8 +22,8 @@ struct random_subjects {
     uint64_t *published; /* by subject: messages in all blocks sent before this one */
 };
 
-/* Writes the name of subject <index>. */
-void random_subjects_name(uint32_t index, char name[FRAME_SUBJECT_MAX]);
+/* Writes the name of subject <index>. <prefix> is one token, such as "bench". */
+void random_subjects_name(const char *prefix, uint32_t index, char name[FRAME_SUBJECT_MAX]);
 
 /* <block> contains messages to subject 0. Chooses the subjects of the first one. */
 void random_subjects_init(struct random_subjects *subjects, uint32_t count, uint64_t seed,

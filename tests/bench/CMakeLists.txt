@@ -19,6 +19,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/browsers --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/queues LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/queues --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/shards LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/shards --quick --build ${CMAKE_BINARY_DIR})
 
     # One client attacks, and a client of another account measures its latency. Sanitizers make the node too slow for
     # that.

@@ -19,6 +19,7 @@ static const struct {
     const char *help;
 } modes[] = {
     {"flow", mode_flow, "publish at full speed: --pubs, --subs, --own, --queue"},
+    {"steps", mode_steps, "the same for each line \"run|flood MS COUNT\" of the input: -- PREFIX"},
     {"beside", mode_beside,
      "the same with --subscriptions other subscriptions: remaining share of the rate"},
     {"as", mode_as, "the same without a user and as --user: remaining share of the rate"},

@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/clock.h"
 #include "lib/load/fail.h"
@@ -39,6 +40,26 @@ void mode_flow(const struct load_options *options)
            (double)result.broker_cpu_ns / (double)message_count(&result),
            (double)result.broker_cpu_ns / (double)result.ns,
            (double)result.own_cpu_ns / (double)result.ns);
+    flow_close(flow);
+}
+
+void mode_steps(const struct load_options *options)
+{
+    struct flow *flow = load_open_flow(options);
+    uint64_t duration_ms;
+    uint64_t count;
+    char step[8];
+
+    printf("ready\n");
+    while (fflush(stdout) == 0 &&
+           scanf("%7s %" SCNu64 " %" SCNu64, step, &duration_ms, &count) == 3) {
+        struct flow_result result = strcmp(step, "flood") == 0
+                                        ? flow_flood(flow, duration_ms, count)
+                                        : flow_run(flow, duration_ms, count);
+
+        printf("published=%" PRIu64 " delivered=%" PRIu64 " ns=%" PRIu64 "\n", result.published,
+               result.delivered, result.ns);
+    }
     flow_close(flow);
 }
 

@@ -12,6 +12,10 @@
 /* Publishers and subscribers at full speed (flow.h). */
 void mode_flow(const struct load_options *options);
 
+/* The same flow in steps, between which another program can look at the broker. Prints "ready", and then a result for
+ * each line of the input: "run MS COUNT" calls flow_run(), and "flood MS COUNT" calls flow_flood(). */
+void mode_steps(const struct load_options *options);
+
 /* The same flow before and after LOAD_SUBSCRIPTIONS other subscriptions exist: the remaining share of its rate. */
 void mode_beside(const struct load_options *options);
 

@@ -96,6 +96,7 @@ struct flow *load_open_flow(const struct load_options *options)
         .subscribers = (unsigned)numbers[LOAD_SUBS],
         .size = (size_t)numbers[LOAD_SIZE],
         .random_subjects = (unsigned)numbers[LOAD_SUBJECTS],
+        .prefix = options->command[0],
         .is_own = numbers[LOAD_OWN] != 0,
         .is_queue = numbers[LOAD_QUEUE] != 0,
         .is_relay = numbers[LOAD_RELAY] != 0,

@@ -64,7 +64,7 @@ static inline bool load_is_across(const struct load_options *options)
 /* Makes connections to <broker> log in as bench<user>; 0: without a user. */
 void load_log_in(struct load_broker *broker, unsigned user);
 
-/* Opens a flow according to LOAD_PUBS, LOAD_SUBS, LOAD_SIZE and so on. */
+/* Opens a flow according to LOAD_PUBS, LOAD_SUBS, LOAD_SIZE and so on. A word after "--" is its prefix. */
 struct flow *load_open_flow(const struct load_options *options);
 
 /* Parses the arguments after the mode. Exits with a message if they are wrong. */
