@@ -100,19 +100,6 @@ void delivery_check(const struct shard *shard)
 
 /* --- the current batch ------------------------------------------------------------------------ */
 
-/* Reports that nobody on this shard received a request: to the client that sent it, or to its
- * shard. */
-static void report_no_responders(struct shard *shard, const struct client_ref *client_ref,
-                                 struct bytes reply)
-{
-    if (client_ref->cid == 0 || reply.len == 0)
-        return;
-    if (client_ref->shard == shard->index)
-        no_responders_reported(shard, client_ref, reply);
-    else
-        shard_messages_send_no_responders(shard, client_ref, reply);
-}
-
 /* Nobody received the batch: sends the "no responders" answer for each request in it. */
 static void answer_no_responders(struct shard *shard)
 {
@@ -128,7 +115,7 @@ static void answer_no_responders(struct shard *shard)
         if (c != NULL)
             no_responders_send(c, reply);
         else
-            report_no_responders(shard, &d->source.client_ref, reply);
+            no_responders_report(shard, &d->source.client_ref, reply);
     }
 }
 
@@ -313,6 +300,18 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     copy = d->source.client_ref.copy;
     d->source = *from;
     return open_batch(shard, copy, subject, holder);
+}
+
+void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject,
+                         bool is_paid_by_links)
+{
+    begin_work_for(shard, from, subject, NULL, is_paid_by_links);
+}
+
+bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,
+                          struct block *holder)
+{
+    return begin_batch(shard, from, subject, holder);
 }
 
 /* To compare the receivers of two subjects takes a third of the time of a message. If that was in vain so often, do it
@@ -823,147 +822,4 @@ void delivery_publish_stored(struct shard *shard, struct account *account,
     }
     d->current.plan = NULL;
     free(text);
-}
-
-/* An answer to a fence that has no cid is for the exchange of last values. */
-static void note_value_fence_answer(struct shard *shard)
-{
-    struct value_exchanges *all = &shard->broker->value_exchanges;
-
-    if (all->answers_due > 0 && --all->answers_due == 0 && all->oldest != NULL)
-        value_exchanges_continue(all, &shard->timers, shard->now_ns + 1);
-}
-
-/* --- messages from other shards --------------------------------------------------------------- */
-
-/* Delivers a message from another shard that also reaches other accounts. Only service replies
- * do. */
-static void receive_across_accounts(struct shard *shard, const struct source *from,
-                                    struct bytes subject, const struct message *m,
-                                    struct block *block)
-{
-    struct event event = delivery_event_of(subject, m);
-
-    if (shard->trace != NULL)
-        event.kind = EVENT_TRACED;
-    if (delivery_publish_at_once(shard, from, &event, block) == 0)
-        report_no_responders(shard, &from->client_ref, event.reply);
-}
-
-/* Delivers the batch. True if all the receivers are behind. */
-static bool flush_received(struct shard *shard)
-{
-    struct delivery *d = shard->delivery;
-    size_t least_pending;
-
-    delivery_flush(shard);
-    least_pending = d->results.least_pending;
-    d->results.least_pending = SIZE_MAX;
-    d->results.receiver_shards = 0; /* this shard does not read from the publisher */
-    return least_pending != SIZE_MAX && least_pending > PEER_BEHIND_BYTES;
-}
-
-/* Adds one message to the batch. <block> contains its tail; NULL: the record does. True if a
- * batch was delivered first and all its receivers are behind. */
-static bool receive_message(struct shard *shard, const struct shard_messages_record *record,
-                            const struct message *m, struct block *block)
-{
-    const struct source *from = &record->source;
-    struct delivery *d = shard->delivery;
-    bool is_behind = false;
-
-    if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit) {
-        is_behind = flush_received(shard);
-        if (from->kind == SOURCE_WORK_NOTE) {
-            struct event event = delivery_event_of(record->subject, m);
-
-            atomic_load(&from->account->work_hooks)->receive(shard, record, &event);
-            return false;
-        }
-        if (!begin_batch(shard, from, record->subject, block))
-            return is_behind; /* out of memory: the message is lost */
-        if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
-            receive_across_accounts(shard, from, record->subject, m, block);
-            return is_behind;
-        }
-        d->current.links = record->links;
-    }
-    batch_add(&d->batch, m);
-    return block == NULL ? is_behind : flush_received(shard) || is_behind;
-}
-
-static void receive_messages(struct shard *shard, struct shard_messages_record *record)
-{
-    bool is_behind = false;
-
-    if (record->number != 0 && storable_notice_is_outdated(shard, &record->source, record->subject))
-        return; /* it is too short for a block of its own */
-    begin_work_for(shard, &record->source, record->subject, NULL, record->is_paid_by_links);
-    shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
-    shard->delivery->current.number = record->number;
-    for (uint32_t i = 0; i < record->count; i++) {
-        struct message m;
-        struct block *block = shard_messages_take_message(record, &m);
-
-        if (block != NULL) {
-            block_adopt(block, &shard->blocks);
-            shard->shard_messages.transit_bytes -= block->capacity;
-        }
-        if (m.tail_len > 0) {
-            is_behind = receive_message(shard, record, &m, block) || is_behind;
-        } else {
-            lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
-                                             .count = 1,
-                                             .account = record->source.account,
-                                             .subject = record->subject});
-        }
-        if (block != NULL)
-            block_unref(block);
-    }
-    is_behind = flush_received(shard) || is_behind;
-    if (is_behind && record->source.client_ref.cid != 0 &&
-        record->source.client_ref.shard != shard->index)
-        shard_messages_send_behind(shard, &record->source.client_ref);
-}
-
-void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
-{
-    struct shard_messages_record record;
-    struct peer *p;
-
-    shard_messages_read(bytes, &record);
-    p = shard_find(shard, record.source.client_ref.cid);
-    shard->step.blocks_others = true;
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
-    switch (record.kind) {
-    case SHARD_MESSAGES_MESSAGES:
-        shard->is_bulk = record.is_bulk;
-        shard->trace = record.trace;
-        shard->last_loss = LOSS_NONE;
-        receive_messages(shard, &record);
-        if (record.trace != NULL)
-            tracing_end(shard);
-        shard->is_bulk = false;
-        break;
-    case SHARD_MESSAGES_BEHIND:
-        if (p != NULL)
-            peer_note_behind(p, from);
-        break;
-    case SHARD_MESSAGES_NO_RESPONDERS:
-        if (p != NULL)
-            step_set_payer(shard, p->kind->account_of(p));
-        no_responders_reported(shard, &record.source.client_ref, record.subject);
-        break;
-    case SHARD_MESSAGES_FENCE:
-        shard_messages_answer_fence(shard, &record.source.client_ref);
-        break;
-    case SHARD_MESSAGES_FENCED:
-        if (p != NULL)
-            peer_note_fence_answer(p);
-        else if (record.source.client_ref.cid == 0)
-            note_value_fence_answer(shard);
-        break;
-    case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */
-        break;
-    }
 }

@@ -117,3 +117,14 @@ void no_responders_reported(struct shard *shard, const struct client_ref *client
         return;
     }
 }
+
+void no_responders_report(struct shard *shard, const struct client_ref *client_ref,
+                          struct bytes reply)
+{
+    if (client_ref->cid == 0 || reply.len == 0)
+        return;
+    if (client_ref->shard == shard->index)
+        no_responders_reported(shard, client_ref, reply);
+    else
+        shard_messages_send_no_responders(shard, client_ref, reply);
+}

@@ -57,6 +57,11 @@ void no_responders_send(struct client *c, struct bytes reply);
 void no_responders_expect(struct client *c, struct bytes reply, uint32_t reports,
                           uint32_t copies_before);
 
+/* Reports that nobody on this shard received a request: to the client that sent it, or to its shard. Does nothing if
+ * <reply> is empty, or if there is no such client. */
+void no_responders_report(struct shard *shard, const struct client_ref *client_ref,
+                          struct bytes reply);
+
 /* Handles one report. Answers the client after the last one. Unknown clients and requests are ignored. */
 void no_responders_reported(struct shard *shard, const struct client_ref *client_ref,
                             struct bytes reply);

@@ -1,0 +1,147 @@
+/* Records from other shards: see delivery_receive() in delivery.h. */
+#include "node/broker/account/account.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
+#include "node/broker/shard/shard_messages.h"
+
+/* An answer to a fence that has no cid is for the exchange of last values. */
+static void note_value_fence_answer(struct shard *shard)
+{
+    struct value_exchanges *all = &shard->broker->value_exchanges;
+
+    if (all->answers_due > 0 && --all->answers_due == 0 && all->oldest != NULL)
+        value_exchanges_continue(all, &shard->timers, shard->now_ns + 1);
+}
+
+/* Delivers a message from another shard that also reaches other accounts. Only service replies
+ * do. */
+static void receive_across_accounts(struct shard *shard, const struct source *from,
+                                    struct bytes subject, const struct message *m,
+                                    struct block *block)
+{
+    struct event event = delivery_event_of(subject, m);
+
+    if (shard->trace != NULL)
+        event.kind = EVENT_TRACED;
+    if (delivery_publish_at_once(shard, from, &event, block) == 0)
+        no_responders_report(shard, &from->client_ref, event.reply);
+}
+
+/* Delivers the batch. True if all the receivers are behind. */
+static bool flush_received(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    size_t least_pending;
+
+    delivery_flush(shard);
+    least_pending = d->results.least_pending;
+    d->results.least_pending = SIZE_MAX;
+    d->results.receiver_shards = 0; /* this shard does not read from the publisher */
+    return least_pending != SIZE_MAX && least_pending > PEER_BEHIND_BYTES;
+}
+
+/* Adds one message to the batch. <block> contains its tail; NULL: the record does. True if a
+ * batch was delivered first and all its receivers are behind. */
+static bool receive_message(struct shard *shard, const struct shard_messages_record *record,
+                            const struct message *m, struct block *block)
+{
+    const struct source *from = &record->source;
+    struct delivery *d = shard->delivery;
+    bool is_behind = false;
+
+    if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit) {
+        is_behind = flush_received(shard);
+        if (from->kind == SOURCE_WORK_NOTE) {
+            struct event event = delivery_event_of(record->subject, m);
+
+            atomic_load(&from->account->work_hooks)->receive(shard, record, &event);
+            return false;
+        }
+        if (!delivery_begin_batch(shard, from, record->subject, block))
+            return is_behind; /* out of memory: the message is lost */
+        if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
+            receive_across_accounts(shard, from, record->subject, m, block);
+            return is_behind;
+        }
+        d->current.links = record->links;
+    }
+    batch_add(&d->batch, m);
+    return block == NULL ? is_behind : flush_received(shard) || is_behind;
+}
+
+static void receive_messages(struct shard *shard, struct shard_messages_record *record)
+{
+    bool is_behind = false;
+
+    if (record->number != 0 && storable_notice_is_outdated(shard, &record->source, record->subject))
+        return; /* it is too short for a block of its own */
+    delivery_begin_work(shard, &record->source, record->subject, record->is_paid_by_links);
+    shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
+    shard->delivery->current.number = record->number;
+    for (uint32_t i = 0; i < record->count; i++) {
+        struct message m;
+        struct block *block = shard_messages_take_message(record, &m);
+
+        if (block != NULL) {
+            block_adopt(block, &shard->blocks);
+            shard->shard_messages.transit_bytes -= block->capacity;
+        }
+        if (m.tail_len > 0) {
+            is_behind = receive_message(shard, record, &m, block) || is_behind;
+        } else {
+            lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
+                                             .count = 1,
+                                             .account = record->source.account,
+                                             .subject = record->subject});
+        }
+        if (block != NULL)
+            block_unref(block);
+    }
+    is_behind = flush_received(shard) || is_behind;
+    if (is_behind && record->source.client_ref.cid != 0 &&
+        record->source.client_ref.shard != shard->index)
+        shard_messages_send_behind(shard, &record->source.client_ref);
+}
+
+void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
+{
+    struct shard_messages_record record;
+    struct peer *p;
+
+    shard_messages_read(bytes, &record);
+    p = shard_find(shard, record.source.client_ref.cid);
+    shard->step.blocks_others = true;
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
+    switch (record.kind) {
+    case SHARD_MESSAGES_MESSAGES:
+        shard->is_bulk = record.is_bulk;
+        shard->trace = record.trace;
+        shard->last_loss = LOSS_NONE;
+        receive_messages(shard, &record);
+        if (record.trace != NULL)
+            tracing_end(shard);
+        shard->is_bulk = false;
+        break;
+    case SHARD_MESSAGES_BEHIND:
+        if (p != NULL)
+            peer_note_behind(p, from);
+        break;
+    case SHARD_MESSAGES_NO_RESPONDERS:
+        if (p != NULL)
+            step_set_payer(shard, p->kind->account_of(p));
+        no_responders_reported(shard, &record.source.client_ref, record.subject);
+        break;
+    case SHARD_MESSAGES_FENCE:
+        shard_messages_answer_fence(shard, &record.source.client_ref);
+        break;
+    case SHARD_MESSAGES_FENCED:
+        if (p != NULL)
+            peer_note_fence_answer(p);
+        else if (record.source.client_ref.cid == 0)
+            note_value_fence_answer(shard);
+        break;
+    case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */
+        break;
+    }
+}
