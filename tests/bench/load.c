@@ -12,34 +12,40 @@
 #include "lib/load/fail.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/options.h"
+#include "tests/bench/sharing.h"
 
 static const struct {
     const char *name;
     void (*run)(const struct load_options *options);
+    bool needs_own_processor; /* its figures are wrong if it shares one with the broker */
     const char *help;
 } modes[] = {
-    {"flow", mode_flow, "publish at full speed: --pubs, --subs, --own, --queue"},
-    {"steps", mode_steps, "the same for each line \"run|flood MS COUNT\" of the input: -- PREFIX"},
-    {"beside", mode_beside,
+    {"flow", mode_flow, true, "publish at full speed: --pubs, --subs, --own, --queue"},
+    {"steps", mode_steps, false,
+     "the same for each line \"run|flood MS COUNT\" of the input: -- PREFIX"},
+    {"beside", mode_beside, true,
      "the same with --subscriptions other subscriptions: remaining share of the rate"},
-    {"as", mode_as, "the same without a user and as --user: remaining share of the rate"},
-    {"stall", mode_stall, "the same while one of --subs is stopped: remaining rate of the others"},
-    {"request", mode_request, "request and reply: --pairs, --outstanding"},
-    {"jobs", mode_jobs, "empty jobs through a work queue: --subs, --beanstalkd"},
-    {"paced", mode_paced, "latency at --rate messages a second"},
-    {"neighbour", mode_neighbour,
+    {"as", mode_as, true, "the same without a user and as --user: remaining share of the rate"},
+    {"stall", mode_stall, true,
+     "the same while one of --subs is stopped: remaining rate of the others"},
+    {"request", mode_request, true, "request and reply: --pairs, --outstanding"},
+    {"jobs", mode_jobs, false, "empty jobs through a work queue: --subs, --beanstalkd"},
+    {"paced", mode_paced, true, "latency at --rate messages a second"},
+    {"neighbour", mode_neighbour, false,
      "latency at --rate, while a client of another account attacks the node"},
-    {"handshake", mode_handshake, "logins one after another: --tls, --resumed"},
-    {"idle", mode_idle, "the broker's memory for each of --connections"},
-    {"subscriptions", mode_subscriptions, "the broker's memory for each of --subscriptions"},
-    {"readers", mode_readers,
+    {"handshake", mode_handshake, true, "logins one after another: --tls, --resumed"},
+    {"idle", mode_idle, false, "the broker's memory for each of --connections"},
+    {"subscriptions", mode_subscriptions, false, "the broker's memory for each of --subscriptions"},
+    {"readers", mode_readers, false,
      "--connections browsers: memory, deliveries, reconnecting: -- [FILE OF TOKENS]"},
-    {"interest", mode_interest,
+    {"interest", mode_interest, false,
      "time from a new subscription to its first message, across two nodes"},
-    {"join", mode_join, "time until a joining node knows --subscriptions of another: -- COMMAND"},
-    {"start", mode_start, "time from exec to listening, and memory: -- COMMAND"},
+    {"join", mode_join, false,
+     "time until a joining node knows --subscriptions of another: -- COMMAND"},
+    {"start", mode_start, false, "time from exec to listening, and memory: -- COMMAND"},
 };
 
+#define SHARED_MAX 0.3 /* of the broker's processor time */
 #define MODE_COUNT (sizeof modes / sizeof modes[0])
 
 static void print_help(void)
@@ -49,6 +55,19 @@ static void print_help(void)
         printf("  %-18s %s\n", modes[i].name, modes[i].help);
     printf("\nOptions (defaults in parentheses)\n");
     load_options_print();
+}
+
+/* tests/bench/run looks for the warning. */
+static void run_mode(size_t mode, const struct load_options *options)
+{
+    struct sharing *sharing = modes[mode].needs_own_processor ? sharing_start(options) : NULL;
+    double shared;
+
+    modes[mode].run(options);
+    shared = sharing != NULL ? sharing_stop(sharing) : 0;
+    if (shared > SHARED_MAX)
+        fprintf(stderr, "broker and load generator shared one processor for %.0f %% of the work\n",
+                100 * shared);
 }
 
 int main(int argc, char **argv)
@@ -66,7 +85,7 @@ int main(int argc, char **argv)
     for (size_t i = 0; i < MODE_COUNT; i++) {
         if (strcmp(argv[1], modes[i].name) == 0) {
             load_options_parse(&options, argc - 1, argv + 1);
-            modes[i].run(&options);
+            run_mode(i, &options);
             return 0;
         }
     }
