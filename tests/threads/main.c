@@ -1,0 +1,203 @@
+/* natter-threads: checks order, duplicates and losses in a cluster with real threads. See README.md. */
+#include "lib/base/clock.h"
+#include "tests/threads/clients.h"
+#include "tests/threads/nodes.h"
+#include "tests/threads/proxy.h"
+#include "tests/threads/require.h"
+#include "tests/threads/traffic.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+#define ROUNDS_A_PHASE 30
+#define CONFIRMATIONS_A_PHASE 10 /* before its rounds, which can delay a PONG for too long */
+#define ROUNDS_AROUND_A_CUT 4
+#define RELOAD_ONE_IN 8 /* rounds */
+#define RECOVERY_NS_MAX (300 * CLOCK_NS_A_SECOND)
+
+/* A lost message counts at most once for each subscriber, and so does its response. */
+#define LOSSES_A_MESSAGE_MAX 8
+
+unsigned long long test_seed;
+static struct random chance;
+static unsigned moves;
+
+/* Serves the clients until <lacks> returns NULL. Returns its text if nothing has arrived for <silence_ms>. */
+static const char *serve_while(const char *(*lacks)(void), int silence_ms)
+{
+    const char *lack;
+
+    for (int silent_ms = 0; (lack = lacks()) != NULL && silent_ms < silence_ms;)
+        silent_ms = clients_serve(50) ? 0 : silent_ms + 50;
+    return lack;
+}
+
+static void wait_while(const char *(*lacks)(void))
+{
+    const char *lack = serve_while(lacks, SILENCE_SECONDS_MAX * 1000);
+
+    require(lack == NULL, "this does not arrive: %s", lack);
+}
+
+/* The moves and reloads come while the messages of this round and of earlier ones are on their way. */
+static void run_rounds(unsigned count)
+{
+    static const char *const lanes[] = {"always", "always", "always", "auto", "never"};
+
+    while (count-- > 0) {
+        traffic_send_round();
+        clients_serve(0);
+        for (int i = 0; i < 2; i++)
+            moves += nodes_move_clients(random_below(&chance, NODES), &chance);
+        if (random_below(&chance, RELOAD_ONE_IN) == 0) {
+            unsigned node = random_below(&chance, HUB_NODES);
+
+            nodes_set_lanes(node, lanes[random_below(&chance, sizeof lanes / sizeof lanes[0])]);
+        }
+        wait_while(traffic_lacks_room);
+    }
+}
+
+/* Waits until each stream reaches its subscribers, over links that have not changed meanwhile. */
+static void wait_for_cluster(void)
+{
+    uint64_t end_ns = clock_now_ns() + RECOVERY_NS_MAX;
+    uint64_t links = 0;
+    const char *lack = "a route or the leaf connection";
+
+    for (;;) {
+        uint64_t before = links;
+
+        links = nodes_identify_links();
+        if (links != 0 && links == before && lack == NULL)
+            break;
+        require(clock_now_ns() < end_ns, "the cluster does not recover: it lacks %s",
+                links == 0 || lack == NULL ? "a route or the leaf connection" : lack);
+        if (links == 0) {
+            clients_serve(50);
+            continue;
+        }
+        if (links != before)
+            traffic_set_reliable(false);
+        traffic_send_probes();
+        wait_while(traffic_lacks_pongs);
+        lack = serve_while(traffic_lacks_probes, 100);
+    }
+    traffic_set_reliable(true);
+}
+
+static void run_reliable_phase(void)
+{
+    traffic_confirm(CONFIRMATIONS_A_PHASE);
+    wait_while(traffic_lacks_pongs);
+    run_rounds(ROUNDS_A_PHASE);
+    wait_while(traffic_lacks_pongs);
+    wait_while(traffic_lacks_messages);
+}
+
+static uint64_t least_lost;
+
+static const char *lacks_counted_losses(void)
+{
+    return nodes_count_lost().total < least_lost ? "the count of lost messages" : NULL;
+}
+
+/* No message leaves the frozen proxy, and no PONG confirms one. So the nodes must count each of them. */
+static void cut_everything(void)
+{
+    traffic_set_reliable(false);
+    proxy_freeze();
+    least_lost = nodes_count_lost().total + traffic_send_probes();
+    run_rounds(1);
+    wait_while(traffic_lacks_pongs);
+    nodes_identify_links(); /* empties the rings between shards */
+    proxy_cut(PROXY_CUT_ALL);
+    run_rounds(ROUNDS_AROUND_A_CUT);
+    wait_while(lacks_counted_losses);
+}
+
+static void cut_in_mid_traffic(enum proxy_cut which)
+{
+    traffic_set_reliable(false);
+    run_rounds(ROUNDS_AROUND_A_CUT);
+    proxy_cut(which);
+    run_rounds(ROUNDS_AROUND_A_CUT);
+}
+
+static void check_losses(void)
+{
+    struct lost_counts lost = nodes_count_lost();
+    uint64_t sure = 0;
+
+    for (enum loss reason = 0; reason < LOSS_COUNT; reason++) {
+        require(lost.by_reason[reason] == 0 || reason == LOSS_ROUTE_CLOSED ||
+                    reason == LOSS_NO_QUEUE_MEMBER,
+                "the nodes have lost %llu messages as %s",
+                (unsigned long long)lost.by_reason[reason], loss_name(reason));
+        sure += lost.by_reason[reason];
+    }
+    require(sure <= LOSSES_A_MESSAGE_MAX * traffic_counts().unreliable,
+            "the nodes count %llu lost messages", (unsigned long long)sure);
+}
+
+static void report(void)
+{
+    struct traffic_counts traffic = traffic_counts();
+    struct proxy_counts proxy = proxy_counts();
+
+    fprintf(stderr,
+            "published=%llu received=%llu skipped=%llu confirmed=%llu gaps=%llu moves=%u "
+            "lanes_used=%u lanes_closed=%u cuts=%u\n",
+            (unsigned long long)traffic.published, (unsigned long long)traffic.received,
+            (unsigned long long)traffic.skipped, (unsigned long long)traffic.confirmed,
+            (unsigned long long)traffic.gaps, moves, proxy.lanes_used, proxy.lanes_closed,
+            proxy.cuts);
+    require(moves >= ROUNDS_A_PHASE, "too few clients have moved");
+    require(traffic.skipped > 0 && traffic.gaps > 0, "the cuts have lost no message");
+}
+
+static unsigned long long read_number(const char *name, unsigned long long otherwise)
+{
+    const char *text = getenv(name);
+
+    return text == NULL ? otherwise : strtoull(text, NULL, 10);
+}
+
+int main(void)
+{
+    unsigned long long cycles = read_number("NATTER_CYCLES", 1);
+    uint64_t lost_at_start;
+
+    require(random_secure(&test_seed, sizeof test_seed), "no random numbers");
+    test_seed = read_number("NATTER_SEED", test_seed);
+    fprintf(stderr, "NATTER_SEED=%llu\n", test_seed);
+    random_init(&chance, test_seed);
+    signal(SIGPIPE, SIG_IGN);
+    proxy_start(random_next(&chance));
+    nodes_start();
+    traffic_start(&chance);
+
+    wait_for_cluster();
+    lost_at_start = nodes_count_lost().total;
+    for (unsigned long long i = 0; i < cycles; i++)
+        run_reliable_phase();
+    require(nodes_count_lost().total == lost_at_start, "the nodes count losses without a cut");
+    for (unsigned long long i = 0; i < 3 * cycles; i++) {
+        if (i % 3 == 2)
+            cut_everything();
+        else
+            cut_in_mid_traffic(i % 3 == 0 ? PROXY_CUT_LANE : PROXY_CUT_ROUTE);
+        wait_for_cluster();
+        run_reliable_phase();
+    }
+    check_losses();
+    report();
+
+    traffic_send_round(); /* the nodes stop while they are busy */
+    clients_serve(0);
+    clients_close();
+    nodes_stop();
+    proxy_stop();
+    traffic_free();
+    return 0;
+}

@@ -1,0 +1,285 @@
+#include "tests/threads/proxy.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/random.h"
+#include "tests/threads/clients.h"
+#include "tests/threads/require.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+
+#define PAIRS_MAX 256
+#define DELAY_ONE_IN 6 /* reads */
+#define DELAY_MS_MAX 30
+
+/* One direction of a connection. */
+struct flow {
+    int from;
+    bool has_ended;
+    uint64_t due_ns; /* <data> waits until then */
+    size_t len;
+    size_t written;
+    char data[32768];
+};
+
+struct pair {
+    struct flow flows[2]; /* the first one comes from the node that has dialled */
+    bool has_begun;
+    bool is_lane;
+    bool has_messages;
+    bool is_cut;
+};
+
+static struct {
+    pthread_t thread;
+    pthread_mutex_t lock; /* for all fields; the thread releases it only while it polls */
+    pthread_cond_t closed;
+    int bell;
+    int listeners[PROXY_PORTS];
+    uint16_t targets[PROXY_PORTS];
+    struct pair *pairs[PAIRS_MAX];
+    unsigned count;
+    unsigned closing; /* pairs that are cut, and still open at a node */
+    bool is_frozen;
+    bool is_stopping;
+    struct random random;
+    struct proxy_counts counts;
+} proxy = {.lock = PTHREAD_MUTEX_INITIALIZER, .closed = PTHREAD_COND_INITIALIZER};
+
+/* --- the proxy's thread ---------------------------------------------------------------------- */
+
+static void accept_pair(unsigned index)
+{
+    int fd = accept4(proxy.listeners[index], NULL, NULL, SOCK_NONBLOCK);
+    int target = fd < 0 ? -1 : connect_to_port(proxy.targets[index]);
+    struct pair *pair;
+
+    if (target < 0) { /* the node has stopped */
+        if (fd >= 0)
+            close(fd);
+        return;
+    }
+    pair = calloc(1, sizeof *pair);
+    require(pair != NULL && proxy.count < PAIRS_MAX, "the nodes open too many connections");
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    pair->flows[0].from = fd;
+    pair->flows[1].from = target;
+    proxy.pairs[proxy.count++] = pair;
+}
+
+static bool contains(const struct flow *flow, const char *text)
+{
+    return memmem(flow->data, flow->len, text, strlen(text)) != NULL;
+}
+
+static void classify(struct pair *pair, const struct flow *flow)
+{
+    if (!pair->has_begun && flow == &pair->flows[0]) {
+        pair->has_begun = true;
+        pair->is_lane = contains(flow, "\"lane\":");
+    }
+    if (pair->is_lane && !pair->has_messages && contains(flow, "RMSG ")) {
+        pair->has_messages = true;
+        proxy.counts.lanes_used++;
+    }
+}
+
+static void serve_flow(struct pair *pair, unsigned side, bool is_readable, uint64_t now_ns)
+{
+    struct flow *flow = &pair->flows[side];
+    int to = pair->flows[1 - side].from;
+    ssize_t n;
+
+    if (is_readable && flow->len == 0) {
+        n = read(flow->from, flow->data, sizeof flow->data);
+        flow->has_ended = n == 0 || (n < 0 && errno != EAGAIN);
+        if (flow->has_ended)
+            shutdown(to, SHUT_WR);
+        flow->len = n > 0 && !pair->is_cut ? (size_t)n : 0;
+        flow->written = 0;
+        classify(pair, flow);
+        if (random_below(&proxy.random, DELAY_ONE_IN) == 0)
+            flow->due_ns = now_ns + random_below(&proxy.random, DELAY_MS_MAX) * CLOCK_NS_A_MS;
+    }
+    if (flow->len == 0 || now_ns < flow->due_ns)
+        return;
+    n = send(to, flow->data + flow->written, flow->len - flow->written, MSG_NOSIGNAL);
+    flow->written += n > 0 ? (size_t)n : 0;
+    if (flow->written == flow->len || (n < 0 && errno != EAGAIN))
+        flow->len = 0;
+}
+
+static void free_pair(unsigned index)
+{
+    struct pair *pair = proxy.pairs[index];
+
+    close(pair->flows[0].from);
+    close(pair->flows[1].from);
+    proxy.counts.lanes_closed += pair->has_messages && !pair->is_cut;
+    proxy.closing -= pair->is_cut;
+    pthread_cond_signal(&proxy.closed);
+    proxy.pairs[index] = proxy.pairs[--proxy.count];
+    free(pair);
+}
+
+/* Fills <fds> with the bell, the entrances, and two entries for each pair. Returns the timeout for poll(). */
+static int list_sockets(struct pollfd *fds)
+{
+    int timeout_ms = -1;
+
+    *fds++ = (struct pollfd){.fd = proxy.bell, .events = POLLIN};
+    for (unsigned i = 0; i < PROXY_PORTS; i++)
+        *fds++ = (struct pollfd){proxy.targets[i] == 0 ? -1 : proxy.listeners[i], POLLIN, 0};
+    for (unsigned i = 0; i < 2 * proxy.count; i++) {
+        const struct flow *flow = &proxy.pairs[i / 2]->flows[i % 2];
+
+        *fds++ = (struct pollfd){flow->has_ended || flow->len > 0 ? -1 : flow->from, POLLIN, 0};
+        if (flow->len > 0)
+            timeout_ms = 2;
+    }
+    return timeout_ms;
+}
+
+static void *run_proxy(void *arg)
+{
+    struct pollfd fds[1 + PROXY_PORTS + 2 * PAIRS_MAX];
+    const struct pollfd *of_pairs = fds + 1 + PROXY_PORTS;
+
+    pthread_mutex_lock(&proxy.lock);
+    while (!proxy.is_stopping) {
+        int timeout_ms = list_sockets(fds);
+        nfds_t count = proxy.is_frozen ? 1 : 1 + PROXY_PORTS + 2 * proxy.count;
+        uint64_t now_ns;
+
+        pthread_mutex_unlock(&proxy.lock);
+        poll(fds, count, timeout_ms);
+        now_ns = clock_now_ns();
+        pthread_mutex_lock(&proxy.lock);
+        if (fds[0].revents != 0)
+            eventfd_read(proxy.bell, &(eventfd_t){0});
+        if (proxy.is_frozen)
+            continue;
+        for (unsigned i = proxy.count; i-- > 0;) {
+            for (unsigned side = 0; side < 2; side++)
+                serve_flow(proxy.pairs[i], side, of_pairs[2 * i + side].revents != 0, now_ns);
+            if (proxy.pairs[i]->flows[0].has_ended && proxy.pairs[i]->flows[1].has_ended)
+                free_pair(i);
+        }
+        for (unsigned i = 0; i < PROXY_PORTS; i++) {
+            if (fds[1 + i].revents != 0)
+                accept_pair(i);
+        }
+    }
+    while (proxy.count > 0)
+        free_pair(0);
+    pthread_mutex_unlock(&proxy.lock);
+    return arg;
+}
+
+/* --- the test's thread ----------------------------------------------------------------------- */
+
+static void unlock_and_wake(void)
+{
+    pthread_mutex_unlock(&proxy.lock);
+    eventfd_write(proxy.bell, 1);
+}
+
+void proxy_start(uint64_t seed)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+
+    random_init(&proxy.random, seed);
+    proxy.bell = eventfd(0, 0);
+    for (unsigned i = 0; i < PROXY_PORTS; i++) {
+        int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+
+        require(bind(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
+                    listen(fd, PAIRS_MAX) == 0,
+                "the proxy cannot listen");
+        proxy.listeners[i] = fd;
+    }
+    require(pthread_create(&proxy.thread, NULL, run_proxy, NULL) == 0, "the proxy has no thread");
+}
+
+void proxy_stop(void)
+{
+    pthread_mutex_lock(&proxy.lock);
+    proxy.is_stopping = true;
+    unlock_and_wake();
+    pthread_join(proxy.thread, NULL);
+}
+
+uint16_t proxy_port(unsigned index)
+{
+    struct sockaddr_in address = {0};
+
+    getsockname(proxy.listeners[index], (struct sockaddr *)&address, &(socklen_t){sizeof address});
+    return ntohs(address.sin_port);
+}
+
+void proxy_lead_to(unsigned index, uint16_t port)
+{
+    pthread_mutex_lock(&proxy.lock);
+    proxy.targets[index] = port;
+    unlock_and_wake();
+}
+
+void proxy_freeze(void)
+{
+    pthread_mutex_lock(&proxy.lock);
+    proxy.is_frozen = true;
+    unlock_and_wake();
+}
+
+/* Both nodes read the end of the stream. The proxy discards what they still send, until they close. */
+static void cut_pair(struct pair *pair)
+{
+    for (unsigned side = 0; side < 2; side++) {
+        shutdown(pair->flows[side].from, SHUT_WR);
+        pair->flows[side].len = 0;
+    }
+    pair->is_cut = true;
+    proxy.closing++;
+    proxy.counts.cuts++;
+}
+
+void proxy_cut(enum proxy_cut which)
+{
+    struct timespec deadline;
+    unsigned first;
+
+    clock_gettime(CLOCK_REALTIME, &deadline);
+    deadline.tv_sec += SILENCE_SECONDS_MAX;
+    pthread_mutex_lock(&proxy.lock);
+    first = random_below(&proxy.random, PAIRS_MAX);
+    for (unsigned i = 0; i < proxy.count && (which == PROXY_CUT_ALL || proxy.closing == 0); i++) {
+        struct pair *pair = proxy.pairs[(first + i) % proxy.count];
+
+        if (which == PROXY_CUT_ALL || pair->is_lane == (which == PROXY_CUT_LANE))
+            cut_pair(pair);
+    }
+    proxy.is_frozen = false;
+    eventfd_write(proxy.bell, 1);
+    while (proxy.closing > 0) {
+        require(pthread_cond_timedwait(&proxy.closed, &proxy.lock, &deadline) == 0,
+                "a node does not close a connection that was cut");
+    }
+    pthread_mutex_unlock(&proxy.lock);
+}
+
+struct proxy_counts proxy_counts(void)
+{
+    struct proxy_counts counts;
+
+    pthread_mutex_lock(&proxy.lock);
+    counts = proxy.counts;
+    pthread_mutex_unlock(&proxy.lock);
+    return counts;
+}
