@@ -88,7 +88,7 @@ static void flush_output(struct sim_client *c)
 {
     struct sim_text text = c->output;
 
-    if (c->is_gone || c->socket.peer == NULL || text.len == 0)
+    if (c->is_gone || c->socket.peer == NULL || text.len == 0 || c->is_gathering)
         return;
     if (!can_send(c)) {
         if (c->socket.node->host.state == HOST_UP)

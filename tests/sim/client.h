@@ -56,6 +56,7 @@ struct sim_client {
     bool is_restricted; /* may not receive some subjects: see users.h */
     bool has_no_echo;   /* does not receive its own messages */
     bool is_stalled;    /* reads nothing */
+    bool is_gathering;  /* its output waits, so that the node reads several messages at once */
     bool has_stalled;   /* may still receive messages of ended subscriptions */
     bool is_draining;   /* closes the connection after the next PONG */
     bool is_drained;    /* PONG has arrived */

@@ -117,6 +117,15 @@ static void add_client(struct sim *sim)
         subscribe_as_service(sim, c);
 }
 
+/* The node delivers these together, if their subjects match the same patterns. */
+static void publish_many_subjects(struct sim *sim, struct sim_client *c)
+{
+    for (unsigned left = 2 + sim_below(sim, 6); left-- > 0;) {
+        c->is_gathering = left > 0;
+        sim_oracle_publish(c, subjects[sim_below(sim, SUBJECT_COUNT)], NULL, pick_size(sim));
+    }
+}
+
 static void publish_randomly(struct sim *sim)
 {
     struct sim_client *c = sim_pick_client(sim);
@@ -131,6 +140,8 @@ static void publish_randomly(struct sim *sim)
         sim_oracle_request(c, UNUSED_SUBJECT, 20);
     else if (sim_happens(sim, 4))
         sim_oracle_request(c, subject, sim_below(sim, 100));
+    else if (sim_happens(sim, 4))
+        publish_many_subjects(sim, c);
     else
         for (; count > 0; count--) /* messages to one subject in a row are delivered together */
             sim_oracle_publish(c, subject, NULL, pick_size(sim));

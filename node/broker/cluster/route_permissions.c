@@ -58,6 +58,12 @@ static bool list_matches(const struct server_urls *list, struct bytes subject)
     return false;
 }
 
+bool route_permissions_concern(const struct shard *shard, const struct route *route)
+{
+    return route_permissions_restrict(shard) ||
+           route->info.import_allow.count + route->info.import_deny.count > 0;
+}
+
 bool route_permissions_other_imports(const struct route *route, const struct account *account,
                                      struct bytes subject)
 {

@@ -33,6 +33,9 @@ bool route_permissions_announce(const struct shard *shard, const struct account 
 bool route_permissions_export(const struct shard *shard, const struct account *account,
                               struct bytes subject);
 
+/* Whether this node or the one at <route> restricts any subject. The account must be locked. */
+bool route_permissions_concern(const struct shard *shard, const struct route *route);
+
 /* Whether the node at <route> accepts messages to <subject>. The account must be locked. */
 bool route_permissions_other_imports(const struct route *route, const struct account *account,
                                      struct bytes subject);

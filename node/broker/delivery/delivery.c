@@ -261,10 +261,12 @@ static inline uint64_t origin_id_of(const struct source *from)
     return interest_origin(from->origin);
 }
 
-/* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: that of the last source. False
- * when out of memory: the first message is lost. Inlined: clients with many subjects begin one for each message. */
-__attribute__((always_inline)) static inline bool
-open_batch(struct shard *shard, uint32_t copy, struct bytes subject, struct block *holder)
+/* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: that of the last source.
+ * <has_links>: another shard has chosen the receivers. False when out of memory: the first message is lost. Inlined:
+ * clients with many subjects begin one for each message. */
+__attribute__((always_inline)) static inline bool open_batch(struct shard *shard, uint32_t copy,
+                                                             struct bytes subject,
+                                                             struct block *holder, bool has_links)
 {
     struct delivery *d = shard->delivery;
     const struct source *from = &d->source;
@@ -275,7 +277,9 @@ open_batch(struct shard *shard, uint32_t copy, struct bytes subject, struct bloc
     d->current.rule = *source_rule_of(from);
     d->current.origin_id = origin_id_of(from);
     d->batch.holder = holder;
-    d->current.plan = plan_find(shard, d->source.account, subject, d->source.left_accounts);
+    d->current.plan = has_links
+                          ? plan_for_links(shard, from->account, subject)
+                          : plan_find(shard, d->source.account, subject, d->source.left_accounts);
     if (d->current.plan == NULL) {
         d->current.subject = subject;
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
@@ -283,6 +287,7 @@ open_batch(struct shard *shard, uint32_t copy, struct bytes subject, struct bloc
     }
     d->current.subject = plan_subject(d->current.plan);
     d->current.subject_len = 0;
+    d->batch.subject_max = 0;
     d->current.limit = d->current.plan->batch_max;
     return true;
 }
@@ -299,7 +304,7 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     delivery_flush(shard);
     copy = d->source.client_ref.copy;
     d->source = *from;
-    return open_batch(shard, copy, subject, holder);
+    return open_batch(shard, copy, subject, holder, from->kind == SOURCE_SHARD_LINKS);
 }
 
 void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject,
@@ -318,11 +323,11 @@ bool delivery_begin_batch(struct shard *shard, const struct source *from, struct
  * only once for as many subjects. */
 #define MISFITS_MAX 8
 
-static bool fits_plan(struct delivery *d, struct client *c, struct bytes subject)
+static bool fits_plan(struct delivery *d, struct bytes subject)
 {
     if (d->current.misfits >= MISFITS_MAX && ++d->current.misfits < 2 * MISFITS_MAX)
         return false;
-    if (plan_fits(d->current.plan, d->shard, c->account, subject)) {
+    if (plan_fits(d->current.plan, d->shard, d->source.account, subject)) {
         d->current.misfits = 0;
         return true;
     }
@@ -330,15 +335,17 @@ static bool fits_plan(struct delivery *d, struct client *c, struct bytes subject
     return false;
 }
 
+static inline bool has_subject_before_tail(const struct event *e)
+{
+    return e->subject.data + e->subject.len + 1 == e->tail.data;
+}
+
 /* Goes on with the current batch if the next message has another subject but the same receivers. Messages are then
  * rendered with the subject that precedes their tails, so a mapped subject begins a new batch. */
-static inline bool continue_batch(struct client *c, const struct event *e)
+static inline bool continue_batch(struct delivery *d, const struct event *e)
 {
-    struct delivery *d = c->peer.shard->delivery;
-
-    if (d->current.plan == NULL || !d->current.plan->is_general ||
-        e->subject.data + e->subject.len + 1 != e->tail.data || protocol_log_is_on() ||
-        !fits_plan(d, c, e->subject))
+    if (d->current.plan == NULL || !d->current.plan->is_general || !has_subject_before_tail(e) ||
+        protocol_log_is_on() || !fits_plan(d, e->subject))
         return false;
     d->current.subject = e->subject;
     d->current.subject_len = (uint16_t)e->subject.len;
@@ -356,14 +363,14 @@ bool delivery_begin(struct client *c, const struct event *event, struct block *h
     uint32_t copy;
     bool has_plan;
 
-    if (continue_batch(c, event))
+    if (continue_batch(d, event))
         return true;
     delivery_flush(shard); /* as begin_batch(), but the source is written only once */
     copy = d->source.client_ref.copy;
     d->source = of_client;
     d->source.peer = &c->peer;
     d->source.account = c->account;
-    has_plan = open_batch(shard, copy, event->subject, holder);
+    has_plan = open_batch(shard, copy, event->subject, holder, false);
 
     if (c->verbose) /* its own subscriptions receive a message before the +OK of the next one */
         d->current.limit = 1;
@@ -713,19 +720,33 @@ static inline bool names_the_same(const struct source *source, struct bytes queu
     return bytes_equal(source->queues, queues) && bytes_equal(source->left_accounts, left_accounts);
 }
 
+/* Whether a message from a link may join the current batch, although it has another subject than the plan. Not inlined,
+ * to keep delivery_publish_routed() small. */
+__attribute__((noinline)) static bool continues_mixed(struct delivery *d, const struct event *m)
+{
+    if (d->source.stored_subject.len > 0 || d->shard->step.link_payer != NULL ||
+        is_imported_elsewhere(&d->source, m))
+        return false;
+    return bytes_equal(d->current.subject, m->subject) ? has_subject_before_tail(m)
+                                                       : continue_batch(d, m);
+}
+
 /* Whether a message belongs to the current batch, which comes from the same link if there is one. */
-static inline bool continues_routed(const struct delivery *d, const struct account *account,
+static inline bool continues_routed(struct delivery *d, const struct account *account,
                                     enum source_kind kind, const struct route_event *event)
 {
     const struct event *m = &event->message;
     const struct source *source = &d->source;
+    bool has_plan_subject = delivery_has_batch_for(d, m->subject) && d->current.subject_len == 0;
 
-    return m->tail.len > 0 && delivery_has_batch_for(d, m->subject) && source->account == account &&
-           source->kind == kind &&
+    return m->tail.len > 0 &&
+           (has_plan_subject || (d->current.plan != NULL && d->current.plan->is_general)) &&
+           source->account == account && source->kind == kind &&
            (source->peer->type == PEER_LEAF ? atomic_load(&account->mappings) == NULL
                                             : bytes_equal(source->origin, event->origin)) &&
            names_the_same(source, event->queues) && !has_forged_id(m) &&
-           bytes_equal(source->stored_subject, jetstream_stored_subject(m->reply));
+           bytes_equal(source->stored_subject, jetstream_stored_subject(m->reply)) &&
+           (has_plan_subject || continues_mixed(d, m));
 }
 
 void delivery_publish_routed(struct peer *peer, struct account *account, enum source_kind kind,

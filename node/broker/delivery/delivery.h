@@ -168,6 +168,8 @@ static inline struct shard_batch delivery_for_shard(const struct delivery *d, un
     struct shard_batch batch = {.to = to,
                                 .source = d->source,
                                 .subject = plan_subject(d->current.plan),
+                                .stamp = d->current.plan->stamp,
+                                .subject_max = d->batch.subject_max,
                                 .messages = d->batch.messages,
                                 .count = d->batch.count};
 

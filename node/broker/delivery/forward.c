@@ -133,12 +133,11 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
         route_queue_added(&route->queue, to, outbox, bytes);
 }
 
-/* Whether the other side takes a message with a payload and a reply subject of these sizes. */
-static bool fits(const struct link *link, const struct form *form, uint64_t size,
-                 uint64_t reply_len)
+/* Whether the other side takes a message with a payload of this size, and <more> bytes in its line than the form has. */
+static bool fits(const struct link *link, const struct form *form, uint64_t size, uint64_t more)
 {
     return size <= link->sent_payload_max &&
-           form->prefix.len + form->queues.len + form->left_accounts.len + reply_len + LINE_SLACK <=
+           form->prefix.len + form->queues.len + form->left_accounts.len + more + LINE_SLACK <=
                LINK_SENT_LINE_MAX;
 }
 
@@ -156,8 +155,11 @@ static bool append_fitting(struct shard *shard, struct link *link, const struct 
 
     for (uint32_t n = 0, at = chain->at; n < chain->count; n++) {
         const struct message *m = &batch->messages[at];
+        uint64_t longer =
+            m->subject_len > form->subject_len ? m->subject_len - form->subject_len : 0;
 
-        if (fits(link, form, m->size - (form->headers ? 0 : m->header_len), m->reply_len)) {
+        if (fits(link, form, m->size - (form->headers ? 0 : m->header_len),
+                 m->reply_len + longer)) {
             *end = (uint16_t)at;
             end = &next[at];
         } else {
@@ -214,7 +216,7 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
             continue;
         /* Usually even the sums of the batch fit. */
         if (!fits(link, form, d->batch.payload_bytes,
-                  d->batch.tail_bytes - d->batch.payload_bytes) &&
+                  d->batch.tail_bytes - d->batch.payload_bytes + d->batch.subject_max) &&
             append_fitting(shard, link, &what, form)) {
             bytes = 0;
             continue;
@@ -269,6 +271,7 @@ static void append_to_nodes(struct shard *shard, const struct route_targets *tar
     const struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
     struct form form = {.prefix = plan_text(p, p->route_prefix_at, p->route_prefix_len),
+                        .subject_len = p->subject_len,
                         .queues = targets->queues,
                         .left_accounts = d->source.left_accounts,
                         .server_letter = 'R'};
@@ -304,7 +307,8 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct delivery *d = shard->delivery;
     struct bytes subject = targets->subject;
     struct bytes no_sid = bytes_of("", 0);
-    struct form form = {.queues = targets->queues, .server_letter = 'L'};
+    struct form form = {
+        .subject_len = subject.len, .queues = targets->queues, .server_letter = 'L'};
 
     if (leafnodes_have_changes(shard->broker->leafnodes))
         send_interest_to_leafs(shard, targets, chain);
@@ -448,7 +452,7 @@ static bool is_same_queue_set(const struct queue_set *a, const struct queue_set 
 static size_t queue_names_max(const struct delivery *d)
 {
     size_t others = d->current.plan->route_prefix_len + d->source.left_accounts.len +
-                    d->source.origin.len + LINE_SLACK;
+                    d->source.origin.len + d->batch.subject_max + LINE_SLACK;
     size_t reply_len = 0;
 
     for (uint32_t i = 0; i < d->batch.count; i++) {

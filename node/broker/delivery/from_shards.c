@@ -41,16 +41,45 @@ static bool flush_received(struct shard *shard)
     return least_pending != SIZE_MAX && least_pending > PEER_BEHIND_BYTES;
 }
 
+/* Whether the current batch takes the messages of the record, whatever their subjects. The other shard has found that
+ * they all match the same patterns. If the plan here has the same stamp, it lists only subscriptions to these patterns.
+ * A subscription to other patterns is younger than the messages. */
+static bool takes_all_subjects(const struct delivery *d, const struct shard_messages_record *record)
+{
+    return record->source.kind == SOURCE_SHARD_LINKS ||
+           (d->current.plan->is_general && d->current.plan->stamp == record->stamp);
+}
+
+/* Begins a batch with <m>. Clears record->stamp if each subject needs a plan of its own. False when out of memory. */
+static bool begin_received(struct shard *shard, struct shard_messages_record *record,
+                           const struct message *m, struct block *block)
+{
+    struct delivery *d = shard->delivery;
+
+    if (record->subject_max > 0 && record->stamp != 0) {
+        if (!delivery_begin_batch(shard, &record->source, record->subject, block))
+            return false;
+        if (takes_all_subjects(d, record)) {
+            d->batch.subject_max = record->subject_max;
+            return true;
+        }
+        record->stamp = 0;
+    }
+    return delivery_begin_batch(shard, &record->source, message_subject(m, record->subject), block);
+}
+
 /* Adds one message to the batch. <block> contains its tail; NULL: the record does. True if a
  * batch was delivered first and all its receivers are behind. */
-static bool receive_message(struct shard *shard, const struct shard_messages_record *record,
-                            const struct message *m, struct block *block)
+static bool receive_message(struct shard *shard, struct shard_messages_record *record,
+                            struct message *m, struct block *block)
 {
     const struct source *from = &record->source;
     struct delivery *d = shard->delivery;
     bool is_behind = false;
 
-    if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit) {
+    if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit ||
+        (record->subject_max > 0 && record->stamp == 0 &&
+         !bytes_equal(message_subject(m, record->subject), d->current.subject))) {
         is_behind = flush_received(shard);
         if (from->kind == SOURCE_WORK_NOTE) {
             struct event event = delivery_event_of(record->subject, m);
@@ -58,14 +87,16 @@ static bool receive_message(struct shard *shard, const struct shard_messages_rec
             atomic_load(&from->account->work_hooks)->receive(shard, record, &event);
             return false;
         }
-        if (!delivery_begin_batch(shard, from, record->subject, block))
+        if (!begin_received(shard, record, m, block))
             return is_behind; /* out of memory: the message is lost */
         if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
-            receive_across_accounts(shard, from, record->subject, m, block);
+            receive_across_accounts(shard, from, message_subject(m, record->subject), m, block);
             return is_behind;
         }
         d->current.links = record->links;
     }
+    if (record->stamp == 0)
+        m->subject_len = 0; /* it has the subject of the plan */
     batch_add(&d->batch, m);
     return block == NULL ? is_behind : flush_received(shard) || is_behind;
 }

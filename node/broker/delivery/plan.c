@@ -74,6 +74,7 @@ void plan_cache_clear(struct plan_cache *cache)
 void plan_cache_fini(struct plan_cache *cache)
 {
     plan_cache_clear(cache);
+    plan_free(&cache->for_links);
     free(cache->plans);
     free(cache->matches);
     plan_cache_init(cache, cache->own_shard);
@@ -94,6 +95,7 @@ void plan_cache_fini(struct plan_cache *cache)
 
 /* State while a plan is built. */
 struct builder {
+    const struct shard *shard;
     struct plan_cache *cache;
     struct plan *plan;
     enum queue_affinity affinity;
@@ -246,10 +248,18 @@ static bool collect_imported(struct builder *builder, const struct stream_import
 }
 
 /* Whether other subjects with the same patterns may not reach the subscription. */
-static bool is_for_one_subject(const struct subscription *sub, struct bytes subject)
+static bool is_for_one_subject(const struct builder *builder, const struct subscription *sub)
 {
-    return bytes_equal(subscription_pattern(sub), subject) ||
-           client_of(sub->peer)->login.permissions != NULL;
+    struct bytes subject = plan_subject(builder->plan);
+
+    if (bytes_equal(subscription_pattern(sub), subject))
+        return true;
+    if (sub->peer->type == PEER_CLIENT)
+        return client_of(sub->peer)->login.permissions != NULL;
+    if (sub->peer->type == PEER_ROUTE)
+        return route_permissions_concern(builder->shard, route_of(sub->peer));
+    return sub->stream_import != NULL || subject.data[0] == '$' ||
+           !leaf_rules_allow_all(&leaf_of(sub->peer)->rules);
 }
 
 /* Adds a subscription without a sid: an imported one, one for last values, a work queue, or service replies. */
@@ -325,13 +335,11 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     struct route *route = route_of(sub->peer);
     struct plan_match *match;
 
-    builder->depends_on_subject |= sub->peer->type == PEER_LEAF;
+    if (route == NULL && sub->peer->type != PEER_LEAF && !subscription_has_sid(sub))
+        return collect_without_sid(builder, sub);
+    builder->depends_on_subject = builder->depends_on_subject || is_for_one_subject(builder, sub);
     if (sub->peer->type == PEER_LEAF)
         return collect_of_leaf(builder, sub);
-    if (route == NULL && !subscription_has_sid(sub))
-        return collect_without_sid(builder, sub);
-    builder->depends_on_subject = builder->depends_on_subject || route != NULL ||
-                                  is_for_one_subject(sub, plan_subject(builder->plan));
     if (route == NULL ? !client_may_receive(sub, plan_subject(builder->plan))
                       : !builder->goes_to_routes || route->link.is_gone ||
                             !route_permissions_other_imports(route, builder->plan->account,
@@ -732,14 +740,16 @@ static bool collect_matches(struct builder *builder, struct account *account)
 }
 
 /* Notes that the node itself receives messages to this subject. */
-static void add_system_service(struct plan *p, const struct shard *shard,
-                               const struct account *account)
+static void add_system_service(struct builder *builder, const struct account *account)
 {
+    const struct shard *shard = builder->shard;
+    struct plan *p = builder->plan;
     enum system_service service = system_service_find(shard->broker, account, plan_subject(p));
 
     if (service == SYSTEM_SERVICE_NODE && shard->index != SHARD_HOME) {
         p->plain_shards |= UINT64_C(1) << SHARD_HOME;
         p->is_empty = false;
+        builder->depends_on_subject = true;
     } else if (service != SYSTEM_SERVICE_NONE) {
         p->crosses_accounts = true;
     }
@@ -749,7 +759,8 @@ static void add_system_service(struct plan *p, const struct shard *shard,
 static bool plan_build(struct plan *p, struct shard *shard, struct account *account, bool is_cheap)
 {
     struct plan_cache *cache = &shard->delivery->plans;
-    struct builder builder = {.cache = cache,
+    struct builder builder = {.shard = shard,
+                              .cache = cache,
                               .plan = p,
                               .is_cheap = is_cheap,
                               .affinity = (enum queue_affinity)shard->options->queue_affinity,
@@ -771,7 +782,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
     p->is_special = p->is_stored || p->may_wait;
     p->crosses_accounts = p->crosses_accounts || service_import_matches(account, plan_subject(p));
-    add_system_service(p, shard, account);
+    add_system_service(&builder, account);
     p->bypasses_batch = p->is_empty || p->crosses_accounts;
     if (account->has_cluster && !append_route_prefix(p))
         return false;
@@ -783,9 +794,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         plan_note_copies(p, cache, (uint32_t)plain_count);
     if (plain_count < 0 || !add_queues(p, cache, (uint32_t)plain_count))
         return false;
-    plan_limit_batches(p);
-    p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly &&
-                    p->plain_shards == 0 && p->remote_count == 0;
+    plan_limit_batches(p, cache->match_count);
+    p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly;
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
 }
 
@@ -806,6 +816,17 @@ static bool plan_set_subject(struct plan *p, struct account *account, struct byt
     return true;
 }
 
+struct plan *plan_for_links(struct shard *shard, struct account *account, struct bytes subject)
+{
+    struct plan *p = &shard->delivery->plans.for_links;
+
+    p->text_len = 0;
+    p->batch_max = BATCH_MAX;
+    return plan_set_subject(p, account, subject, bytes_of("", 0), 0) && append_route_prefix(p)
+               ? p
+               : NULL;
+}
+
 static bool same_patterns(const struct interest_patterns *a, const struct interest_patterns *b)
 {
     for (uint32_t i = 0; i < a->count && i < b->count; i++) {
@@ -823,8 +844,13 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
     uint32_t visited = CHEAP_VISITS_MAX;
     bool fits;
 
-    if (!p->is_general || service_import_matches(account, subject) ||
-        system_service_find(shard->broker, account, subject) != SYSTEM_SERVICE_NONE)
+    if (!p->is_general || shard->delivery->batch.count >= p->mixed_max ||
+        service_import_matches(account, subject))
+        return false;
+    /* Leaf connections hold back some of these subjects, and the node answers others itself. */
+    if (subject.data[0] == '$' &&
+        ((p->link_places & (TO_LEAF_NODES | TO_HUBS)) != 0 ||
+         system_service_find(shard->broker, account, subject) != SYSTEM_SERVICE_NONE))
         return false;
     account_read(account);
     if (!cache->has_patterns) {

@@ -50,6 +50,9 @@ struct subscription;
 #define PLAN_BATCH_WORK_MAX (UINT32_C(1) << 17)
 #define PLAN_BATCH_MIN 16
 
+/* Another shard may have to build a plan for each subject in a batch. All these plans have at most so many matches. */
+#define PLAN_MIXED_MATCHES_MAX (UINT32_C(1) << 15)
+
 /* The subject as a subscriber knows it: see plan_subject_for(). */
 struct plan_name {
     uint32_t end; /* into <text>, behind its last byte */
@@ -136,6 +139,7 @@ struct plan {
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
     uint16_t batch_max;    /* messages */
+    uint16_t mixed_max;    /* the same for a batch with several subjects, if <is_general> */
     uint16_t batch_visits; /* to count for each batch (step.h); 0: it has few receivers */
     uint32_t group_count;
     uint32_t queue_count;
@@ -193,7 +197,8 @@ struct plan_match {
 };
 
 struct plan_cache {
-    struct plan *plans; /* PLAN_CACHE_SLOTS of them; NULL until the first is needed */
+    struct plan *plans;    /* PLAN_CACHE_SLOTS of them; NULL until the first is needed */
+    struct plan for_links; /* see plan_for_links() */
     /* pairs of slots that have ever held a plan */
     bool is_used[PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS];
     struct plan_match *matches; /* scratch for building */
@@ -225,19 +230,23 @@ struct plan *plan_find(struct shard *shard, struct account *account, struct byte
 struct plan *plan_find_cheap(struct shard *shard, struct account *account, struct bytes subject,
                              struct bytes left_accounts);
 
+/* Returns a plan without receivers, for messages whose links another shard has chosen. It searches no interest and takes
+ * no lock. Valid until the next call. NULL when out of memory. */
+struct plan *plan_for_links(struct shard *shard, struct account *account, struct bytes subject);
+
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 
 /* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, and limit the batches. */
 #define PLAN_COPIES_MIN 1000 /* fewer deliveries are never heavy work */
 void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
-void plan_limit_batches(struct plan *p);
+void plan_limit_batches(struct plan *p, uint32_t match_count);
 
 /* Whether the plan is still up to date. */
 bool plan_is_current(const struct plan *plan);
 
-/* Whether <plan>, which plan_find() returned last, has the right receivers for a client's messages to <subject>, too.
- * False also if that would take long to find out. */
+/* Whether <plan>, which plan_find() returned last, has the right receivers for messages to <subject>, too.
+ * False also if that would take long to find out, or if the shard's batch has <mixed_max> messages. */
 bool plan_fits(const struct plan *plan, struct shard *shard, struct account *account,
                struct bytes subject);
 

@@ -34,7 +34,7 @@ void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t p
 
 /* Limits the time that one batch takes, and lets a step end after it. The members of a group share the rendered
  * messages, but a client with allow_responses notes each reply subject. */
-void plan_limit_batches(struct plan *p)
+void plan_limit_batches(struct plan *p, uint32_t match_count)
 {
     uint32_t one_by_one = p->group_count + p->queue_count + p->link_count;
     uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
@@ -42,6 +42,10 @@ void plan_limit_batches(struct plan *p)
 
     p->delivers_singly |= p->is_kept;
     p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
+    p->mixed_max = BATCH_MAX;
+    if (match_count > PLAN_MIXED_MATCHES_MAX / BATCH_MAX &&
+        (p->plain_shards != 0 || p->remote_count > 0))
+        p->mixed_max = (uint16_t)(PLAN_MIXED_MATCHES_MAX / match_count);
     p->batch_visits = 0;
     if (receivers < RECEIVERS_COUNTED_MIN)
         return;

@@ -103,7 +103,7 @@ static bool find_next_node(struct interest_entry *entry, void *arg)
          !(route_is_natter(route) && may_return(search->shard->delivery))) ||
         (search->has_member_here && !route_is_natter(route)) ||
         !route_permissions_other_imports(route, search->shard->delivery->source.account,
-                                         plan_subject(search->shard->delivery->current.plan)))
+                                         search->shard->delivery->current.subject))
         return true;
     place = place_of(search, route->info.server_id);
     if (search->from.server_id != NULL && !is_before(&search->from, &place))
@@ -127,7 +127,7 @@ static struct route *choose_next_node(struct shard *shard, struct bytes queue,
                                       const struct message *m, bool was_rerouted)
 {
     struct account *account = shard->delivery->source.account;
-    struct bytes subject = plan_subject(shard->delivery->current.plan);
+    struct bytes subject = shard->delivery->current.subject;
     struct search search = {
         .shard = shard, .queue = queue, .keyed = find_keyed(shard->delivery, queue)};
     uint32_t visited = INTEREST_VISITS_MAX;
@@ -181,7 +181,7 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
     const struct delivery *d = search->delivery;
     const struct stream_import *imported = sub->stream_import;
     char out[TRANSFORM_RESULT_MAX];
-    struct bytes subject = stream_import_subject(imported, plan_subject(d->current.plan), out);
+    struct bytes subject = stream_import_subject(imported, d->current.subject, out);
     bool is_from_node = search->from != NULL && search->from->type == PEER_ROUTE;
     bool returns =
         delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->origin, imported != NULL);
@@ -233,7 +233,7 @@ static struct leaf_search choose_leaf(struct shard *shard, struct bytes queue)
     if (shard->broker->leafnodes == NULL || !queue_reroute_may_cross(d))
         return search;
     account_read(account);
-    interest_match(&account->interest, plan_subject(d->current.plan), find_leaf, &search, &visited);
+    interest_match(&account->interest, d->current.subject, find_leaf, &search, &visited);
     account_read_end(account);
     step_count(shard, visited + search.looked_at);
     if (search.has_client)
@@ -320,6 +320,40 @@ static enum loss find_obstacle(struct shard *shard, struct bytes queue)
     return delivery_reserve_names(shard->delivery) ? LOSS_NONE : LOSS_OUT_OF_MEMORY;
 }
 
+/* Sends message <at> on, or counts it as lost and returns false. The interest may have changed since the plan fitted the
+ * message, so the searches use its own subject. */
+static bool reroute_message(struct shard *shard, struct bytes queue, uint16_t at,
+                            const struct peer *from, bool was_rerouted)
+{
+    struct delivery *d = shard->delivery;
+    struct message *m = &d->batch.messages[at];
+    uint16_t subject_len = m->subject_len;
+    struct bytes subject = plan_subject(d->current.plan);
+    char out[TRANSFORM_RESULT_MAX];
+    struct leaf_search search;
+    struct route *route = NULL;
+    struct peer *to;
+    struct bytes names;
+
+    d->current.subject = message_subject(m, subject);
+    search = choose_leaf(shard, queue);
+    if (search.found == NULL || &search.found->peer == from)
+        route = choose_next_node(shard, queue, m, was_rerouted);
+    to = route != NULL ? &route->peer : search.found != NULL ? &search.found->peer : NULL;
+    names = to == NULL ? bytes_of("", 0) : queue_reroute_write_mark(d, queue.len + 1, to);
+    if (names.len == 0) {
+        lose_chain(shard, to == NULL ? LOSS_NO_QUEUE_MEMBER : LOSS_TOO_LARGE, at);
+        return false;
+    }
+    if (route == NULL && search.imported != NULL) {
+        subject = stream_import_subject(search.imported, d->current.subject, out);
+        m->subject_len = 0;
+    }
+    forward_message(shard, to->cid, subject, names, at);
+    m->subject_len = subject_len;
+    return true;
+}
+
 uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
 {
     struct delivery *d = shard->delivery;
@@ -344,26 +378,10 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
         was_rerouted = false; /* no node of this cluster has seen it */
     while (first != BATCH_END) {
         uint16_t at = first;
-        struct leaf_search search = choose_leaf(shard, queue);
-        struct leaf *leaf = search.found;
-        struct route *route =
-            leaf == NULL || &leaf->peer == from
-                ? choose_next_node(shard, queue, &d->batch.messages[at], was_rerouted)
-                : NULL;
-        struct peer *to = route != NULL ? &route->peer : leaf != NULL ? &leaf->peer : NULL;
-        struct bytes names =
-            to == NULL ? bytes_of("", 0) : queue_reroute_write_mark(d, queue.len + 1, to);
-        char out[TRANSFORM_RESULT_MAX];
-        struct bytes subject = stream_import_subject(route == NULL ? search.imported : NULL,
-                                                     plan_subject(d->current.plan), out);
 
         first = d->scratch.next[at];
         d->scratch.next[at] = BATCH_END;
-        if (names.len > 0)
-            forward_message(shard, to->cid, subject, names, at);
-        else
-            lose_chain(shard, to == NULL ? LOSS_NO_QUEUE_MEMBER : LOSS_TOO_LARGE, at);
-        reached += names.len > 0;
+        reached += reroute_message(shard, queue, at, from, was_rerouted);
     }
     return reached;
 }

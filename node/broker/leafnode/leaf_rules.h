@@ -53,6 +53,12 @@ enum leaf_crossing {
 enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
                                     struct bytes subject);
 
+/* Whether every message may go to the other side, unless its subject begins with '$'. */
+static inline bool leaf_rules_allow_all(const struct leaf_rules *rules)
+{
+    return rules->listed_bytes[LEAF_OUTWARD] == 0 && rules->denied_groups.count == 0;
+}
+
 /* Whether <sub>, of a leaf node or hub, receives a message to <subject>, which matches it. <crossing> is the result of
  * leaf_rules_check(), which callers may keep for all subscriptions of the connection. Only two kinds of subscription
  * differ from it: one in a denied queue group, and the one for the answers to the other side's own service imports.

@@ -185,7 +185,13 @@ static char *put_routed_prefix(char *at, const struct form *form, const struct m
                                bool has_headers)
 {
     *at = has_headers && !form->has_origin ? 'H' : form->server_letter;
-    at = put_short_bytes(at + 1, form->prefix.data + 1, form->prefix.len - 1);
+    if (m->subject_len == 0) {
+        at = put_short_bytes(at + 1, form->prefix.data + 1, form->prefix.len - 1);
+    } else {
+        at = put_short_bytes(at + 1, form->prefix.data + 1,
+                             form->prefix.len - form->subject_len - 2);
+        at = put_short_bytes(at, m->tail - m->subject_len - 1, m->subject_len + 1u);
+    }
     if (!has_queue_names(form))
         return form->has_origin && m->reply_len > 0 ? put_bytes(at, m->tail, m->reply_len + 1u)
                                                     : at;

@@ -38,6 +38,12 @@ struct message {
     uint16_t subject_len;
 };
 
+/* Returns the subject of <m>, whose batch has the subject <of_batch>. */
+static inline struct bytes message_subject(const struct message *m, struct bytes of_batch)
+{
+    return m->subject_len == 0 ? of_batch : bytes_of(m->tail - m->subject_len - 1, m->subject_len);
+}
+
 struct piece {
     struct block *block;
     const char *data;
@@ -71,7 +77,10 @@ struct batch {
  * <has_origin>. */
 struct form {
     struct bytes prefix;
-    size_t sid_len; /* for messages with another subject than the one in <prefix> */
+    union {                 /* for messages with another subject than the one in <prefix> */
+        size_t sid_len;     /* to clients */
+        size_t subject_len; /* to servers: of the one in <prefix> */
+    };
     /* Bytes at the end of each reply that clients do not receive: "@" and the stored subject (jetstream.h). Then
      * <prefix> has that subject. 0: none. BATCH_WHOLE_REPLY: they receive no reply. */
     size_t reply_cut;

@@ -15,9 +15,11 @@ struct record_head {
     struct message_trace *trace;
     struct client_ref client_ref;
     uint64_t number;
+    uint64_t stamp;
     struct value_version version;
     struct history_entry kept;
-    uint32_t count; /* messages */
+    uint16_t count; /* messages */
+    uint16_t subject_max;
     uint32_t link_count;
     uint32_t subject_len;
     uint32_t queues_len;
@@ -31,14 +33,21 @@ struct record_head {
     bool is_paid_by_links : 1;
 };
 
-/* The head of a message in a record. The tail follows, unless it is in <block>. */
+/* The head of a message in a record. Its own subject and its tail follow, unless they are in <block>. */
 struct record_message {
     struct block *block;
     uint32_t tail_len;
     uint32_t size;
     uint32_t header_len;
     uint16_t reply_len;
+    uint16_t subject_len;
 };
+
+/* Returns how many bytes before the tail belong to a message. */
+static size_t subject_room(size_t subject_len)
+{
+    return subject_len + (subject_len > 0);
+}
 
 static size_t padded(size_t len)
 {
@@ -73,6 +82,8 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     out->is_bulk = head.is_bulk;
     out->is_paid_by_links = head.is_paid_by_links;
     out->number = head.number;
+    out->stamp = head.stamp;
+    out->subject_max = head.subject_max;
     out->trace = head.trace;
     out->count = head.count;
     out->source = (struct source){.account = head.account,
@@ -94,17 +105,20 @@ struct block *shard_messages_take_message(struct shard_messages_record *record, 
 {
     struct record_message head;
     struct bytes *rest = &record->messages;
+    size_t before;
 
     assert(rest->len >= sizeof head);
     memcpy(&head, rest->data, sizeof head);
     *rest = bytes_after(*rest, sizeof head);
-    *m = (struct message){.tail = head.block != NULL ? head.block->data : rest->data,
+    before = subject_room(head.subject_len);
+    *m = (struct message){.tail = (head.block != NULL ? head.block->data : rest->data) + before,
                           .tail_len = head.tail_len,
                           .size = head.size,
                           .header_len = head.header_len,
-                          .reply_len = head.reply_len};
+                          .reply_len = head.reply_len,
+                          .subject_len = head.subject_len};
     if (head.block == NULL)
-        *rest = bytes_after(*rest, padded(head.tail_len));
+        *rest = bytes_after(*rest, padded(before + head.tail_len));
     return head.block;
 }
 
@@ -168,7 +182,8 @@ static bool travels_in_block(const struct message *m)
 
 static size_t message_room(const struct message *m)
 {
-    return sizeof(struct record_message) + (travels_in_block(m) ? 0 : padded(m->tail_len));
+    return sizeof(struct record_message) +
+           (travels_in_block(m) ? 0 : padded(subject_room(m->subject_len) + m->tail_len));
 }
 
 static char *put_message(struct shard *shard, char *at, const struct message *m)
@@ -176,21 +191,25 @@ static char *put_message(struct shard *shard, char *at, const struct message *m)
     struct record_message head = {.tail_len = m->tail_len,
                                   .size = m->size,
                                   .header_len = m->header_len,
-                                  .reply_len = m->reply_len};
+                                  .reply_len = m->reply_len,
+                                  .subject_len = m->subject_len};
+    const char *text = m->tail - subject_room(m->subject_len);
+    size_t len = subject_room(m->subject_len) + m->tail_len;
 
     if (travels_in_block(m)) {
-        head.block = block_take_loose(m->tail_len);
-        if (head.block != NULL)
-            memcpy(head.block->data, m->tail, m->tail_len);
-        else
-            head.tail_len = 0; /* out of memory: the other shard counts the loss */
-        shard->shard_messages.transit_bytes += head.tail_len;
+        head.block = block_take_loose(len);
+        if (head.block != NULL) {
+            memcpy(head.block->data, text, len);
+            shard->shard_messages.transit_bytes += head.block->capacity;
+        } else { /* out of memory: the other shard counts the loss */
+            head.tail_len = head.subject_len = 0;
+        }
         memcpy(at, &head, sizeof head);
         return at + sizeof head;
     }
     memcpy(at, &head, sizeof head);
-    memcpy(at + sizeof head, m->tail, m->tail_len);
-    return at + sizeof head + padded(m->tail_len);
+    memcpy(at + sizeof head, text, len);
+    return at + sizeof head + padded(len);
 }
 
 static uint32_t next_message(const struct shard_batch *batch, uint32_t at)
@@ -242,7 +261,9 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .number = batch->number,
                                .version = source->version,
                                .kept = source->kept,
-                               .count = count,
+                               .stamp = batch->stamp,
+                               .count = (uint16_t)count,
+                               .subject_max = (uint16_t)batch->subject_max,
                                .link_count = batch->link_count,
                                .subject_len = (uint32_t)batch->subject.len,
                                .queues_len = (uint32_t)source->queues.len,

@@ -1,7 +1,8 @@
 /* shard_messages: messages from one shard to another.
  *
  * When messages have subscribers on another shard, their publisher's shard sends a record there: the subject,
- * the queue group if it is for one, and the messages. The other shard delivers them by its own plan. Messages
+ * the queue group if it is for one, and the messages, each with its subject if that is another one. The other shard
+ * delivers them by its own plan. Messages
  * for other servers go to the home shard, which has the links, and name the links. A message too long for a
  * record travels in a block of its own, which changes its owner.
  *
@@ -54,11 +55,13 @@ struct shard_messages {
 bool shard_messages_init(struct shard_messages *shard_messages, unsigned count);
 void shard_messages_fini(struct shard_messages *shard_messages);
 
-/* Messages to one subject, for one shard: a chain linked by <next>, or <count> messages in order if <next> is NULL. */
+/* Messages for one shard: a chain linked by <next>, or <count> messages in order if <next> is NULL. */
 struct shard_batch {
     unsigned to;
-    struct source source; /* as that shard sees it; its <peer> is paused while the ring is full */
-    struct bytes subject;
+    struct source source;  /* as that shard sees it; its <peer> is paused while the ring is full */
+    struct bytes subject;  /* of the messages that have none of their own */
+    uint32_t subject_max;  /* see struct batch; 0: none has */
+    uint64_t stamp;        /* of the plan for <subject>, which fitted the other subjects */
     const uint64_t *links; /* SOURCE_SHARD_LINKS: their cids */
     uint32_t link_count;
     uint64_t number; /* see last_values_put(); 0: they were not stored */
@@ -104,6 +107,8 @@ struct shard_messages_record {
     bool is_bulk;          /* see struct shard */
     bool is_paid_by_links; /* see link_payer in step.h */
     uint64_t number;
+    uint64_t stamp; /* these two: see struct shard_batch */
+    uint32_t subject_max;
     struct message_trace *trace; /* of its only message, with a reference for the reader; or NULL */
     struct bytes subject;        /* SHARD_MESSAGES_NO_RESPONDERS: the reply subject */
     struct bytes links;          /* cids, eight bytes each */
