@@ -213,8 +213,7 @@ void sim_socket_flush(struct sim_socket *s)
         write_outbox(s);
     else
         keepalive_written(p, 0, true, sim_host_now(&s->node->host));
-    p->is_paused = false; /* the runtime pauses a publisher for 10 ms at most; here: not at all */
-    p->shards_behind = 0;
+    pace_resume(p); /* the runtime pauses a publisher; the simulator does not */
     if (!peer_is_closing(p))
         return;
     if (s->kind->is_patient && p->outbox.pending > 0)

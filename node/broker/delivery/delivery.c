@@ -160,7 +160,8 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
     struct delivery *d = shard->delivery;
 
     if (d->results.receiver_shards != 0 || d->results.least_pending != SIZE_MAX)
-        peer_note_receivers(from, d->results.receiver_shards, d->results.least_pending);
+        pace_note_input(from, d->results.receiver_shards, d->results.least_pending,
+                        &d->results.fastest);
     d->results.receiver_shards = 0;
     d->results.least_pending = SIZE_MAX;
 }
@@ -789,6 +790,7 @@ void delivery_publish_own(struct shard *shard, struct account *account, const st
     struct delivery *d = shard->delivery;
     uint64_t receiver_shards;
     size_t least_pending;
+    struct pace_consumer fastest;
 
     /* The node itself has chosen the subjects of its events. */
     if (account != &shard->broker->system ||
@@ -797,7 +799,9 @@ void delivery_publish_own(struct shard *shard, struct account *account, const st
     delivery_flush(shard);
     receiver_shards = d->results.receiver_shards;
     least_pending = d->results.least_pending;
+    fastest = d->results.fastest;
     delivery_publish_at_once(shard, &nobody, event, NULL);
+    d->results.fastest = fastest;
     d->results.receiver_shards = receiver_shards;
     d->results.least_pending = least_pending;
 }

@@ -70,8 +70,9 @@ struct delivery_results {
         asked_shards; /* other shards that got them; their subscribers may have left meanwhile */
     bool had_no_subscribers;
     /* for pacing: see delivery_note_receivers() */
-    size_t least_pending;     /* bytes in the shortest outbox reached; SIZE_MAX: none was reached */
-    uint64_t receiver_shards; /* bit set of other shards that received messages */
+    size_t least_pending; /* bytes in the shortest outbox reached; SIZE_MAX: none was reached */
+    struct pace_consumer fastest; /* the receiver with that outbox, if it is behind */
+    uint64_t receiver_shards;     /* bit set of other shards that received messages */
 };
 
 /* Memory that each batch uses again. */
@@ -206,11 +207,16 @@ static inline struct event delivery_event_of(struct bytes subject, const struct 
                           .tail = bytes_of(m->tail, m->tail_len)};
 }
 
-/* Notes how many bytes a receiver has to take before these messages. The fastest receiver sets the publisher's pace. */
-static inline void delivery_note_pending(struct delivery *d, size_t pending)
+/* Notes how many bytes a receiver has to take before these messages. The fastest receiver sets the publisher's pace.
+ * <to> and <account>: see peer_pending(); <to> is NULL for a work queue. */
+static inline void delivery_note_pending(struct delivery *d, size_t pending, const struct peer *to,
+                                         const struct account *account)
 {
-    if (pending < d->results.least_pending)
-        d->results.least_pending = pending;
+    if (pending >= d->results.least_pending)
+        return;
+    d->results.least_pending = pending;
+    if (pending > PACE_BEHIND_BYTES)
+        d->results.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
 }
 
 /* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is
@@ -266,7 +272,7 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
 void delivery_flush(struct shard *shard);
 
 /* Tells <from> which shards its messages have reached since the last call, and how far the receivers are
- * behind. This paces the publisher: see peer_note_receivers(). */
+ * behind. This paces the publisher: see pace.h. */
 void delivery_note_receivers(struct shard *shard, struct peer *from);
 
 /* Handles one record from shard <from>. <record> may be freed afterwards. */

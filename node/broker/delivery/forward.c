@@ -108,13 +108,14 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
 {
     struct peer *to = &link->peer;
     struct route *route = route_of(to);
+    const struct account *account = route == NULL ? NULL : waiting_account(shard, route);
     struct outbox *outbox =
-        route == NULL ? &to->outbox
-                      : route_queue_outbox(&route->queue, to, waiting_account(shard, route));
+        route == NULL ? &to->outbox : route_queue_outbox(&route->queue, to, account);
     bool must_wait = outbox != &to->outbox;
 
     /* slows down a publisher that reaches only slow links */
-    delivery_note_pending(shard->delivery, to->outbox.pending + (must_wait ? outbox->pending : 0));
+    delivery_note_pending(shard->delivery, to->outbox.pending + (must_wait ? outbox->pending : 0),
+                          to, account);
     if (!(must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes))) {
         drop_for_link(shard, link, route == NULL ? LOSS_LEAFNODE_FULL : LOSS_ROUTE_FULL,
                       what->count);

@@ -28,19 +28,6 @@ static void receive_across_accounts(struct shard *shard, const struct source *fr
         no_responders_report(shard, &from->client_ref, event.reply);
 }
 
-/* Delivers the batch. True if all the receivers are behind. */
-static bool flush_received(struct shard *shard)
-{
-    struct delivery *d = shard->delivery;
-    size_t least_pending;
-
-    delivery_flush(shard);
-    least_pending = d->results.least_pending;
-    d->results.least_pending = SIZE_MAX;
-    d->results.receiver_shards = 0; /* this shard does not read from the publisher */
-    return least_pending != SIZE_MAX && least_pending > PEER_BEHIND_BYTES;
-}
-
 /* Whether the current batch takes the messages of the record, whatever their subjects. The other shard has found that
  * they all match the same patterns. If the plan here has the same stamp, it lists only subscriptions to these patterns.
  * A subscription to other patterns is younger than the messages. */
@@ -68,43 +55,40 @@ static bool begin_received(struct shard *shard, struct shard_messages_record *re
     return delivery_begin_batch(shard, &record->source, message_subject(m, record->subject), block);
 }
 
-/* Adds one message to the batch. <block> contains its tail; NULL: the record does. True if a
- * batch was delivered first and all its receivers are behind. */
-static bool receive_message(struct shard *shard, struct shard_messages_record *record,
+/* Adds one message to the batch. <block> contains its tail; NULL: the record does. */
+static void receive_message(struct shard *shard, struct shard_messages_record *record,
                             struct message *m, struct block *block)
 {
     const struct source *from = &record->source;
     struct delivery *d = shard->delivery;
-    bool is_behind = false;
 
     if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit ||
         (record->subject_max > 0 && record->stamp == 0 &&
          !bytes_equal(message_subject(m, record->subject), d->current.subject))) {
-        is_behind = flush_received(shard);
+        delivery_flush(shard);
         if (from->kind == SOURCE_WORK_NOTE) {
             struct event event = delivery_event_of(record->subject, m);
 
             atomic_load(&from->account->work_hooks)->receive(shard, record, &event);
-            return false;
+            return;
         }
         if (!begin_received(shard, record, m, block))
-            return is_behind; /* out of memory: the message is lost */
+            return; /* out of memory: the message is lost */
         if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
             receive_across_accounts(shard, from, message_subject(m, record->subject), m, block);
-            return is_behind;
+            return;
         }
         d->current.links = record->links;
     }
     if (record->stamp == 0)
         m->subject_len = 0; /* it has the subject of the plan */
     batch_add(&d->batch, m);
-    return block == NULL ? is_behind : flush_received(shard) || is_behind;
+    if (block != NULL)
+        delivery_flush(shard);
 }
 
 static void receive_messages(struct shard *shard, struct shard_messages_record *record)
 {
-    bool is_behind = false;
-
     if (record->number != 0 && storable_notice_is_outdated(shard, &record->source, record->subject))
         return; /* it is too short for a block of its own */
     delivery_begin_work(shard, &record->source, record->subject, record->is_paid_by_links);
@@ -119,7 +103,7 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
             shard->shard_messages.transit_bytes -= block->capacity;
         }
         if (m.tail_len > 0) {
-            is_behind = receive_message(shard, record, &m, block) || is_behind;
+            receive_message(shard, record, &m, block);
         } else {
             lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
                                              .count = 1,
@@ -129,10 +113,21 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
         if (block != NULL)
             block_unref(block);
     }
-    is_behind = flush_received(shard) || is_behind;
-    if (is_behind && record->source.client_ref.cid != 0 &&
-        record->source.client_ref.shard != shard->index)
-        shard_messages_send_behind(shard, &record->source.client_ref);
+    delivery_flush(shard);
+}
+
+/* Delivers the messages of a record, and tells the publisher's shard whether their receivers keep up. */
+static void receive_paced(struct shard *shard, unsigned from, struct shard_messages_record *record)
+{
+    struct delivery_results *results = &shard->delivery->results;
+
+    results->least_pending = SIZE_MAX;
+    receive_messages(shard, record);
+    if (record->source.kind != SOURCE_WORK_NOTE)
+        pace_note_record(shard, from, &record->source.client_ref, record->pace_mark,
+                         results->least_pending, &results->fastest);
+    results->least_pending = SIZE_MAX;
+    results->receiver_shards = 0; /* this shard does not read from the publisher */
 }
 
 void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
@@ -149,14 +144,13 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
         shard->is_bulk = record.is_bulk;
         shard->trace = record.trace;
         shard->last_loss = LOSS_NONE;
-        receive_messages(shard, &record);
+        receive_paced(shard, from, &record);
         if (record.trace != NULL)
             tracing_end(shard);
         shard->is_bulk = false;
         break;
-    case SHARD_MESSAGES_BEHIND:
-        if (p != NULL)
-            peer_note_behind(p, from);
+    case SHARD_MESSAGES_PACE:
+        pace_receive(shard, from, record.subject);
         break;
     case SHARD_MESSAGES_NO_RESPONDERS:
         if (p != NULL)

@@ -85,7 +85,7 @@ static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
 
     if (subscription_is_exhausted(sub))
         return; /* its last message was this one, received by another import */
-    delivery_note_pending(d, to->outbox.pending);
+    delivery_note_pending(d, to->outbox.pending, to, NULL);
     deliver_pieces(shard, to, &to->outbox, what);
     if (protocol_log_is_on())
         protocol_log_delivery(sub, plan_subject(d->current.plan), what->count);
@@ -214,20 +214,23 @@ static void deliver_or_wait(struct shard *shard, const struct waiting_messages *
     struct delivery *d = shard->delivery;
     struct client *c = client_of(what->sub->peer);
     size_t least_pending = d->results.least_pending;
+    struct pace_consumer fastest = d->results.fastest;
 
     if (!waiting_may_pass(c, what)) {
         if (c->peer.allows_responses && &c->peer != d->source.peer)
             allow_responses(shard, c, passing);
         waiting_add(c, what);
-        delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes);
+        delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes, &c->peer, NULL);
     } else if (d->batch.piece_count > 0 ||
                batch_render(&d->batch, &shard->writer, what->form, passing)) {
         deliver_to_subscriber(shard, what->sub, passing);
     } else {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, passing->count, NULL);
     }
-    if (what->rule != NULL)
-        d->results.least_pending = least_pending; /* it does not set the publisher's pace */
+    if (what->rule != NULL) { /* it does not set the publisher's pace */
+        d->results.least_pending = least_pending;
+        d->results.fastest = fastest;
+    }
 }
 
 static bool is_for_reader(const struct delivery *d, const struct subscription *sub)

@@ -613,6 +613,14 @@ static size_t client_session_pending_max(const struct peer *p)
     return (size_t)p->shard->options->max_pending;
 }
 
+static size_t client_session_queued_bytes(const struct peer *p, const struct account *account)
+{
+    const struct client *c = (const struct client *)p;
+
+    (void)account;
+    return c->waiting == NULL ? 0 : c->waiting->held_bytes;
+}
+
 static bool client_session_has_interest(const struct peer *p)
 {
     return client_subscription_count((const struct client *)p) > 0;
@@ -650,6 +658,7 @@ static const struct peer_kind client_kind = {
     .regroup = client_regroup,
     .moved = held_pongs_moved,
     .refill = client_refill,
+    .queued_bytes = client_session_queued_bytes,
     .resumed = client_resumed,
     .set_silent = silent_member_set,
     .shed = client_shed,

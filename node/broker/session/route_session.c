@@ -327,6 +327,11 @@ static bool route_session_has_waiting(const struct peer *p)
     return ((const struct route *)p)->queue.pending > 0;
 }
 
+static size_t route_session_queued_bytes(const struct peer *p, const struct account *account)
+{
+    return route_queue_bytes(&((const struct route *)p)->queue, account);
+}
+
 static void route_session_resumed(struct peer *p)
 {
     struct route *route = route_of(p);
@@ -397,8 +402,9 @@ static const struct link_kind route_kind = {
              .options_changed = route_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = route_session_refill, .has_waiting = route_session_has_waiting,
-             .resumed = route_session_resumed, .closed = route_session_closed, .shed = link_shed,
-             .free = route_session_free, .check = route_session_check},
+             .queued_bytes = route_session_queued_bytes, .resumed = route_session_resumed,
+             .closed = route_session_closed, .shed = link_shed, .free = route_session_free,
+             .check = route_session_check},
     .parse = route_parser_next,
     .on_message = on_route_message,
     .on_interest = on_route_interest,

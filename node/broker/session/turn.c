@@ -243,6 +243,7 @@ void turn_end(struct shard *shard)
     shard->has_new_interest = false;
     if (cluster != NULL)
         held_pongs_turn_end(shard);
+    pace_turn_end(shard);
     usage_publish(&shard->shown, &shard->stats);
     if (shard->index != SHARD_HOME) {
         if (has_new_interest || has_system_changes)

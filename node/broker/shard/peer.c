@@ -79,29 +79,6 @@ void peer_pause(struct peer *p)
     peer_mark_dirty(p);
 }
 
-static void pause_if_all_behind(struct peer *p)
-{
-    if (p->receiver_shards != 0 && (p->shards_behind & p->receiver_shards) == p->receiver_shards)
-        peer_pause(p);
-}
-
-void peer_note_receivers(struct peer *p, uint64_t shards, size_t least_pending)
-{
-    uint64_t own = UINT64_C(1) << p->shard->index;
-
-    p->receiver_shards = shards | (least_pending != SIZE_MAX ? own : 0);
-    p->shards_behind &= ~own;
-    if (least_pending != SIZE_MAX && least_pending > PEER_BEHIND_BYTES)
-        p->shards_behind |= own;
-    pause_if_all_behind(p);
-}
-
-void peer_note_behind(struct peer *p, unsigned from)
-{
-    p->shards_behind |= UINT64_C(1) << from;
-    pause_if_all_behind(p);
-}
-
 void peer_send(struct peer *p, struct bytes text)
 {
     if (p->is_closing)
@@ -411,6 +388,8 @@ bool peer_move(struct peer *p, struct shard *to)
     p->flow = flows_get(&to->ready, p->flow->key);
     p->receiver_shards = 0;
     p->shards_behind = 0;
+    p->awaited_consumers = 0;
+    p->ticks_left = 0;
     add_to_shard(p);
     timers_set(&to->timers, &p->deadline.timer, due_ns);
     if (was_marked || p->outbox.pending > 0)

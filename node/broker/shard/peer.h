@@ -9,8 +9,7 @@
  *   suspended  Its next operation must not be processed yet: its password is being checked, or it has used up a rate
  *              limit or its account's time. Input that was read already is kept, and processed after peer_resume().
  *   paused     It publishes faster than others receive, or memory is short. Input that was read already is processed.
- *              The pause takes milliseconds, and the runtime ends it. /varz counts them as "stalled_clients", like
- *              nats-server.
+ *              The runtime ends the pause: see pace.h. /varz counts them as "stalled_clients", like nats-server.
  *
  * Ownership  Owns its outbox.
  * Threads    Its shard's. While an account's interest is locked, any shard may read <shard>, <kind> and <cid>.
@@ -35,9 +34,6 @@ struct options;
 struct shard;
 struct unsent;
 
-/* A consumer with more pending bytes is behind. The node pauses publishers whose consumers are all behind. */
-#define PEER_BEHIND_BYTES ((size_t)1 << 20)
-
 #define PEER_IP_MAX 62 /* an IPv6 address of 45 characters, '%', and an interface of 15 */
 
 struct peer;
@@ -54,7 +50,7 @@ struct ping_rules {
     int64_t unanswered_max;
 };
 
-enum peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };
+enum __attribute__((packed)) peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };
 
 /* The stages of keepalive_watch(). */
 enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_RESTING, WATCH_NEVER };
@@ -92,6 +88,8 @@ struct peer_kind {
     void (*refill)(struct peer *p, enum refill how);
     /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */
     bool (*has_waiting)(const struct peer *p);
+    /* For peer_pending(): bytes that wait elsewhere, and set a publisher's pace. NULL: none. */
+    size_t (*queued_bytes)(const struct peer *p, const struct account *account);
     /* Called when the time of peer_suspend_until() has come, after peer_resume(). May be NULL. */
     void (*resumed)(struct peer *p);
     /* Called when keepalive_watch() finds it silent, and when it answers again. Only for clients. */
@@ -116,11 +114,13 @@ struct traffic_sampler {
 };
 
 struct peer {
-    /* used for every delivered message, so kept together; <awaited_shards> and <final_reads> fill a gap */
+    /* used for every delivered message, so kept together; some small fields only fill gaps */
     struct outbox outbox;
     struct shard *shard;
     const struct peer_kind *kind;
-    enum peer_type type; /* copy of kind->type, to save a load for each message */
+    enum peer_type type;        /* copy of kind->type, to save a load for each message */
+    uint8_t ticks_left;         /* of its pause: see pace.h */
+    uint16_t awaited_consumers; /* bits as in struct pace */
     bool is_closing;
     bool is_dirty;             /* see peer_mark_dirty() */
     bool is_paused;            /* see peer_pause() */
@@ -142,6 +142,7 @@ struct peer {
     struct parser_limits limits;
     bool is_suspended : 1;    /* see peer_suspend() */
     bool is_in_burst : 1;     /* the end of a step has interrupted its last input */
+    unsigned pause_ticks : 6; /* the length of its next pause */
     bool has_delaying_limit;  /* any message may have to wait: see login_rate_limit.h */
     bool is_in_handshake : 1; /* TLS or WebSocket: no NATS operations yet */
     bool has_ponged : 1;      /* was sent its first PONG */
@@ -326,15 +327,16 @@ void peer_resume(struct peer *p);
  * calls counts. Returns false, and the peer is not suspended, if memory runs out. */
 bool peer_suspend_until(struct peer *p, uint64_t due_ns);
 
-/* Asks the runtime not to read from the peer for some milliseconds, or until its consumers have caught up. */
+/* Asks the runtime not to read from the peer for now. It reads again when memory, the rings to other shards and the
+ * peer's consumers (pace.h) allow it. */
 void peer_pause(struct peer *p);
 
-/* A publisher is paused once all receivers of its messages are behind, so its fastest consumer sets the pace.
- *   peer_note_receivers()   its last messages went to these shards; <least_pending> is the size of the shortest
- *                           outbox reached on its own shard, or SIZE_MAX
- *   peer_note_behind()      on shard <from>, all receivers are behind */
-void peer_note_receivers(struct peer *p, uint64_t shards, size_t least_pending);
-void peer_note_behind(struct peer *p, unsigned from);
+/* Returns how many bytes it has to take before a new message. On a route that depends on the message's <account>. */
+static inline size_t peer_pending(const struct peer *p, const struct account *account)
+{
+    return p->outbox.pending +
+           (p->kind->queued_bytes == NULL ? 0 : p->kind->queued_bytes(p, account));
+}
 
 static inline uint32_t peer_cid_hash(uint64_t cid)
 {

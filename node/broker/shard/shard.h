@@ -23,6 +23,7 @@
 #include "node/broker/output/outbox.h"
 #include "node/broker/shard/flows.h"
 #include "node/broker/shard/info_broadcast.h"
+#include "node/broker/shard/pace.h"
 #include "node/broker/shard/shard_messages.h"
 #include "node/broker/shard/step.h"
 
@@ -81,6 +82,7 @@ struct shard {
     struct slice_pool slices;
     struct writer writer;
     struct shard_messages shard_messages;
+    struct pace pace;
     struct random random;
     struct timers timers; /* each is part of a struct deadline */
 

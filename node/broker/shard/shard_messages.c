@@ -26,6 +26,7 @@ struct record_head {
     uint32_t origin_len;
     uint32_t left_accounts_len;
     uint32_t stored_len;
+    uint16_t pace_mark;
     uint8_t kind;
     uint8_t source_kind;
     uint8_t reroutes;
@@ -81,6 +82,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     out->kind = head.kind;
     out->is_bulk = head.is_bulk;
     out->is_paid_by_links = head.is_paid_by_links;
+    out->pace_mark = head.pace_mark;
     out->number = head.number;
     out->stamp = head.stamp;
     out->subject_max = head.subject_max;
@@ -270,6 +272,7 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .origin_len = (uint32_t)source->origin.len,
                                .left_accounts_len = (uint32_t)source->left_accounts.len,
                                .stored_len = (uint32_t)source->stored_subject.len,
+                               .pace_mark = pace_mark(source->peer, batch->to),
                                .kind = SHARD_MESSAGES_MESSAGES,
                                .source_kind = source->kind,
                                .reroutes = source->reroutes,
@@ -385,12 +388,9 @@ static bool send_short_record(struct shard *shard, unsigned to, struct record_he
     return true;
 }
 
-void shard_messages_send_behind(struct shard *shard, const struct client_ref *client_ref)
+void shard_messages_send_pace(struct shard *shard, unsigned to, struct bytes contents)
 {
-    send_short_record(
-        shard, client_ref->shard,
-        (struct record_head){.kind = SHARD_MESSAGES_BEHIND, .client_ref = *client_ref},
-        bytes_of("", 0));
+    send_short_record(shard, to, (struct record_head){.kind = SHARD_MESSAGES_PACE}, contents);
 }
 
 void shard_messages_send_no_responders(struct shard *shard, const struct client_ref *client_ref,

@@ -9,8 +9,7 @@
  * If the ring to a shard is full, records wait, and accounts take turns (backlog.h). Meanwhile the runtime does not
  * read from clients of an account that has records waiting. So each account has little more than one read waiting.
  *
- * Shards also tell the publisher's shard when all consumers that it reached are behind. This paces publishers
- * across shards.
+ * Shards also tell each other which consumers are behind: see pace.h.
  *
  * Threads    Call each function on the thread of the shard it is given. The runtime's rings pass records between
  *            threads. */
@@ -74,8 +73,8 @@ struct shard_batch {
 /* Sends messages, and pauses the publisher if the ring is full. If memory runs out, the messages are lost. */
 void shard_messages_send(struct shard *shard, const struct shard_batch *batch);
 
-/* Tells the publisher's shard that all consumers on this shard are behind. */
-void shard_messages_send_behind(struct shard *shard, const struct client_ref *client_ref);
+/* Sends <contents> for pace_receive(). */
+void shard_messages_send_pace(struct shard *shard, unsigned to, struct bytes contents);
 
 /* Tells the requester's shard that a request with this reply subject had no receiver on this shard. */
 void shard_messages_send_no_responders(struct shard *shard, const struct client_ref *client_ref,
@@ -93,7 +92,7 @@ void shard_messages_send_interest_changed(struct shard *shard, unsigned to);
 
 enum shard_messages_kind {
     SHARD_MESSAGES_MESSAGES,
-    SHARD_MESSAGES_BEHIND,
+    SHARD_MESSAGES_PACE, /* <subject> has the contents */
     SHARD_MESSAGES_NO_RESPONDERS,
     SHARD_MESSAGES_INTEREST_CHANGED,
     SHARD_MESSAGES_FENCE, /* asks for SHARD_MESSAGES_FENCED */
@@ -106,6 +105,7 @@ struct shard_messages_record {
     struct source source;  /* without <peer>; other kinds than messages have only <client_ref> */
     bool is_bulk;          /* see struct shard */
     bool is_paid_by_links; /* see link_payer in step.h */
+    uint16_t pace_mark;    /* see pace_mark() */
     uint64_t number;
     uint64_t stamp; /* these two: see struct shard_batch */
     uint32_t subject_max;

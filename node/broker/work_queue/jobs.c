@@ -167,7 +167,8 @@ static void add_jobs(struct work_queue *q, struct delivery *d, uint16_t first)
     }
     /* A queue that is half full slows its publishers down, like a consumer that is behind. */
     delivery_note_pending(
-        d, q->stats.bytes > (uint64_t)q->rule.max_pending / 2 ? PEER_BEHIND_BYTES + 1 : 0);
+        d, q->stats.bytes > (uint64_t)q->rule.max_pending / 2 ? PACE_BEHIND_BYTES + 1 : 0, NULL,
+        NULL);
     queue_mark_dirty(q);
     d->shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
 }

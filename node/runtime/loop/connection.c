@@ -169,7 +169,7 @@ static void leave_paused_list(struct connection *conn)
     if (conn->next_paused == NULL)
         conn->worker->paused_end = at;
     conn->is_in_paused_list = false;
-    conn->peer->is_paused = false;
+    pace_resume(conn->peer);
 }
 
 void connection_end_session(struct connection *conn)
@@ -262,8 +262,7 @@ void connection_resume(struct connection *conn)
 /* Tries to read at once, which is cheaper than asking the kernel first. */
 void connection_end_pause(struct connection *conn)
 {
-    conn->peer->is_paused = false;
-    conn->peer->shards_behind = 0;
+    pace_resume(conn->peer);
     note_events(conn, EV_READ);
 }
 
@@ -406,13 +405,9 @@ bool connection_flush(struct connection *conn)
 
 static void on_writable(struct connection *conn)
 {
-    bool was_behind = conn->peer->outbox.pending > PEER_BEHIND_BYTES / 4;
-
     write_outbox(conn);
     if (!peer_is_closing(conn->peer))
         update_watch(conn);
-    if (was_behind && conn->peer->outbox.pending <= PEER_BEHIND_BYTES / 4)
-        worker_release_paused(conn->worker);
 }
 
 void connection_secured(struct connection *conn)

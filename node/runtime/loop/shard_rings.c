@@ -138,6 +138,9 @@ static bool receive_from(struct shard_rings_end *end, unsigned from, uint64_t en
         if ((++count % RECORDS_A_LOOK == 0 || end->shard->step.is_over) && clock_now_ns() >= end_ns)
             break;
     }
+    /* The other shard must learn that consumers are behind before it gets room for more: see shard/pace.h. */
+    if (count > 0 && end->shard->pace.watched_count > 0)
+        shard_rings_publish(end);
     if (count > 0 && ring_release(ring))
         wake_worker(end->shard_rings, from);
     return count > 0;

@@ -227,14 +227,21 @@ static void reschedule_ticker(struct worker *worker)
     ev_timer_start(worker->loop, &worker->ticker);
 }
 
-/* Delivers what other shards have sent, and releases publishers that waited for room in the rings. */
+/* Releases the publishers that waited for room in the rings, or for consumers that have caught up. */
+static void release_early(struct worker *worker)
+{
+    if (worker->shard.pace.has_ended_pauses ||
+        (worker->waits_for_room &&
+         worker->accounts_done != worker->shard.shard_messages.accounts_done))
+        worker_release_paused(worker, false);
+}
+
+/* Delivers what other shards have sent. */
 static void worker_receive(struct worker *worker)
 {
     shard_rings_receive(worker->shard_rings);
     step_end(&worker->shard);
-    if (worker->waits_for_room &&
-        worker->accounts_done != worker->shard.shard_messages.accounts_done)
-        worker_release_paused(worker);
+    release_early(worker);
 }
 
 static void trim_after_last_values(struct worker *worker)
@@ -261,6 +268,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     trim_if_short(worker);
     trim_after_last_values(worker);
     turn_end(shard);
+    release_early(worker);
     shard_rings_publish(worker->shard_rings);
     reschedule_ticker(worker);
     if (!turn_goes_on(shard) && shard_rings_may_sleep(worker->shard_rings))
@@ -307,13 +315,16 @@ void worker_add_paused(struct worker *worker, struct connection *conn)
     *worker->paused_end = conn;
     worker->paused_end = &conn->next_paused;
     worker->waits_for_room |= shard_messages_is_congested(&worker->shard.shard_messages);
+    /* its consumers may have caught up while it waited for its turn */
+    worker->shard.pace.has_ended_pauses |=
+        conn->peer->awaited_consumers != 0 && pace_is_over(conn->peer, false);
     if (!ev_is_active(&worker->pause_timer)) {
         ev_timer_set(&worker->pause_timer, WORKER_PAUSE_MS / 1e3, WORKER_PAUSE_MS / 1e3);
         ev_timer_start(worker->loop, &worker->pause_timer);
     }
 }
 
-void worker_release_paused(struct worker *worker)
+void worker_release_paused(struct worker *worker, bool is_tick)
 {
     struct connection *conn = worker->paused;
     uint64_t now_ns = clock_now_ns();
@@ -326,12 +337,14 @@ void worker_release_paused(struct worker *worker)
         struct connection *next = conn->next_paused;
 
         conn->is_in_paused_list = false;
-        if (now_ns < conn->paused_until_ns || connection_must_wait_for_room(conn))
+        if (!pace_is_over(conn->peer, is_tick) || now_ns < conn->paused_until_ns ||
+            connection_must_wait_for_room(conn))
             worker_add_paused(worker, conn);
         else
             connection_end_pause(conn);
         conn = next;
     }
+    worker->shard.pace.has_ended_pauses = false;
     if (worker->paused == NULL)
         ev_timer_stop(worker->loop, &worker->pause_timer);
 }
@@ -340,7 +353,7 @@ static void on_pause_timer(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
     (void)events;
-    worker_release_paused(timer->data);
+    worker_release_paused(timer->data, true);
 }
 
 /* --- start and stop -------------------------------------------------------------------------- */

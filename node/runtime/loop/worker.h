@@ -112,9 +112,9 @@ void worker_free_closing(struct worker *worker);
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */
 void worker_trim_soon(struct worker *worker);
 
-/* Ends the pause of <connection> when subscribers have caught up, or after WORKER_PAUSE_MS. */
+/* Ends the pause of <connection> when it has no reason any more. WORKER_PAUSE_MS is the tick of shard/pace.h. */
 #define WORKER_PAUSE_MS 10
 void worker_add_paused(struct worker *worker, struct connection *connection);
-void worker_release_paused(struct worker *worker);
+void worker_release_paused(struct worker *worker, bool is_tick);
 
 #endif

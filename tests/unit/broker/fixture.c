@@ -368,10 +368,22 @@ void leave(struct client *c)
         fixture_carry();
 }
 
+unsigned paused_ticks(struct peer *p)
+{
+    unsigned ticks = 0;
+
+    for (unsigned i = 0; i < fixture.shard_count; i++)
+        turn_end(fixture.shards[i]);
+    fixture_carry();
+    while (p->is_paused && !pace_is_over(p, ticks > 0))
+        ticks++;
+    pace_resume(p);
+    return ticks;
+}
+
 void release(struct client *c)
 {
-    c->peer.is_paused = false;
-    c->peer.shards_behind = 0;
+    pace_resume(&c->peer);
 }
 
 /* --- input ------------------------------------------------------------------------------------ */

@@ -131,6 +131,10 @@ void pass(double seconds);
 /* Ends the pauses of all clients, as the runtime does after a moment. */
 void release(struct client *c);
 
+/* Ends the turn of each shard, and returns for how many further ticks the runtime would not read from <p>. The pause is
+ * over afterwards. */
+unsigned paused_ticks(struct peer *p);
+
 /* --- for all peers, as fake_route.h needs it for routes --------------------------------------- */
 
 uint64_t fixture_next_cid(void);

@@ -51,8 +51,8 @@ static void receive_all(unsigned shard)
 
 static void send_one(void)
 {
-    shard_messages_send_behind(&shards[WRITER],
-                               &(struct client_ref){.cid = UNKNOWN_CID, .shard = READER});
+    shard_messages_answer_fence(&shards[WRITER],
+                                &(struct client_ref){.cid = UNKNOWN_CID, .shard = READER});
 }
 
 Test(shard_rings, sleeping_shard_is_woken_by_a_message)

@@ -106,7 +106,7 @@ Test(pacing, publisher_continues_while_one_consumer_keeps_up)
         heard(fast);
         cr_expect_not(from->peer.is_paused);
     }
-    cr_expect_gt(slow->peer.outbox.pending, PEER_BEHIND_BYTES);
+    cr_expect_gt(slow->peer.outbox.pending, PACE_BEHIND_BYTES);
 }
 
 /* Only data that was pending before counts, so a single message may have any size. */

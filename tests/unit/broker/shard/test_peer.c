@@ -106,23 +106,6 @@ Test(peer, counts_messages_and_bytes)
 
 /* ---- pacing ---- */
 
-Test(peer, is_paused_when_all_consumers_are_behind)
-{
-    peer_note_receivers(&a->peer, 2, SIZE_MAX); /* only shard 1 */
-    cr_expect_not(a->peer.is_paused);
-    peer_note_behind(&a->peer, 1);
-    cr_expect(a->peer.is_paused);
-}
-
-Test(peer, is_not_paused_while_one_consumer_keeps_up)
-{
-    peer_note_receivers(&a->peer, 2, 100); /* shard 1, and this shard with little pending */
-    peer_note_behind(&a->peer, 1);
-    cr_expect_not(a->peer.is_paused);
-    peer_note_receivers(&a->peer, 2, PEER_BEHIND_BYTES + 1);
-    cr_expect(a->peer.is_paused);
-}
-
 /* A route carries the messages of many publishers, and is paced like one. */
 Test(peer, route_is_paced_across_shards)
 {

@@ -413,7 +413,7 @@ Test(shard_messages_of_three, publisher_is_paused_when_all_remote_consumers_are_
     heard(b);
     release(from);
     say_large(from, "foo", 'x', 100000);
-    cr_expect_not(from->peer.is_paused);
+    cr_expect_eq(paused_ticks(&from->peer), 0);
 }
 
 Test(shard_messages_of_three, publisher_continues_while_a_consumer_on_any_shard_keeps_up)
@@ -428,7 +428,7 @@ Test(shard_messages_of_three, publisher_continues_while_a_consumer_on_any_shard_
         heard(fast);
         cr_expect_not(from->peer.is_paused);
     }
-    cr_expect_gt(slow->peer.outbox.pending, PEER_BEHIND_BYTES);
+    cr_expect_gt(slow->peer.outbox.pending, PACE_BEHIND_BYTES);
     leave(fast);
     say_large(from, "foo", 'x', 100000);
     cr_expect(from->peer.is_paused, "the rest are behind");
@@ -448,13 +448,13 @@ Test(shard_messages_of_three, consumer_that_caught_up_no_longer_counts_as_behind
         say_large(from, "foo", 'x', 100000);
         heard(there);
     }
-    cr_expect_gt(here->peer.outbox.pending, PEER_BEHIND_BYTES);
+    cr_expect_gt(here->peer.outbox.pending, PACE_BEHIND_BYTES);
     for (int i = 0; i < 15; i++) {
         heard(here);
         say_large(from, "foo", 'x', 100000);
         cr_expect_not(from->peer.is_paused);
     }
-    cr_expect_gt(there->peer.outbox.pending, PEER_BEHIND_BYTES);
+    cr_expect_gt(there->peer.outbox.pending, PACE_BEHIND_BYTES);
 }
 
 Test(shard_messages_of_three, report_for_a_closed_publisher_is_ignored)

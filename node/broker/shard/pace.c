@@ -1,0 +1,229 @@
+#include "node/broker/shard/pace.h"
+
+#include "lib/base/array.h"
+#include "node/broker/shard/peer.h"
+#include "node/broker/shard/shard.h"
+
+#include <string.h>
+
+/* A mark numbers the input, and has this bit if the publisher's shard waits for an answer. */
+#define MARK_ASKS 1u
+
+struct pace_watch {
+    struct pace_consumer consumer;
+    uint64_t shards; /* whose publishers wait for it */
+};
+
+enum report_kind {
+    REPORT_BEHIND,   /* all consumers that a publisher's input has reached on the shard */
+    REPORT_KEEPS_UP, /* that is no longer true */
+    REPORT_CAUGHT_UP /* a watched consumer; for all publishers */
+};
+
+struct report {
+    uint64_t cid;                  /* of the publisher */
+    const struct account *account; /* <ticks> is only for its clients; NULL: for all clients */
+    uint16_t bit;                  /* of the watched consumer; 0: none */
+    uint8_t ticks;
+    uint8_t kind;
+};
+
+/* --- publishers ------------------------------------------------------------------------------- */
+
+static bool has_caught_up(const struct peer *p)
+{
+    return (p->awaited_consumers & ~p->shard->pace.behind) != 0;
+}
+
+static void pause_if_all_behind(struct peer *p)
+{
+    if (p->receiver_shards == 0 || (p->receiver_shards & ~p->shards_behind) != 0)
+        return;
+    p->ticks_left = p->pause_ticks;
+    peer_pause(p);
+}
+
+static void handle_report(struct shard *shard, unsigned from, const struct report *report)
+{
+    struct peer *p = shard_find(shard, report->cid);
+
+    if (report->kind == REPORT_CAUGHT_UP) {
+        shard->pace.behind &= (uint16_t)~report->bit;
+        shard->pace.has_ended_pauses = true;
+    } else if (p != NULL && report->kind == REPORT_KEEPS_UP) {
+        p->shards_behind &= ~(UINT64_C(1) << from);
+        p->ticks_left = 0;
+        shard->pace.has_ended_pauses |= p->is_paused;
+    } else if (p != NULL) {
+        bool may_wait_long = p->type == PEER_CLIENT &&
+                             (report->account == NULL || report->account == p->kind->account_of(p));
+
+        shard->pace.behind |= report->bit;
+        p->awaited_consumers |= report->bit;
+        p->shards_behind |= UINT64_C(1) << from;
+        p->pause_ticks = (may_wait_long ? report->ticks : 1u) & 63u;
+        pause_if_all_behind(p);
+    }
+}
+
+void pace_receive(struct shard *shard, unsigned from, struct bytes contents)
+{
+    struct report report;
+
+    memcpy(&report, contents.data, sizeof report);
+    handle_report(shard, from, &report);
+}
+
+uint16_t pace_mark(const struct peer *p, unsigned to)
+{
+    uint64_t asks;
+
+    if (p == NULL)
+        return 0;
+    asks = p->shards_behind & UINT64_C(1) << to;
+    p->shard->pace.asked |= asks;
+    return (uint16_t)(p->shard->pace.inputs * 2u + (asks != 0 ? MARK_ASKS : 0));
+}
+
+bool pace_is_over(struct peer *p, bool is_tick)
+{
+    if (is_tick && p->ticks_left > 0)
+        p->ticks_left--;
+    return p->ticks_left == 0 || has_caught_up(p);
+}
+
+void pace_resume(struct peer *p)
+{
+    if (has_caught_up(p))
+        p->shards_behind = 0;
+    p->awaited_consumers = 0;
+    p->ticks_left = 0;
+    p->is_paused = false;
+}
+
+/* --- consumers -------------------------------------------------------------------------------- */
+
+static void send_report(struct shard *shard, unsigned to, const struct report *report)
+{
+    if (to == shard->index)
+        handle_report(shard, to, report);
+    else
+        shard_messages_send_pace(shard, to, bytes_of((const char *)report, sizeof *report));
+}
+
+static uint16_t bit_of(const struct pace_consumer *consumer)
+{
+    uint64_t key = consumer->cid + (consumer->account == NULL ? 0 : consumer->account->index);
+
+    return (uint16_t)(1u << (peer_cid_hash(key) >> 28));
+}
+
+/* Lets the shard <to> learn when the consumer has caught up. False if there is no room for that. */
+static bool watch(struct pace *pace, const struct pace_consumer *consumer, bool is_link,
+                  unsigned to)
+{
+    uint32_t at = 0;
+
+    while (at < pace->watched_count && (pace->watched[at].consumer.cid != consumer->cid ||
+                                        pace->watched[at].consumer.account != consumer->account))
+        at++;
+    if (at == pace->watched_count) {
+        if ((at >= PACE_WATCHED_MAX && !is_link) ||
+            !array_grow(&pace->watched, &pace->watched_cap, at + 1, sizeof *pace->watched))
+            return false;
+        pace->watched[pace->watched_count++] = (struct pace_watch){.consumer = *consumer};
+    }
+    pace->watched[at].shards |= UINT64_C(1) << to;
+    return true;
+}
+
+static uint8_t ticks_for_link(const struct peer *link, size_t pending)
+{
+    const struct shard *shard = link->shard;
+    size_t max = (size_t)(link->type == PEER_ROUTE ? shard->options->cluster_max_pending
+                                                   : shard->options->max_pending);
+
+    if (link->blocked_ns != 0 && shard->now_ns >= link->blocked_ns + PACE_STOPPED_NS)
+        return 1;
+    return (uint8_t)(pending >= max ? PACE_TICKS_MAX : 1 + pending * PACE_TICKS_MAX / max);
+}
+
+static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t pending,
+                          const struct pace_consumer *fastest)
+{
+    const struct peer *consumer = shard_find(shard, fastest->cid);
+    bool is_link = consumer != NULL && consumer->type != PEER_CLIENT;
+    struct report report = {.kind = REPORT_BEHIND, .cid = cid, .ticks = 1};
+
+    if (consumer != NULL && watch(&shard->pace, fastest, is_link, to)) {
+        report.bit = bit_of(fastest);
+        if (is_link) {
+            report.ticks = ticks_for_link(consumer, pending);
+            report.account = consumer->kind->account_of(consumer);
+        }
+    }
+    send_report(shard, to, &report);
+}
+
+void pace_note_input(struct peer *p, uint64_t shards, size_t least_pending,
+                     const struct pace_consumer *fastest)
+{
+    struct shard *shard = p->shard;
+    bool has_reached = least_pending != SIZE_MAX;
+
+    p->receiver_shards = shards | (uint64_t)has_reached << shard->index;
+    p->shards_behind &= shard->pace.asked;
+    shard->pace.asked = 0;
+    shard->pace.inputs++;
+    if (has_reached && least_pending > PACE_BEHIND_BYTES)
+        report_behind(shard, shard->index, p->cid, least_pending, fastest);
+    else if (p->shards_behind != 0)
+        pause_if_all_behind(p);
+    else
+        p->awaited_consumers = 0;
+}
+
+void pace_note_record(struct shard *shard, unsigned from, const struct client_ref *publisher,
+                      uint16_t mark, size_t least_pending, const struct pace_consumer *fastest)
+{
+    struct pace *pace = &shard->pace;
+
+    if (publisher->cid == 0 || publisher->shard != from)
+        return;
+    if (pace->last.cid != publisher->cid || pace->last.mark != mark) {
+        pace->last.is_held_behind = (mark & MARK_ASKS) != 0 ||
+                                    (pace->last.cid == publisher->cid && pace->last.is_held_behind);
+        pace->last.keeps_up = pace->last.is_reported = false;
+        pace->last.cid = publisher->cid;
+        pace->last.mark = mark;
+    }
+    pace->last.keeps_up |= least_pending <= PACE_BEHIND_BYTES;
+    if (pace->last.is_reported && !pace->last.keeps_up)
+        return;
+    if (!pace->last.keeps_up && least_pending != SIZE_MAX) {
+        pace->last.is_reported = pace->last.is_held_behind = true;
+        report_behind(shard, from, publisher->cid, least_pending, fastest);
+    } else if (pace->last.is_held_behind) {
+        pace->last.is_held_behind = false;
+        send_report(shard, from, &(struct report){.kind = REPORT_KEEPS_UP, .cid = publisher->cid});
+    }
+}
+
+void pace_turn_end(struct shard *shard)
+{
+    struct pace *pace = &shard->pace;
+
+    for (uint32_t at = pace->watched_count; at-- > 0;) {
+        struct pace_watch *w = &pace->watched[at];
+        const struct peer *p = shard_find(shard, w->consumer.cid);
+
+        if (p != NULL && !p->is_closing &&
+            peer_pending(p, w->consumer.account) > PACE_CAUGHT_UP_BYTES)
+            continue;
+        for (uint64_t left = w->shards; left != 0; left &= left - 1) {
+            send_report(shard, (unsigned)__builtin_ctzll(left),
+                        &(struct report){.kind = REPORT_CAUGHT_UP, .bit = bit_of(&w->consumer)});
+        }
+        *w = pace->watched[--pace->watched_count];
+    }
+}

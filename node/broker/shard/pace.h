@@ -1,0 +1,95 @@
+/* pace: pauses a publisher while all its consumers are behind, and ends the pause when one of them has caught up.
+ *
+ * Each shard judges its own consumers, after each input of the publisher. If all that the input reached are behind, the
+ * shard tells the publisher's shard, and watches the one with the least pending bytes. The publisher is paused once all
+ * shards that it reached have said so. So its fastest consumer sets the pace, on whichever shard that is.
+ *
+ * The pause ends when a watched consumer has caught up or is gone. Otherwise it ends after one tick of the runtime, so
+ * a stopped consumer does not stop a publisher. The publisher is then read once, and is paused again at once, unless or
+ * until a shard says that one of its consumers keeps up. So it gets no further ahead with many shards than with one.
+ *
+ * A link that accepts data drops what exceeds its limit, and very many clients may publish to it. Their pauses
+ * therefore grow with its pending bytes, up to PACE_TICKS_MAX. A link that publishes always waits for one tick only,
+ * since it carries the messages of many clients. So does a client that waits for a leaf connection of another account.
+ *
+ * Threads   Call each function on the thread of the shard or peer that it is given.
+ * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
+#ifndef NATTER_NODE_BROKER_SHARD_PACE_H
+#define NATTER_NODE_BROKER_SHARD_PACE_H
+
+#include "lib/base/bytes.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct account;
+struct client_ref;
+struct peer;
+struct shard;
+
+/* A consumer with more pending bytes is behind, until it has no more than PACE_CAUGHT_UP_BYTES. */
+#define PACE_BEHIND_BYTES ((size_t)1 << 20)
+#define PACE_CAUGHT_UP_BYTES (PACE_BEHIND_BYTES / 4)
+
+#define PACE_TICKS_MAX 50 /* for a link that is full */
+
+/* A link that has accepted no data for this long may be dead. Its publishers wait for one tick only. */
+#define PACE_STOPPED_NS UINT64_C(1000000000)
+
+/* A shard watches no further clients. Their publishers wait for the tick. */
+#define PACE_WATCHED_MAX 64
+
+struct pace_consumer {
+    uint64_t cid;                  /* 0: it is no connection, so it cannot be watched */
+    const struct account *account; /* whose turn the messages wait for on a route; otherwise NULL */
+};
+
+/* A shard's part. Zeroed: nobody is behind. */
+struct pace {
+    /* for the publishers of this shard */
+    uint16_t behind;       /* watched consumers of any shard, as bits chosen by a hash */
+    uint16_t inputs;       /* so far; it wraps around */
+    bool has_ended_pauses; /* the runtime has to ask pace_is_over() again, and resets this */
+    uint64_t asked;        /* shards that will answer the current input, one bit each */
+
+    /* for its consumers */
+    struct pace_watch *watched;
+    uint32_t watched_count;
+    uint32_t watched_cap;
+    struct { /* the last input from another shard */
+        uint64_t cid;
+        uint16_t mark;
+        bool keeps_up;       /* it has reached a consumer that is not behind */
+        bool is_reported;    /* as behind */
+        bool is_held_behind; /* the publisher's shard believes that all consumers here are behind */
+    } last;
+};
+
+/* In the next two functions, <least_pending> is the least that a consumer on this shard had pending before the
+ * messages, or SIZE_MAX if they reached none. <fastest> is that consumer; it is only read if it is behind. */
+
+/* Call this after an input of <p> that has reached consumers, here or on the other <shards>. */
+void pace_note_input(struct peer *p, uint64_t shards, size_t least_pending,
+                     const struct pace_consumer *fastest);
+
+/* Call this after each record with messages from the shard <from>. <mark> is the result of pace_mark() there. */
+void pace_note_record(struct shard *shard, unsigned from, const struct client_ref *publisher,
+                      uint16_t mark, size_t least_pending, const struct pace_consumer *fastest);
+
+/* Returns what a record with messages of <p> has to carry to the shard <to>. <p> may be NULL. */
+uint16_t pace_mark(const struct peer *p, unsigned to);
+
+/* Handles the contents of a record of the kind SHARD_MESSAGES_PACE. */
+void pace_receive(struct shard *shard, unsigned from, struct bytes contents);
+
+/* Reports the watched consumers that have caught up. Call it after writing. */
+void pace_turn_end(struct shard *shard);
+
+/* Whether a paused peer need not wait for its consumers any longer. <is_tick>: another tick has passed. */
+bool pace_is_over(struct peer *p, bool is_tick);
+
+/* Ends the pause, whatever its reason was. */
+void pace_resume(struct peer *p);
+
+#endif

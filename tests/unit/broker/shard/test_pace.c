@@ -1,0 +1,149 @@
+/* When the pause of a publisher begins and ends, wherever its consumers are. */
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
+
+#include <criterion/criterion.h>
+
+#define SHARDS 3
+
+static struct fake_route *b;
+
+static void open_node(void)
+{
+    cluster_open(SHARDS);
+    b = fake_route_dials_in("b");
+    fake_route_say(b, "RS+ $G far\r\nRS+ OTHER far\r\n");
+}
+
+TestSuite(pace, .init = open_node, .fini = fixture_close);
+
+static struct client *consumer(unsigned shard, const char *subject)
+{
+    struct client *c = join(shard);
+
+    sayf(c, "SUB %s 1\r\n", subject);
+    return c;
+}
+
+static void fill(struct client *from, const char *subject)
+{
+    for (int i = 0; i < 13; i++)
+        say_large(from, subject, 'x', 100000);
+}
+
+Test(pace, pause_ends_when_a_client_has_caught_up_or_is_gone)
+{
+    for (unsigned shard = 0; shard < SHARDS; shard++) {
+        struct client *slow = consumer(1, "foo");
+        struct client *from = join(shard);
+
+        fill(from, "foo");
+        take(slow, PACE_BEHIND_BYTES / 2);
+        cr_expect_eq(paused_ticks(&from->peer), 1);
+        fill(from, "foo");
+        take(slow, slow->peer.outbox.pending - PACE_CAUGHT_UP_BYTES);
+        cr_expect_eq(paused_ticks(&from->peer), 0);
+        fill(from, "foo");
+        leave(slow);
+        cr_expect_eq(paused_ticks(&from->peer), 0);
+    }
+}
+
+Test(pace, pause_ends_when_the_queue_of_a_route_is_short)
+{
+    for (unsigned shard = 0; shard < SHARDS; shard++) {
+        struct client *from = join(shard);
+
+        fill(from, "far");
+        fake_route_takes(b, 100000);
+        cr_expect_eq(paused_ticks(&from->peer), 1);
+        fill(from, "far");
+        fake_route_takes(b, 2500000 - PACE_CAUGHT_UP_BYTES / 2);
+        cr_expect_eq(paused_ticks(&from->peer), 0);
+        fake_route_takes(b, SIZE_MAX);
+    }
+}
+
+Test(pace, pause_ends_while_another_account_fills_the_route)
+{
+    struct client *flood = join(1);
+    struct client *from = join(2);
+
+    client_join(flood, broker_account(&fixture.broker, bytes_of_str("OTHER")));
+    for (int i = 0; i < 4; i++)
+        fill(flood, "far");
+    fill(from, "far");
+    cr_expect(from->peer.is_paused);
+    fake_route_takes(b, 3000000);
+    cr_expect_eq(paused_ticks(&from->peer), 0);
+    cr_expect_gt(paused_ticks(&flood->peer), 0);
+}
+
+Test(pace, pause_ends_when_any_consumer_has_caught_up)
+{
+    struct client *slow = consumer(1, "foo");
+    struct client *from = join(0);
+
+    consumer(2, "foo");
+    fill(from, "foo");
+    cr_expect(from->peer.is_paused);
+    heard(slow);
+    cr_expect_eq(paused_ticks(&from->peer), 0);
+}
+
+Test(pace, publisher_is_paused_again_before_the_other_shard_has_answered)
+{
+    struct client *from = join(0);
+
+    consumer(1, "foo");
+    fill(from, "foo");
+    release(from);
+    fixture.is_still = true;
+    say(from, "PUB foo 0\r\n\r\n");
+    cr_expect(from->peer.is_paused);
+    fixture_carry();
+}
+
+Test(pace, stopped_consumer_pauses_no_input_that_reaches_another_one_on_its_shard)
+{
+    struct client *from = join(0);
+
+    consumer(1, "stopped");
+    consumer(1, "fast");
+    fill(from, "stopped");
+    release(from);
+    say(from, "PUB stopped 0\r\n\r\nPUB fast 0\r\n\r\nPUB stopped 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&from->peer), 0);
+    say(from, "PUB fast 0\r\n\r\nPUB stopped 0\r\n\r\n");
+    cr_expect_not(from->peer.is_paused);
+    say(from, "PUB stopped 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&from->peer), 1);
+}
+
+Test(pace, pause_grows_with_a_route_until_it_accepts_nothing)
+{
+    struct client *from = join(1);
+
+    fixture.options.cluster_max_pending = 2 << 20;
+    fill(from, "far");
+    cr_expect_gt(paused_ticks(&from->peer), PACE_TICKS_MAX / 2);
+    fake_route_takes(b, 1);
+    fill(from, "far");
+    cr_expect_geq(paused_ticks(&from->peer), PACE_TICKS_MAX - 5);
+    pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
+    fill(from, "far");
+    cr_expect_eq(paused_ticks(&from->peer), 1);
+}
+
+Test(pace, route_waits_for_one_tick_only)
+{
+    struct client *from = join(1);
+
+    fixture.options.max_pending = 2 << 20;
+    fake_leafs_begin();
+    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
+    fill(from, "foo");
+    cr_expect_gt(paused_ticks(&from->peer), 1);
+    fake_route_say(b, "RMSG $G foo 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&b->route->peer), 1);
+}
