@@ -276,6 +276,7 @@ static const struct line_operation operations[] = {
     {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
     {"JMSG", LINE_ACCOUNT, ROUTE_JOB, 2, read_value},
     {"WQ", LINE_ACCOUNT, ROUTE_WORK_QUEUE, 0, read_value_sync},
+    {"LANE", LINE_ARGUMENTS, ROUTE_LANE, 0, read_text},
 };
 
 static const struct line_dialect dialect = {operations, sizeof operations / sizeof operations[0]};

@@ -63,6 +63,7 @@ static const struct field fields[] = {
     FIELD(value_versions, FLAG, false),
     FIELD(service_checks, FLAG, false),
     FIELD(work_queues, FLAG, false),
+    FIELD(lanes, FLAG, false),
     FIELD(import_allow, URLS, false),
     FIELD(import_deny, URLS, false),
     FIELD(nodes_digest, TEXT, false),

@@ -107,6 +107,7 @@ struct server_info {
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */
     bool work_queues;     /* natter only: the node knows WQ and JMSG */
+    bool lanes;           /* natter only: the node knows LANE, and has several shards */
     bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */
     bool
         service_checks; /* natter only: the node knows SERVER_INFO_LOOKUPD_INBOX and _CLIENT_SUBJECT */

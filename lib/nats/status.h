@@ -63,6 +63,8 @@ enum status_fate {
     X(STATUS_SELF_ROUTE, NULL, CLOSES, "Duplicate Route") /* the node dialled itself */            \
     X(STATUS_DUPLICATE_ROUTE, NULL, CLOSES, "Duplicate Route")                                     \
     X(STATUS_ROUTE_REMOVED, NULL, CLOSES, "Route Removed") /* no longer configured */              \
+    X(STATUS_LANE_ENDED, NULL, CLOSES, "Lane Ended")   /* not needed, or its route has closed */   \
+    X(STATUS_LANE_BROKEN, NULL, CLOSES, "Lane Broken") /* closes the route of that lane */         \
     X(STATUS_DUPLICATE_NAME, NULL, CLOSES_AND_LOGS, "Duplicate Server Name")                       \
     X(STATUS_WRONG_CLUSTER, NULL, CLOSES, "Cluster Name Conflict") /* text names both */           \
     X(STATUS_NAME_TOO_LONG, "names in INFO have at most 255 bytes, zones 63", CLOSES_AND_LOGS,     \

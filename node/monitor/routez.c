@@ -1,5 +1,6 @@
 /* /routez: the nodes that this one is connected to. */
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/monitor/pages.h"
@@ -15,10 +16,6 @@ static const struct page_field fields[] = {
     {"port", page_u16_at, PEER(port)},
     {"start", page_time_at, PEER(started_ns)},
     {"last_activity", page_time_at, PEER(active_ns)},
-    {"in_msgs", page_u64_at, PEER(in_msgs)},
-    {"out_msgs", page_u64_at, PEER(out_msgs)},
-    {"in_bytes", page_u64_at, PEER(in_bytes)},
-    {"out_bytes", page_u64_at, PEER(out_bytes)},
 };
 
 /* True if the operator has configured this node as a seed. */
@@ -39,6 +36,10 @@ static void begin_route(struct page *page, const struct route *route)
 
     page_open(page, NULL, '{');
     page_fields(page, fields, sizeof fields / sizeof fields[0], peer);
+    page_number(page, "in_msgs", peer->in_msgs + lanes_count(route, LANE_IN_MSGS));
+    page_number(page, "out_msgs", peer->out_msgs + lanes_count(route, LANE_OUT_MSGS));
+    page_number(page, "in_bytes", peer->in_bytes + lanes_count(route, LANE_IN_BYTES));
+    page_number(page, "out_bytes", peer->out_bytes + lanes_count(route, LANE_OUT_BYTES));
     page_str(page, "remote_id", route->info.server_id);
     page_str(page, "remote_name", route->info.server_name);
     page_flag(page, "did_solicit", route->link.is_dialled);
@@ -48,9 +49,12 @@ static void begin_route(struct page *page, const struct route *route)
     page_uptime(page, "uptime", page_age(page->now_ns, peer->started_ns));
     page_uptime(page, "idle", page_age(page->now_ns, peer->active_ns));
     page_number(page, "pending_size",
-                peer->outbox.pending + route->queue.pending + route->queue.lines_pending);
+                peer->outbox.pending + route->queue.pending + route->queue.lines_pending +
+                    lanes_count(route, LANE_PENDING));
     page_number(page, "subscriptions", link_interest_count(&route->link));
-    page_number(page, "dropped_msgs", route->link.dropped); /* only in natter, like the next */
+    /* the rest is only in natter */
+    page_number(page, "dropped_msgs", route->link.dropped + lanes_count(route, LANE_DROPPED));
+    page_number(page, "lanes", lanes_active(route));
     page_flag(page, "encrypted", peer->tls_version != NULL);
 }
 

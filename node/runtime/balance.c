@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 #include "node/runtime/stop_the_world.h"
@@ -10,17 +11,29 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TICK_SECONDS 0.25
+#define TICK_SECONDS LANES_TICK_SECONDS
 #define TICKS_A_LOOK 8 /* between two looks at the processors that may be used */
 #define GROUP_ROUNDS 8
 
 /* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
 #define MOVE_PENDING_MAX ((size_t)256 << 10)
 
-/* Clients can move after their handshake. Routes always stay on worker 0. */
+/* Clients can move after their handshake, and so can incoming lanes. Routes always stay on worker 0. */
 static bool may_move(const struct connection *conn)
 {
+    const struct lane *lane = conn->peer == NULL ? NULL : lane_of(conn->peer);
+
+    if (lane != NULL)
+        return lane->is_placed;
     return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL;
+}
+
+static bool is_busy_client(struct peer *p)
+{
+    struct client *c = client_of(p);
+
+    return c != NULL &&
+           (c->is_finishing || p->outbox.pending + client_waiting_bytes(c) > MOVE_PENDING_MAX);
 }
 
 /* The work that a client has caused so far. One message costs about as much as 256 bytes. */
@@ -77,9 +90,7 @@ static size_t collect_candidates(struct worker *worker, struct placement_candida
 
     form_groups(worker);
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
-        if (!may_move(conn) || peer_is_closing(conn->peer) || client_of(conn->peer)->is_finishing ||
-            conn->peer->outbox.pending + client_waiting_bytes(client_of(conn->peer)) >
-                MOVE_PENDING_MAX)
+        if (!may_move(conn) || peer_is_closing(conn->peer) || is_busy_client(conn->peer))
             continue;
         candidates[count++] =
             (struct placement_candidate){.connection = conn,
@@ -99,7 +110,8 @@ static void move_connections(struct node *node, void *arg)
     struct worker *to = &node->workers[planned.to];
     uint64_t now_ns = clock_now_ns();
     size_t count = from->shard.peer_count;
-    struct placement_candidate *candidates = calloc(count + 1, sizeof *candidates);
+    struct placement_candidate *candidates =
+        lanes_are_behind(&node->cluster_io.cluster) ? NULL : calloc(count + 1, sizeof *candidates);
     unsigned moved = 0;
 
     if (candidates == NULL)
@@ -159,6 +171,7 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
     (void)events;
     if (++balance->ticks % TICKS_A_LOOK == 0)
         follow_processors(balance);
+    lanes_tick(&balance->node->cluster_io.cluster);
     sample_loads(balance, loads);
     current.now_ns = balance->sampled_at_ns;
     current.idle_processors = load_machine_sample_idle(&balance->machine);
@@ -210,4 +223,16 @@ void balance_stop(struct balance *balance)
 unsigned balance_choose(struct balance *balance)
 {
     return balance->threads == NULL ? 0 : placement_for_new(&balance->placement);
+}
+
+uint64_t balance_shards_in_use(const struct balance *balance)
+{
+    const struct placement *placement = &balance->placement;
+    uint64_t shards = 0;
+
+    for (unsigned i = 0; i < placement->usable; i++) {
+        if (placement->policy == PLACEMENT_SPREAD || placement_is_awake(placement, i))
+            shards |= UINT64_C(1) << i;
+    }
+    return shards;
 }

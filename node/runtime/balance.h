@@ -40,4 +40,7 @@ void balance_stop(struct balance *balance);
 /* Returns the worker for a newly accepted connection. */
 unsigned balance_choose(struct balance *balance);
 
+/* Returns the workers that may get a connection without being woken for it, one bit each. */
+uint64_t balance_shards_in_use(const struct balance *balance);
+
 #endif

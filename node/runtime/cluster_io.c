@@ -5,6 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/net/dialler.h"
 #include "node/auth/auth.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/route_session.h"
 #include "node/broker/session/turn.h"
@@ -12,14 +13,16 @@
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/worker.h"
+#include "node/runtime/node.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define DIAL_NS (2 * CLOCK_NS_A_SECOND) /* for each address */
 
-/* A seed that is being resolved, or a dial target that is being dialled. */
+/* A seed that is being resolved, or a dial target or a lane that is being dialled. */
 struct attempt {
     struct attempt *next;
     struct attempt **back; /* see list.h */
@@ -28,6 +31,7 @@ struct attempt {
     char host[ADDRESS_HOST_MAX + 1];  /* of <seed>; a copy, since a reload may free its name */
     struct resolver_request *request; /* for <seed>; NULL: it has ended */
     struct dial_target *dial_target;
+    struct lane_request lane;
     struct dialler dialler;
 };
 
@@ -164,12 +168,24 @@ bool cluster_io_load_tls(struct cluster_io *cluster_io, const struct tls_setting
 
 /* --- dialling ---------------------------------------------------------------------------------- */
 
+/* If memory runs out, the route has no lanes. */
+static void keep_tls_names(struct route *route, struct dial_target_names names)
+{
+    const char *all[] = {names.name, names.other_name, names.address};
+
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
+        route->tls_names[i] = all[i] == NULL ? NULL : strdup(all[i]);
+}
+
 static struct peer *make_dialled_route(void *arg, const struct peer_setup *setup)
 {
     struct attempt *attempt = arg;
     struct route *route =
         route_session_open(&attempt->cluster_io->cluster, setup, attempt->dial_target);
 
+    if (route != NULL && setup->has_handshake)
+        keep_tls_names(route,
+                       dial_targets_names_of(&route->cluster->dial_targets, attempt->dial_target));
     return route == NULL ? NULL : &route->peer;
 }
 
@@ -220,6 +236,108 @@ static void dial_node(void *arg, struct dial_target *dial_target)
                                             .first = random_next(&cluster_io->home->shard.random),
                                             .done = on_dialled,
                                             .arg = attempt});
+}
+
+/* --- lanes ------------------------------------------------------------------------------------- */
+
+struct dialled_lane {
+    struct route *route;
+    const struct lane_request *request;
+};
+
+static struct peer *make_dialled_lane(void *arg, const struct peer_setup *setup)
+{
+    struct dialled_lane *dialled = arg;
+    struct route *link = route_session_open_lane(dialled->route, setup, dialled->request);
+
+    return link == NULL ? NULL : &link->peer;
+}
+
+/* A lane uses TLS if its route does. */
+static void open_lane(struct attempt *attempt, struct route *route,
+                      const struct dialler_result *result)
+{
+    struct dialled_lane dialled = {.route = route, .request = &attempt->lane};
+    struct handshake_terms terms = {.context = attempt->cluster_io->tls[TLS_CLIENT],
+                                    .first_ns = TLS_FIRST_ALWAYS,
+                                    .server_name = route->tls_names[0],
+                                    .server_other_name = route->tls_names[1],
+                                    .server_address = route->tls_names[2]};
+    bool is_encrypted = route->peer.tls_version != NULL;
+
+    if (is_encrypted && (terms.context == NULL || terms.server_name == NULL)) {
+        close(result->fd);
+        return;
+    }
+    connection_open(attempt->cluster_io->home,
+                    &(struct connection_setup){.fd = result->fd,
+                                               .address = &result->peer,
+                                               .make = make_dialled_lane,
+                                               .arg = &dialled,
+                                               .terms = is_encrypted ? &terms : NULL});
+}
+
+static void on_lane_dialled(void *arg, const struct dialler_result *result)
+{
+    struct attempt *attempt = arg;
+    struct route *route = lanes_end_dial(&attempt->cluster_io->cluster, &attempt->lane);
+
+    if (result->fd < 0)
+        log_ratelimited(LOG_INFO, "lane.unreachable", "ip=%s port=%u reason=\"%s\"",
+                        result->peer.ip, result->peer.port, result->error.text);
+    else if (route == NULL)
+        close(result->fd);
+    else
+        open_lane(attempt, route, result);
+    end_attempt(attempt);
+}
+
+static bool dial_lane(void *arg, const struct route *route, const struct lane_request *request)
+{
+    struct cluster_io *cluster_io = arg;
+    struct attempt *attempt = begin_attempt(cluster_io);
+
+    if (attempt == NULL)
+        return false;
+    attempt->lane = *request;
+    dialler_start(&attempt->dialler, &(struct dialler_request){.loop = cluster_io->home->loop,
+                                                               .resolver = cluster_io->resolver,
+                                                               .host = route->peer.ip,
+                                                               .port = route->peer.port,
+                                                               .timeout_ns = DIAL_NS,
+                                                               .done = on_lane_dialled,
+                                                               .arg = attempt});
+    return true;
+}
+
+static void stop_soon(void *arg)
+{
+    struct cluster_io *cluster_io = arg;
+
+    ev_async_send(cluster_io->home->loop, &cluster_io->stopping);
+}
+
+static void stop_for_lanes(struct ev_loop *loop, ev_async *watcher, int events)
+{
+    struct cluster_io *cluster_io = watcher->data;
+
+    (void)loop;
+    (void)events;
+    stop_the_world(cluster_io->home->node, NULL, NULL);
+}
+
+static uint64_t usable_shards(void *arg)
+{
+    struct cluster_io *cluster_io = arg;
+
+    return balance_shards_in_use(&cluster_io->home->node->balance);
+}
+
+static bool move_lane(void *arg, struct peer *p, unsigned shard)
+{
+    struct cluster_io *cluster_io = arg;
+
+    return connection_move(p->owner, &cluster_io->home->node->workers[shard]);
 }
 
 /* --- accepting --------------------------------------------------------------------------------- */
@@ -273,7 +391,12 @@ bool cluster_io_init(struct cluster_io *cluster_io, struct worker *home,
     struct cluster_callbacks of_cluster = {.arg = cluster_io,
                                            .resolve = resolve_seed,
                                            .dial = dial_node,
-                                           .info_changed = forward_info_changed};
+                                           .info_changed = forward_info_changed,
+                                           .lanes = {.arg = cluster_io,
+                                                     .dial = dial_lane,
+                                                     .stop_soon = stop_soon,
+                                                     .usable_shards = usable_shards,
+                                                     .move = move_lane}};
     uint64_t seed;
 
     *cluster_io = (struct cluster_io){.home = home, .callbacks = *callbacks};
@@ -283,6 +406,9 @@ bool cluster_io_init(struct cluster_io *cluster_io, struct worker *home,
     }
     ev_timer_init(&cluster_io->failing, fail_unstarted, 0, 0);
     cluster_io->failing.data = cluster_io;
+    ev_async_init(&cluster_io->stopping, stop_for_lanes);
+    cluster_io->stopping.data = cluster_io;
+    ev_async_start(home->loop, &cluster_io->stopping);
     cluster_io->resolver = resolver_new(home->loop);
     cluster_io->seeds_resolver = resolver_new(home->loop);
     return cluster_io->resolver != NULL && cluster_io->seeds_resolver != NULL &&

@@ -33,6 +33,7 @@ struct cluster_io {
     struct resolver *seeds_resolver; /* separate, so that gossiped names cannot delay seeds */
     struct attempt *attempts;        /* name lookups and dials in progress */
     ev_timer failing;                /* reports attempts that could not be started */
+    ev_async stopping;               /* stops all workers, for the lanes; any thread may send it */
     struct cluster_io_callbacks callbacks;
 };
 

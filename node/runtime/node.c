@@ -5,6 +5,7 @@
 #include "lib/process/files.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
@@ -346,6 +347,7 @@ void node_leave(struct node *node)
     system_account_say_shutdown(&node->system_account);
     leaf_io_give_notice(&node->leaf_io);
     work_queues_stop(&node->workers[SHARD_HOME].shard);
+    lanes_leave(&node->cluster_io.cluster);
     stop_the_world(node, close_clients, NULL);
     leaf_io_hand_over(&node->leaf_io);
     ev_timer_init(&node->leave_timer, continue_leaving, 0, LEAVE_SECONDS);

@@ -138,12 +138,6 @@ static struct settings *replace_settings(struct node *node, struct settings *fre
     return before;
 }
 
-static void do_nothing(struct node *node, void *arg)
-{
-    (void)node;
-    (void)arg;
-}
-
 /* Reads the configuration file. Returns NULL if it cannot be used, which is logged and counted. */
 static struct settings *read_settings(struct node *node)
 {
@@ -187,7 +181,7 @@ bool reload_node(struct node *node)
     node_make_accounts(node);
     pressure_choose(&node->pressure, options->max_memory_bytes, node->workers[0].loop);
     /* Deliver messages between shards first, so that clients receive them before they are closed. */
-    stop_the_world(node, do_nothing, NULL);
+    stop_the_world(node, NULL, NULL);
     apply_options(node);
     leaf_io_reload(&node->leaf_io);
     if (before != NULL)

@@ -1,5 +1,6 @@
 #include "node/runtime/stop_the_world.h"
 
+#include "node/broker/cluster/lanes.h"
 #include "node/runtime/loop/shard_rings.h"
 #include "node/runtime/loop/worker.h"
 #include "node/runtime/node.h"
@@ -60,6 +61,9 @@ void stop_the_world(struct node *node, void (*act)(struct node *node, void *arg)
     }
     wait_for_all(&node->stop_the_world);
     deliver_pending(&node->workers[0], &node->stop_the_world);
-    act(node, arg);
+    if (act != NULL)
+        act(node, arg);
+    if (node->broker.cluster != NULL)
+        lanes_while_stopped(node->broker.cluster);
     wait_for_all(&node->stop_the_world);
 }

@@ -22,7 +22,8 @@ struct stop_the_world {
 void stop_the_world_init(struct stop_the_world *stop, unsigned worker_count);
 void stop_the_world_fini(struct stop_the_world *stop);
 
-/* Runs act(node, arg) on the calling thread while all other workers are stopped. */
+/* Runs act(node, arg) on the calling thread while all other workers are stopped. <act> may be NULL. Then calls
+ * lanes_while_stopped(), which keeps the messages of moved connections in order. */
 void stop_the_world(struct node *node, void (*act)(struct node *node, void *arg), void *arg);
 
 #endif

@@ -83,7 +83,7 @@ static void classify(struct pair *pair, const struct flow *flow)
 {
     if (!pair->has_begun && flow == &pair->flows[0]) {
         pair->has_begun = true;
-        pair->is_lane = contains(flow, "\"lane\":");
+        pair->is_lane = contains(flow, "LANE JOIN ");
     }
     if (pair->is_lane && !pair->has_messages && contains(flow, "RMSG ")) {
         pair->has_messages = true;

@@ -98,6 +98,8 @@ static void list_if_changed(struct account *account)
     account->is_listed = true;
     account->next_changed = atomic_load_explicit(&changes->first, memory_order_relaxed);
     atomic_store_explicit(&changes->first, account, memory_order_release);
+    atomic_store_explicit(&account->interest_count, account->interest_count + 1,
+                          memory_order_release);
 }
 
 /* Of this node's clients. */

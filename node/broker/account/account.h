@@ -154,7 +154,8 @@ struct account {
     uint32_t index;           /* accounts are numbered in the order of creation */
     struct interest interest; /* subscriptions of this node's clients and of other nodes */
     struct local_interest local_interest; /* what other nodes are told */
-    bool has_cluster;                   /* the node may have routes, so maintain <local_interest> */
+    bool has_cluster;                /* the node may have routes, so maintain <local_interest> */
+    _Atomic uint64_t interest_count; /* how often it was listed in <changes>: see cluster/lane.h */
     struct leaf_interest leaf_interest; /* what leaf nodes and hubs are told */
     struct account_lock *lock;          /* shared by all accounts; NULL with one shard */
 

@@ -35,9 +35,9 @@ struct work_budget {
     _Atomic uint64_t throttled_elsewhere_until_ns;
     _Atomic uint64_t latest_end_ns; /* of the current pause */
     _Atomic uint64_t heavy_ns;      /* all heavy work so far */
-    /* the home shard's: which route was asked last to throttle the account, and until when */
-    uint64_t asked_cid;
-    uint64_t asked_until_ns;
+    /* the link.id of the node that was asked last to throttle the account, and until when */
+    _Atomic uint64_t asked_node;
+    _Atomic uint64_t asked_until_ns;
     struct { /* the pauses since the last line of the log: see step_log_pause() */
         _Atomic uint64_t count;
         _Atomic uint64_t work_ns;

@@ -1,6 +1,7 @@
 #include "node/broker/cluster/cluster.h"
 
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/keepalive.h"
 
@@ -56,15 +57,18 @@ void cluster_flush(struct cluster *cluster)
 {
     interest_sync_changes(cluster);
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (cluster_has_node(r))
-            keepalive_flush(&r->peer);
+        if (!cluster_has_node(r))
+            continue;
+        peer_refill(&r->peer, REFILL_ALL); /* the barrier must follow the last RS- */
+        lanes_ask_for_barrier(r);
+        keepalive_flush(&r->peer);
     }
 }
 
 bool cluster_is_flushed(const struct cluster *cluster)
 {
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (!keepalive_is_flushed(&r->peer))
+        if (!keepalive_is_flushed(&r->peer) || lanes_are_sending(r))
             return false;
     }
     return true;
@@ -79,6 +83,7 @@ struct shard_stats cluster_traffic(const struct cluster *cluster)
 
         usage_sum(&sum, &traffic);
     }
+    lanes_add_traffic(cluster, &sum);
     return sum;
 }
 

@@ -3,7 +3,8 @@
  * membership.h decides who belongs to the cluster, gossip.h and interest_sync.h tell the others what they
  * need to know.
  *
- * All routes belong to one shard, the home. Other shards send it what is meant for routes (shard_messages.h).
+ * All routes belong to one shard, the home. Other shards send it what is meant for routes (shard_messages.h),
+ * unless they have lanes (lanes.h).
  *
  * Owns      its dial targets. The runtime owns the routes and frees them as peers.
  * Threads   the home shard's. Other shards read a copy of some fields in struct broker, under its lock. */
@@ -24,6 +25,27 @@
 
 #define CLUSTER_BUCKETS 128
 
+/* A lane to dial. */
+struct lane_request {
+    uint64_t route_cid;
+    bool is_incoming;
+    unsigned sender; /* the sending shard */
+};
+
+/* The runtime's part in lanes.h. Without these functions, the node has no lanes. */
+struct lane_callbacks {
+    void *arg;
+    /* Connect to the address of the route. Later call lanes_end_dial(), and route_session_open_lane(). False if the
+     * attempt cannot begin. */
+    bool (*dial)(void *arg, const struct route *route, const struct lane_request *request);
+    /* Any shard: stop all shards soon, and call lanes_while_stopped(). */
+    void (*stop_soon)(void *arg);
+    /* While they are stopped: the shards that should get more work, one bit each. */
+    uint64_t (*usable_shards)(void *arg);
+    /* While they are stopped: moves a connection to another shard. False if it stays. */
+    bool (*move)(void *arg, struct peer *p, unsigned shard);
+};
+
 struct cluster_callbacks {
     void *arg;
     /* Find all addresses of seed->url.host, then call membership_resolved(). */
@@ -34,6 +56,7 @@ struct cluster_callbacks {
     /* The INFO for clients has changed: call turn_update_info() on every shard soon. NULL:
      * clients are not told. */
     void (*info_changed)(void *arg);
+    struct lane_callbacks lanes; /* constant while the shards run */
 };
 
 struct cluster {
@@ -64,8 +87,11 @@ struct cluster {
     size_t gone_urls[PORT_KINDS]; /* URLs that clients know, but new ones do not: see gossip.c */
     uint64_t next_gossip_ns;
     struct node_sync node_sync;
-    bool has_new_permissions;  /* the last reload has changed cluster.permissions */
-    size_t interest_lines_max; /* ROUTE_INTEREST_LINES_MAX; tests use less */
+    bool has_new_permissions;    /* the last reload has changed cluster.permissions */
+    size_t interest_lines_max;   /* ROUTE_INTEREST_LINES_MAX; tests use less */
+    struct lanes *lanes;         /* see lanes.h */
+    _Atomic uint32_t lane_count; /* open lanes; any shard */
+    bool ends_lanes;             /* see lanes_leave() */
 };
 
 /* Whether the route leads to a node of the cluster, and not to a lookup daemon. */

@@ -6,6 +6,7 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/cluster_name.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/node_sync.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/broker.h"
@@ -112,6 +113,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .lnocu = true,
         .value_versions = true,
         .work_queues = true,
+        .lanes = lanes_are_possible(cluster),
         .service_checks = true,
         .export = export,
     };

@@ -2,6 +2,7 @@
 
 #include "lib/base/buffer.h"
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/pending_interest.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
@@ -272,6 +273,10 @@ static void sync_account(struct cluster *cluster, struct account *account)
     }
     charge_changes(cluster, account, count);
     send_lines(cluster, account, &lines);
+    for (struct route *r = cluster->routes; r != NULL && cluster->lane_count > 0; r = r->next) {
+        if (!lanes_mark_interest(r, account, atomic_load(&account->interest_count)))
+            r->interest_form = INTEREST_LOST;
+    }
 }
 
 void interest_sync_changes(struct cluster *cluster)

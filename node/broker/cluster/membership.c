@@ -7,6 +7,7 @@
 #include "node/broker/cluster/cluster_name.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/route_cert_auth.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -170,6 +171,7 @@ void membership_fini(struct cluster *cluster)
         return;
     timers_cancel(&cluster->home->timers, &cluster->deadline.timer);
     dial_targets_fini(&cluster->dial_targets);
+    lanes_fini(cluster);
     cluster->home->broker->cluster = NULL;
 }
 

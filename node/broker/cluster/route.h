@@ -12,7 +12,7 @@
  * limit (accounts.h). Messages in unknown accounts are dropped.
  *
  * Owns      the other node's interest and INFO.
- * Threads   the home shard's. */
+ * Threads   the home shard's, unless it is a lane. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_ROUTE_H
 #define NATTER_NODE_BROKER_CLUSTER_ROUTE_H
 
@@ -25,6 +25,8 @@
 struct account;
 struct cluster;
 struct dial_target;
+struct lane;
+struct lanes;
 
 /* Maximum payload, or max_payload if that is more: other nodes may allow more than this one. */
 #define ROUTE_PAYLOAD_MAX ((size_t)64 << 20)
@@ -83,6 +85,10 @@ struct route {
     uint64_t subscription_ping; /* the same for session/held_pongs.h */
     bool is_awaited;            /* that PING belongs to the running fence */
     uint64_t registered_ns;
+    struct lane *lane;   /* NULL, unless this connection is a lane of another route: see lane.h */
+    struct lanes *lanes; /* see lanes.h; NULL: it can have none, or has closed */
+    bool is_held;        /* its input waits for lanes_while_stopped() */
+    char *tls_names[3];  /* that were accepted in the certificate, for dialling lanes; or NULL */
     enum interest_form interest_form;  /* while interest_sync.c sends something */
     struct account *synced_account;    /* see interest_sync_all(); NULL: it has all interest */
     struct local_interest_walk synced; /* in that account */

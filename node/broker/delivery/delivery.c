@@ -530,9 +530,9 @@ static void ask_to_throttle(struct route *route, struct account *account, uint64
     char line[ACCOUNT_NAME_MAX + 32];
 
     if (account == shard->step.link_payer ||
-        (budget->asked_cid == route->peer.cid && shard->now_ns < budget->asked_until_ns))
+        (budget->asked_node == route->link.id && shard->now_ns < budget->asked_until_ns))
         return;
-    budget->asked_cid = route->peer.cid;
+    budget->asked_node = route->link.id;
     budget->asked_until_ns = shard->now_ns + throttled_ns;
     delivery_flush(shard);
     if (route_is_natter(route)) {

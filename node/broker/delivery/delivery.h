@@ -60,7 +60,8 @@ struct current_batch {
     uint32_t limit;          /* deliver the batch when it has this many messages */
     uint32_t misfits; /* subjects in a row that did not fit the plan before: see continue_batch() */
     uint64_t number;  /* of a stored batch, also from another shard: see last_values_put() */
-    struct bytes links; /* TO_NAMED_LINKS: their cids, eight bytes each */
+    struct bytes links;  /* TO_NAMED_LINKS: their cids, eight bytes each */
+    unsigned from_shard; /* TO_NAMED_LINKS: the shard that has named them */
 };
 
 /* The outcome of the last messages. A caller resets a member before it publishes, and reads it afterwards. */

@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
@@ -24,7 +25,7 @@
 
 /* Routes that get the same bytes. */
 struct route_targets {
-    const uint64_t *cids;
+    uint64_t *cids;
     uint32_t count;
     unsigned shard;       /* that owns them all */
     struct bytes subject; /* differs from that of the plan for leaf connections that import it */
@@ -121,10 +122,12 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
                       what->count);
         return;
     }
-    if (shard->delivery->source.version.time_ns != 0 && link->values.has_versions &&
-        (!append_version(shard, outbox, what, &bytes) ||
-         (route != NULL && shard->delivery->source.kept.position.time_ns != 0 &&
-          !append_position(shard, outbox, &bytes)))) {
+    if ((route != NULL && route->lane != NULL &&
+         !lane_follow_interest(route, shard->delivery->source.account, outbox, &bytes)) ||
+        (shard->delivery->source.version.time_ns != 0 && link->values.has_versions &&
+         (!append_version(shard, outbox, what, &bytes) ||
+          (route != NULL && shard->delivery->source.kept.position.time_ns != 0 &&
+           !append_position(shard, outbox, &bytes))))) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
         return;
@@ -335,7 +338,8 @@ static void append_to_servers(struct shard *shard, const struct route_targets *t
         append_to_leafs(shard, targets, chain);
     if (shard->broker->cluster == NULL)
         return;
-    interest_sync_changes(shard->broker->cluster);
+    if (shard->index == SHARD_HOME)
+        interest_sync_changes(shard->broker->cluster);
     append_to_nodes(shard, targets, chain);
 }
 
@@ -369,15 +373,45 @@ static void append_to_routes(struct shard *shard, const struct route_targets *ta
 
 /* --- on any shard ----------------------------------------------------------------------------- */
 
+/* Sends to the targets for which this shard has lanes, and returns the others. Overwrites the cids. */
+static struct route_targets send_on_lanes(struct shard *shard, const struct route_targets *targets,
+                                          const struct selection *chain)
+{
+    struct route_targets lanes = *targets;
+    struct route_targets rest = *targets;
+
+    lanes.count = 0;
+    for (uint32_t i = 0; i < targets->count; i++) {
+        const struct route *lane = lane_find(shard, targets->cids[i]);
+
+        if (lane == NULL)
+            continue;
+        targets->cids[i] = targets->cids[lanes.count];
+        targets->cids[lanes.count++] = lane->peer.cid;
+    }
+    if (lanes.count > 0)
+        append_to_routes(shard, &lanes, chain);
+    rest.cids += lanes.count;
+    rest.count -= lanes.count;
+    return rest;
+}
+
 static void send_to_routes(struct shard *shard, const struct route_targets *targets,
                            const struct selection *chain)
 {
     struct delivery *d = shard->delivery;
+    struct route_targets rest;
     struct shard_batch batch;
 
     if (shard->index == targets->shard) {
         append_to_routes(shard, targets, chain);
         return;
+    }
+    if (shard->lanes.count > 0 && d->source.account != &shard->broker->system) {
+        rest = send_on_lanes(shard, targets, chain);
+        targets = &rest;
+        if (rest.count == 0)
+            return;
     }
     batch = delivery_for_shard(d, targets->shard, SOURCE_SHARD_LINKS);
     batch.source.queues = targets->queues;
@@ -506,7 +540,8 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
 {
     struct delivery *d = shard->delivery;
     const struct plan_link *link = &d->current.plan->links[r];
-    struct route_targets targets = {.cids = &link->cid,
+    uint64_t cid = link->cid;
+    struct route_targets targets = {.cids = &cid,
                                     .count = 1,
                                     .shard = link->shard,
                                     .subject = plan_subject_for(d->current.plan, link->name)};
@@ -518,6 +553,7 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
         return;
     }
     do {
+        cid = link->cid;
         targets.queues = write_queue_names(d, &queues, !is_plain);
         if (targets.queues.len > 0 || is_plain)
             send_to_routes(shard, &targets, span);
@@ -640,8 +676,11 @@ uint32_t forward_to_named(struct shard *shard)
     }
     memcpy(d->scratch.targets, d->current.links.data, d->current.links.len);
     for (uint32_t i = 0; i < count; i++) {
-        const struct peer *to = shard_find(shard, d->scratch.targets[i]);
+        struct peer *to = shard_find(shard, d->scratch.targets[i]);
 
+        if (to != NULL && to->type == PEER_ROUTE && d->source.account != &shard->broker->system)
+            lanes_note_work(route_of(to), d->current.from_shard,
+                            lane_work(all.count, d->batch.payload_bytes));
         if (to == NULL || to->is_closing) /* since the other shard chose it */
             delivery_lose(shard, LOSS_ROUTE_CLOSED, all.count, to);
     }

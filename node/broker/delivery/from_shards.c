@@ -141,6 +141,7 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
     switch (record.kind) {
     case SHARD_MESSAGES_MESSAGES:
+        shard->delivery->current.from_shard = from;
         shard->is_bulk = record.is_bulk;
         shard->trace = record.trace;
         shard->last_loss = LOSS_NONE;

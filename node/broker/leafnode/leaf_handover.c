@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -157,8 +158,10 @@ static void send_fence_on_routes(struct cluster *cluster)
 {
     interest_sync_changes(cluster);
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (cluster_has_node(r))
-            r->handover_ping = link_ping(&r->link);
+        if (!cluster_has_node(r))
+            continue;
+        lanes_ask_for_barrier(r);
+        r->handover_ping = link_ping(&r->link);
     }
 }
 

@@ -734,12 +734,12 @@ static void leaf_session_free(struct peer *p)
 }
 
 static const struct link_kind leaf_kind = {
-    .peer = {LINK_PEER_KIND, .type = PEER_LEAF, .name = "leafnode", .login = &leaf_login_rules,
-             .need = leaf_session_need, .options_changed = leaf_session_options_changed,
-             .ping_rules = leaf_session_ping_rules, .name_of = leaf_session_name,
-             .refill = leaf_session_refill, .resumed = leaf_session_resumed,
-             .closed = leaf_session_closed, .shed = leaf_shed, .free = leaf_session_free,
-             .check = leaf_check},
+    .peer = {LINK_PEER_KIND, .input = link_session_input, .type = PEER_LEAF, .name = "leafnode",
+             .login = &leaf_login_rules, .need = leaf_session_need,
+             .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
+             .name_of = leaf_session_name, .refill = leaf_session_refill,
+             .resumed = leaf_session_resumed, .closed = leaf_session_closed, .shed = leaf_shed,
+             .free = leaf_session_free, .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,

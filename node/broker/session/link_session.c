@@ -37,7 +37,7 @@ static enum status ignore_long_word(struct link *link, const struct route_event 
 /* Returns why an operation may not arrive during the handshake, or STATUS_OK. */
 static enum status check_order(struct link *link, enum route_event_kind kind)
 {
-    if (kind == ROUTE_CONNECT || kind == ROUTE_INFO)
+    if (kind == ROUTE_CONNECT || kind == ROUTE_INFO || kind == ROUTE_LANE)
         return STATUS_OK;
     if (kind_of(link)->needs_connect_first && !link->is_dialled && !link->has_connected)
         return login_of(&link->peer) == NULL ? STATUS_NOT_AUTHORIZED : login_refuse(&link->peer);

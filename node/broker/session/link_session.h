@@ -11,7 +11,7 @@
 #include "node/broker/link/link.h"
 
 /* A handler returns why the operation is refused, or STATUS_OK. It may suspend or close the link. Only CONNECT, INFO,
- * PING, PONG and -ERR arrive before the link is registered. */
+ * LANE, PING, PONG and -ERR arrive before the link is registered. */
 struct link_kind {
     struct peer_kind peer;    /* first; begin it with LINK_PEER_KIND */
     bool needs_connect_first; /* an accepted connection may send nothing else before, except INFO */
@@ -28,11 +28,9 @@ struct link_kind {
 
 size_t link_session_input(struct peer *p, struct bytes in, struct block *holder);
 
-/* The members of struct peer_kind that are the same for all links. They never change their shard, so they need no
- * regroup(). */
+/* The members of struct peer_kind that are the same for all links. */
 #define LINK_PEER_KIND                                                                             \
-    .input = link_session_input, .account_of = link_account,                                       \
-    .is_unauthenticated = link_is_unauthenticated, .pending_max = link_pending_max,                \
-    .has_interest = link_has_interest
+    .account_of = link_account, .is_unauthenticated = link_is_unauthenticated,                     \
+    .pending_max = link_pending_max, .has_interest = link_has_interest
 
 #endif

@@ -7,6 +7,7 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
@@ -18,6 +19,7 @@
 #include "node/broker/session/service_checks.h"
 #include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/account_connections.h"
 #include "node/broker/work_queue/work_queues.h"
@@ -25,6 +27,8 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+static const struct link_kind lane_kind;
 
 static void set_limits(struct route *route)
 {
@@ -86,7 +90,23 @@ static enum status on_route_info(struct route *route, const struct route_event *
     set_limits(route);
     open_value_exchange(route);
     work_queues_route_changed(route);
+    lanes_route_opened(route);
     return st;
+}
+
+/* An accepted connection turns out to be a lane. */
+static enum status on_lane_join(struct route *route, const struct route_event *e)
+{
+    enum status st = lanes_add_accepted(route, e->message.args);
+
+    if (st != STATUS_OK)
+        return st;
+    LIST_REMOVE(route);
+    route->cluster->route_count--;
+    route->peer.kind = &lane_kind.peer;
+    lanes_register(route);
+    set_limits(route);
+    return STATUS_OK;
 }
 
 /* --- interest and messages -------------------------------------------------------------------- */
@@ -285,12 +305,22 @@ static enum status on_route_other(struct link *link, const struct route_event *e
         return on_route_work(route, e);
     case ROUTE_THROTTLE:
         return on_route_throttle(route, e);
+    case ROUTE_LANE:
+        return link->is_registered ? lanes_on_line(route, e->message.args) : on_lane_join(route, e);
     default:
         return STATUS_OK;
     }
 }
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
+
+static size_t route_session_input(struct peer *p, struct bytes in, struct block *holder)
+{
+    if (!route_of(p)->is_held)
+        return link_session_input(p, in, holder);
+    peer_suspend(p);
+    return 0;
+}
 
 static size_t route_session_need(const struct peer *p, struct bytes rest)
 {
@@ -349,6 +379,7 @@ static void route_session_closed(struct peer *p)
     link_end_interest(&route->link);
     value_exchange_close(&route->link);
     membership_route_closed(route->cluster, route);
+    lanes_route_closed(route);
     work_queues_route_changed(route);
 }
 
@@ -367,6 +398,8 @@ static void route_session_free(struct peer *p)
     value_exchange_fini(&route->link);
     server_info_fini(&route->info);
     free(route->connections);
+    for (size_t i = 0; i < sizeof route->tls_names / sizeof route->tls_names[0]; i++)
+        free(route->tls_names[i]);
     link_fini(&route->link);
     free(route);
 }
@@ -398,8 +431,8 @@ static struct ping_rules route_session_ping_rules(const struct peer *p)
 }
 
 static const struct link_kind route_kind = {
-    .peer = {LINK_PEER_KIND, .type = PEER_ROUTE, .name = "route", .need = route_session_need,
-             .options_changed = route_session_options_changed,
+    .peer = {LINK_PEER_KIND, .input = route_session_input, .type = PEER_ROUTE, .name = "route",
+             .need = route_session_need, .options_changed = route_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = route_session_refill, .has_waiting = route_session_has_waiting,
              .queued_bytes = route_session_queued_bytes, .resumed = route_session_resumed,
@@ -412,23 +445,145 @@ static const struct link_kind route_kind = {
     .delay_pong = delay_pong,
 };
 
-struct route *route_session_open(struct cluster *cluster, const struct peer_setup *setup,
-                                 struct dial_target *dial_target)
+/* --- lanes ------------------------------------------------------------------------------------ */
+
+static enum status on_lane_message(struct link *link, const struct route_event *e,
+                                   struct block *holder)
+{
+    const struct lane *lane = ((struct route *)link)->lane;
+
+    return lane->way == LANE_IN && lane->stage == LANE_ACTIVE ? on_route_message(link, e, holder)
+                                                              : STATUS_PROTOCOL_ORDER;
+}
+
+static enum status on_lane_interest(struct link *link, const struct route_event *e, uint32_t weight)
+{
+    (void)link, (void)e, (void)weight;
+    return STATUS_PROTOCOL_ORDER;
+}
+
+/* The other side has sent INFO before it knew that this is a lane. */
+static enum status on_lane_other(struct link *link, const struct route_event *e)
+{
+    struct route *route = (struct route *)link;
+
+    if (e->kind == ROUTE_THROTTLE)
+        return on_route_throttle(route, e);
+    if (e->kind != ROUTE_LANE)
+        return e->kind == ROUTE_ERROR ? STATUS_PEER_ERROR : STATUS_OK;
+    if (link->peer.is_closing)
+        return STATUS_OK;
+    if (link->is_registered)
+        return lane_on_line(route, e->message.args);
+    if (!bytes_equal_str(e->message.args, "READY"))
+        return STATUS_PROTOCOL_ORDER;
+    lanes_register(route);
+    set_limits(route);
+    return STATUS_OK;
+}
+
+static size_t lane_session_input(struct peer *p, struct bytes in, struct block *holder)
+{
+    size_t taken = link_session_input(p, in, holder);
+
+    lane_publish(route_of(p));
+    return taken;
+}
+
+static void lane_session_options_changed(struct peer *p)
+{
+    route_of(p)->is_restricted = route_permissions_restrict(p->shard);
+    set_limits(route_of(p));
+}
+
+static void lane_session_refill(struct peer *p, enum refill how)
+{
+    route_queue_refill(&route_of(p)->queue, p, how);
+    lane_publish(route_of(p));
+}
+
+static void lane_session_regroup(struct peer *p)
+{
+    (void)p; /* no plan contains a lane */
+}
+
+static void lane_session_free(struct peer *p)
+{
+    struct route *route = route_of(p);
+
+    peer_close(p, STATUS_SHUTDOWN);
+    if (route->lane != NULL)
+        free(route->lane->announced);
+    free(route->lane);
+    server_info_fini(&route->info);
+    link_fini(&route->link);
+    free(route);
+}
+
+static void lane_session_check(const struct peer *p)
+{
+    route_queue_check(&((const struct route *)p)->queue);
+}
+
+static const struct link_kind lane_kind = {
+    .peer = {LINK_PEER_KIND, .input = lane_session_input, .type = PEER_ROUTE, .name = "lane",
+             .need = route_session_need, .options_changed = lane_session_options_changed,
+             .ping_rules = route_session_ping_rules, .name_of = route_session_name,
+             .regroup = lane_session_regroup, .refill = lane_session_refill,
+             .has_waiting = route_session_has_waiting, .queued_bytes = route_session_queued_bytes,
+             .closed = lane_closed, .free = lane_session_free, .check = lane_session_check},
+    .parse = route_parser_next,
+    .on_message = on_lane_message,
+    .on_interest = on_lane_interest,
+    .on_other = on_lane_other,
+};
+
+/* --- opening ---------------------------------------------------------------------------------- */
+
+static struct route *route_new(struct cluster *cluster, const struct peer_setup *setup,
+                               const struct link_kind *kind, bool is_dialled)
 {
     struct peer_setup of_route = *setup;
     struct route *route = calloc(1, sizeof *route);
 
     if (route == NULL)
         return NULL;
-    of_route.kind = &route_kind.peer;
+    of_route.kind = &kind->peer;
     of_route.shard = cluster->home;
-    if (!link_init(&route->link, &of_route, dial_target != NULL)) {
+    if (!link_init(&route->link, &of_route, is_dialled)) {
         free(route);
         return NULL;
     }
     route->cluster = cluster;
+    kind->peer.options_changed(&route->peer);
+    return route;
+}
+
+struct route *route_session_open(struct cluster *cluster, const struct peer_setup *setup,
+                                 struct dial_target *dial_target)
+{
+    struct route *route = route_new(cluster, setup, &route_kind, dial_target != NULL);
+
+    if (route == NULL)
+        return NULL;
     route->dial_target = dial_target;
-    route_session_options_changed(&route->peer);
     membership_begin_handshake(cluster, route);
     return route;
+}
+
+struct route *route_session_open_lane(struct route *route, const struct peer_setup *setup,
+                                      const struct lane_request *request)
+{
+    struct route *link = route_new(route->cluster, setup, &lane_kind, true);
+
+    if (link == NULL)
+        return NULL;
+    if (!lanes_add_dialled(route, link, request)) {
+        lane_session_free(&link->peer);
+        return NULL;
+    }
+    keepalive_expect(&link->peer, KEEPALIVE_LATER);
+    if (!link->peer.is_in_handshake)
+        membership_await_greeting(link);
+    return link;
 }

@@ -4,12 +4,13 @@
  *
  * docs/internals/cluster-protocol.md has the rules. RMSG continues in delivery/delivery.h.
  *
- * Threads   the home shard's. */
+ * Threads   the home shard's. A lane (cluster/lane.h) has its own kind of peer, which runs on any shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_ROUTE_SESSION_H
 #define NATTER_NODE_BROKER_SESSION_ROUTE_SESSION_H
 
 struct cluster;
 struct dial_target;
+struct lane_request;
 struct peer_setup;
 struct route;
 
@@ -17,5 +18,10 @@ struct route;
  * dialled; NULL for a connection that was accepted. NULL when out of memory. */
 struct route *route_session_open(struct cluster *cluster, const struct peer_setup *setup,
                                  struct dial_target *dial_target);
+
+/* The same for a connection that was dialled as a lane of <route>: see lanes_end_dial(). Also NULL if the route takes
+ * no such lane now. */
+struct route *route_session_open_lane(struct route *route, const struct peer_setup *setup,
+                                      const struct lane_request *request);
 
 #endif

@@ -5,6 +5,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/lane.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
@@ -244,6 +245,8 @@ void turn_end(struct shard *shard)
     if (cluster != NULL)
         held_pongs_turn_end(shard);
     pace_turn_end(shard);
+    if (shard->waiting_lanes != NULL)
+        lane_resume_waiting(shard);
     usage_publish(&shard->shown, &shard->stats);
     if (shard->index != SHARD_HOME) {
         if (has_new_interest || has_system_changes)

@@ -7,6 +7,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/session/value_rules.h"
 #include "node/broker/shard/broker.h"
@@ -159,9 +160,15 @@ static void plan_ask_again(struct value_exchange *x)
 void value_exchange_missed(struct link *link, const struct account *account, struct bytes subject)
 {
     const struct link_values *values = &link->values;
-    struct value_exchange *x = values->run_count == 0 ? NULL : find_exchange(link, account);
+    const struct lane *lane = lane_of(&link->peer);
+    struct value_exchange *x = find_exchange(link, account);
 
-    if (x != NULL && x->option != 0 && values->run_subject == value_subject_digest(subject))
+    if (subject.len > 0 &&
+        (values->run_count == 0 || values->run_subject != value_subject_digest(subject)))
+        return;
+    if (lane != NULL && lane->shared != NULL)
+        atomic_fetch_or(&lane->shared->missed_accounts, route_queue_account_bit(account));
+    else if (x != NULL && x->option != 0)
         plan_ask_again(x);
 }
 
@@ -265,8 +272,10 @@ static void begin_fence(struct shard *home)
         leafnodes_sync(home->broker->leafnodes);
     for (struct link_values *v = all->upstream; v != NULL; v = v->next) {
         v->is_awaited = v->is_trusted && link_has_answered(v->link, v->fence_ping);
-        if (v->is_awaited) /* not a silent hub */
-            v->fence_ping = link_ping(v->link);
+        if (!v->is_awaited) /* a silent hub */
+            continue;
+        lanes_ask_for_barrier(route_of(&v->link->peer));
+        v->fence_ping = link_ping(v->link);
     }
 }
 
@@ -691,9 +700,10 @@ static enum status on_value(struct value_exchange *x, const struct event *m)
 }
 
 /* Handles "AT source previous time" and "HEAD source time". Only nodes send them. */
-static enum status on_position(struct value_exchange *x, bool is_head, struct bytes args)
+static enum status on_position(struct link *link, struct account *account, bool is_head,
+                               struct bytes args)
 {
-    uint64_t wall_ns = broker_wall_ns(x->link->peer.shard);
+    uint64_t wall_ns = broker_wall_ns(link->peer.shard);
     struct history_entry entry = {0};
     uint64_t source;
 
@@ -702,12 +712,12 @@ static enum status on_position(struct value_exchange *x, bool is_head, struct by
         !bytes_to_u64(args, INT64_MAX, &entry.position.time_ns))
         return STATUS_BAD_ARGUMENTS;
     entry.position.source = (uint32_t)source;
-    if (x->link->account != NULL || !history_exists(x->account))
+    if (link->account != NULL || !history_exists(account))
         return STATUS_OK;
     if (is_head)
-        history_note_head(x->account, entry.position, wall_ns);
+        history_note_head(account, entry.position, wall_ns);
     else
-        x->link->values.run_kept = entry;
+        link->values.run_kept = entry;
     return STATUS_OK;
 }
 
@@ -754,6 +764,7 @@ enum status value_exchange_handle(struct link *link, const struct route_event *e
     struct link_values *values = &link->values;
     struct bytes args = e->message.args;
     struct value_exchange *x;
+    struct account *account;
     struct bytes word;
 
     if (values->link == NULL || !values->has_versions)
@@ -767,14 +778,15 @@ enum status value_exchange_handle(struct link *link, const struct route_event *e
                    ? STATUS_OK
                    : STATUS_BAD_ARGUMENTS;
     }
-    x = find_exchange(link, link->account != NULL
-                                ? link->account
-                                : route_account((struct route *)link, e->account));
+    account =
+        link->account != NULL ? link->account : route_account((struct route *)link, e->account);
+    x = find_exchange(link, account);
     if (e->kind == ROUTE_VALUE)
         return x != NULL && x->in == IN_VALUES ? on_value(x, &e->message) : STATUS_OK;
     word = bytes_take_until(&args, ' ');
-    if (x != NULL && (bytes_equal_str(word, "AT") || bytes_equal_str(word, "HEAD")))
-        return on_position(x, bytes_equal_str(word, "HEAD"), args);
+    if ((x != NULL || (account != NULL && lane_of(&link->peer) != NULL)) &&
+        (bytes_equal_str(word, "AT") || bytes_equal_str(word, "HEAD")))
+        return on_position(link, account, bytes_equal_str(word, "HEAD"), args);
     if (!bytes_equal_str(word, "ASK") || (x != NULL && x->option != 0))
         return x == NULL ? STATUS_OK : on_request(x, word, args);
     send_line(link, e->account, " NONE\r\n");

@@ -87,6 +87,8 @@ struct broker {
 
     struct value_exchanges value_exchanges; /* used by the home shard only */
     struct subscription_fences subscription_fences;
+    bool
+        has_moved_peers; /* by peer_move(); only used while all shards are stopped: see cluster/lanes.h */
     struct work_state work;
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */

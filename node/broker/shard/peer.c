@@ -384,6 +384,7 @@ bool peer_move(struct peer *p, struct shard *to)
     timers_cancel(&p->shard->timers, &p->deadline.timer);
     peer_unmark(p);
     remove_from_shard(p);
+    to->broker->has_moved_peers |= p->type != PEER_ROUTE; /* routes pass nothing on to lanes */
     p->shard = to;
     p->flow = flows_get(&to->ready, p->flow->key);
     p->receiver_shards = 0;

@@ -28,7 +28,8 @@ static const char *const route_operation_names[] = {
     [ROUTE_INTEREST] = "RS+",    [ROUTE_PING] = "PING",         [ROUTE_NO_INTEREST] = "RS-",
     [ROUTE_PONG] = "PONG",       [ROUTE_ERROR] = "-ERR",        [ROUTE_THROTTLE] = "A-",
     [ROUTE_VALUE] = "LVAL",      [ROUTE_VALUE_SYNC] = "LVSYNC", [ROUTE_VERSION] = "LVER",
-    [ROUTE_JOB] = "JMSG",        [ROUTE_WORK_QUEUE] = "WQ",     [ROUTE_IGNORED] = "ignored",
+    [ROUTE_JOB] = "JMSG",        [ROUTE_WORK_QUEUE] = "WQ",     [ROUTE_LANE] = "LANE",
+    [ROUTE_IGNORED] = "ignored",
 };
 
 /* With leaf nodes, and for what comes from them on routes, three operations have other names. */
@@ -68,11 +69,14 @@ void protocol_log_mapping(const struct peer *p, struct bytes from, struct bytes 
               (unsigned long long)p->cid, BYTES_ARG(from), BYTES_ARG(to));
 }
 
-/* The CONNECT that a node sends to other nodes contains a password. */
+/* The CONNECT that a node sends to other nodes contains a password, and a lane's key is one. */
 void protocol_log_text(const struct peer *p, struct bytes text)
 {
     if (bytes_start_with(text, bytes_of_str("CONNECT ")))
         text = bytes_of_str("CONNECT ...");
+    else if (bytes_start_with(text, bytes_of_str("LANE KEY ")) ||
+             bytes_start_with(text, bytes_of_str("LANE JOIN ")))
+        text.len = strlen("LANE JOIN");
     log_event(LOG_TRACE, "peer.out", "cid=%llu text=\"%.*s\"", (unsigned long long)p->cid,
               BYTES_ARG(text));
 }

@@ -38,6 +38,7 @@ struct delivery;
 struct held_pongs;
 struct message_trace;
 struct peer;
+struct route;
 struct traffic;
 struct waiting_entry;
 
@@ -112,6 +113,10 @@ struct shard {
     uint64_t busy_ns;               /* time that turn_serve() has spent on peers */
     uint64_t now_ns;                /* current time, set by the runtime */
     uint64_t resumed_ns;            /* see keepalive_was_stopped() */
+
+    /* see cluster/lane.h */
+    struct table lanes;          /* that it sends on, by the cid of their route */
+    struct route *waiting_lanes; /* that wait for interest */
 
     /* see session/held_pongs.h */
     struct held_pongs *held_pongs;

@@ -1,0 +1,711 @@
+#include "node/broker/cluster/lanes.h"
+
+#include "lib/base/list.h"
+#include "lib/base/secret.h"
+#include "node/broker/cluster/interest_sync.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define RETRY_DOUBLINGS_MAX 6
+
+struct lanes {
+    struct lanes_shared shared; /* first */
+    struct lanes *next;
+    struct lanes **back; /* see list.h */
+    struct route *route; /* NULL: it has closed, and its lanes have yet to */
+    char key[LANE_KEY_LEN + 1];
+    bool has_had_lanes;
+    uint64_t dialling[LANE_WAYS]; /* sending shards, one bit each, like the next two */
+
+    /* outgoing */
+    uint64_t wanted;
+    uint64_t sending;
+    uint64_t sent_barrier;
+    bool is_barrier_asked;
+    struct {
+        int retry_ticks; /* until the next attempt */
+        int doublings;
+        int idle_ticks;
+    } senders[SHARDS_MAX];
+
+    /* incoming */
+    uint64_t barrier; /* the number of the one at which the route waits; 0: none */
+    unsigned barrier_ticks;
+};
+
+static uint64_t bit_of(unsigned shard)
+{
+    return UINT64_C(1) << shard;
+}
+
+static struct route *lane_at(const struct lanes *lanes, enum lane_way way, unsigned sender)
+{
+    return atomic_load(&lanes->shared.slots[way][sender]);
+}
+
+static void stop_soon(const struct cluster *cluster)
+{
+    cluster->callbacks.lanes.stop_soon(cluster->callbacks.lanes.arg);
+}
+
+/* Reads nothing more from the route until lanes_while_stopped(). */
+static void hold(struct route *route)
+{
+    route->is_held = true;
+    if (!route->peer.is_suspended)
+        peer_suspend(&route->peer);
+}
+
+static void release(struct route *route)
+{
+    if (route->is_held && route->peer.is_suspended && route->peer.resume_due_ns == 0)
+        peer_resume(&route->peer);
+    route->is_held = false;
+}
+
+/* --- routes ----------------------------------------------------------------------------------- */
+
+static bool make_key(char key[LANE_KEY_LEN + 1])
+{
+    unsigned long long random[2];
+
+    if (!random_secure(random, sizeof random))
+        return false;
+    snprintf(key, LANE_KEY_LEN + 1, "%016llx%016llx", random[0], random[1]);
+    return true;
+}
+
+void lanes_route_opened(struct route *route)
+{
+    struct cluster *cluster = route->cluster;
+    struct lanes *lanes;
+
+    if (!lanes_are_possible(cluster) || !route->info.lanes || !cluster_has_node(route))
+        return;
+    for (lanes = cluster->lanes; lanes != NULL; lanes = lanes->next) {
+        if (lanes->route == NULL && lanes->has_had_lanes)
+            hold(route); /* lanes of an earlier route may still deliver messages */
+    }
+    lanes = calloc(1, sizeof *lanes);
+    if (lanes == NULL || (!route->link.is_dialled && !make_key(lanes->key))) {
+        free(lanes);
+        peer_close(&route->peer, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    lanes->shared.route_cid = route->peer.cid;
+    lanes->route = route;
+    route->lanes = lanes;
+    LIST_ADD(&cluster->lanes, lanes);
+    if (!route->link.is_dialled)
+        lane_send(route, "KEY %s", lanes->key);
+}
+
+static void add_traffic(const struct lanes *lanes, struct shard_stats *sum)
+{
+    sum->in_msgs += atomic_load(&lanes->shared.counts[LANE_IN_MSGS]);
+    sum->in_bytes += atomic_load(&lanes->shared.counts[LANE_IN_BYTES]);
+    sum->out_msgs += atomic_load(&lanes->shared.counts[LANE_OUT_MSGS]);
+    sum->out_bytes += atomic_load(&lanes->shared.counts[LANE_OUT_BYTES]);
+}
+
+static void free_lanes(struct cluster *cluster, struct lanes *lanes)
+{
+    add_traffic(lanes, &cluster->past);
+    LIST_REMOVE(lanes);
+    free(lanes->shared.marks);
+    free(lanes);
+}
+
+void lanes_route_closed(struct route *route)
+{
+    struct cluster *cluster = route->cluster;
+    struct lanes *lanes = route->lanes;
+
+    if (lanes == NULL)
+        return;
+    route->lanes = NULL;
+    lanes->route = NULL;
+    atomic_store(&lanes->shared.is_broken, true);
+    for (struct route *r = cluster_find(cluster, route->info.server_id);
+         r != NULL && lanes->has_had_lanes;
+         r = cluster_next_route(cluster, ROUTE_BY_ID, route->info.server_id, r))
+        hold(r);
+    if (lanes->has_had_lanes)
+        stop_soon(cluster);
+}
+
+void lanes_fini(struct cluster *cluster)
+{
+    for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
+        next = lanes->next;
+        free_lanes(cluster, lanes);
+    }
+}
+
+uint32_t lanes_active(const struct route *route)
+{
+    return route->lanes == NULL ? 0 : atomic_load(&route->lanes->shared.active);
+}
+
+uint64_t lanes_count(const struct route *route, enum lane_count count)
+{
+    return route->lanes == NULL ? 0 : atomic_load(&route->lanes->shared.counts[count]);
+}
+
+void lanes_add_traffic(const struct cluster *cluster, struct shard_stats *sum)
+{
+    for (const struct lanes *lanes = cluster->lanes; lanes != NULL; lanes = lanes->next)
+        add_traffic(lanes, sum);
+}
+
+/* --- opening ---------------------------------------------------------------------------------- */
+
+static bool are_allowed(const struct cluster *cluster)
+{
+    return cluster->home->options->cluster_lanes != LANES_NEVER && !cluster->ends_lanes;
+}
+
+static bool has_room(const struct lanes *lanes, enum lane_way way, unsigned sender)
+{
+    const struct cluster *cluster = lanes->route->cluster;
+
+    return are_allowed(cluster) && lane_at(lanes, way, sender) == NULL &&
+           atomic_load(&cluster->lane_count) < LANES_MAX;
+}
+
+static void dial(struct lanes *lanes, enum lane_way way, unsigned sender)
+{
+    const struct lane_callbacks *callbacks = &lanes->route->cluster->callbacks.lanes;
+    struct lane_request request = {
+        .route_cid = lanes->shared.route_cid, .is_incoming = way == LANE_IN, .sender = sender};
+
+    if (has_room(lanes, way, sender) && lanes->key[0] != '\0' &&
+        (lanes->dialling[way] & bit_of(sender)) == 0 &&
+        callbacks->dial(callbacks->arg, lanes->route, &request))
+        lanes->dialling[way] |= bit_of(sender);
+}
+
+static void ask_for_lane(struct lanes *lanes, unsigned sender)
+{
+    int doublings = lanes->senders[sender].doublings;
+
+    if (lanes->senders[sender].retry_ticks > 0 || !has_room(lanes, LANE_OUT, sender))
+        return;
+    lanes->senders[sender].retry_ticks = LANES_RETRY_TICKS << doublings;
+    lanes->senders[sender].doublings += doublings < RETRY_DOUBLINGS_MAX;
+    if (lanes->route->link.is_dialled)
+        dial(lanes, LANE_OUT, sender);
+    else
+        lane_send(lanes->route, "WANT %u", sender);
+}
+
+static enum lane_way way_of(const struct lane_request *request)
+{
+    return request->is_incoming ? LANE_IN : LANE_OUT;
+}
+
+struct route *lanes_end_dial(struct cluster *cluster, const struct lane_request *request)
+{
+    struct peer *p = shard_find(cluster->home, request->route_cid);
+
+    if (p == NULL || p->is_closing)
+        return NULL;
+    route_of(p)->lanes->dialling[way_of(request)] &= ~bit_of(request->sender);
+    return route_of(p);
+}
+
+/* Gives a lane what delivery needs to know of the other node. It takes <name>. */
+static void copy_node(struct route *link, const struct route *route, char *name)
+{
+    link->info = (struct server_info){.server_name = name,
+                                      .version = NATTER_VERSION,
+                                      .proto = route->info.proto,
+                                      .lnoc = route->info.lnoc,
+                                      .lnocu = route->info.lnocu,
+                                      .memory = name};
+    link->peer.headers = route->peer.headers;
+    link->link.id = route->link.id;
+    link->link.values = (struct link_values){.link = &link->link,
+                                             .has_versions = route->info.value_versions,
+                                             .is_upstream = true,
+                                             .is_trusted = true,
+                                             .author = value_author(route->info.server_id)};
+}
+
+static bool add_lane(struct lanes *lanes, struct route *link, enum lane_way way, unsigned sender)
+{
+    struct lane *lane = has_room(lanes, way, sender) ? calloc(1, sizeof *lane) : NULL;
+    char *name = lane == NULL ? NULL : strdup(route_name(lanes->route));
+
+    if (name != NULL && way == LANE_OUT)
+        lane->announced = calloc(ACCOUNTS_MAX, sizeof *lane->announced);
+    else if (name != NULL && lanes->shared.marks == NULL)
+        lanes->shared.marks = calloc(ACCOUNTS_MAX, sizeof *lanes->shared.marks);
+    if (name == NULL || (way == LANE_OUT ? lane->announced == NULL : lanes->shared.marks == NULL)) {
+        free(name);
+        free(lane);
+        return false;
+    }
+    lane->shared = &lanes->shared;
+    lane->way = way;
+    lane->sender = sender;
+    link->lane = lane;
+    copy_node(link, lanes->route, name);
+    lanes->has_had_lanes = true;
+    atomic_fetch_add(&link->cluster->lane_count, 1);
+    atomic_store(&lanes->shared.slots[way][sender], link);
+    return true;
+}
+
+bool lanes_add_dialled(struct route *route, struct route *link, const struct lane_request *request)
+{
+    if (!add_lane(route->lanes, link, way_of(request), request->sender))
+        return false;
+    lane_send(link, "JOIN %s %s %u", route->lanes->key, request->is_incoming ? "IN" : "OUT",
+              request->sender);
+    return true;
+}
+
+/* A lane is as well protected as its route. */
+static struct lanes *find_by_key(const struct route *link, struct bytes word)
+{
+    struct lanes *lanes = word.len == LANE_KEY_LEN ? link->cluster->lanes : NULL;
+    char key[LANE_KEY_LEN + 1];
+
+    snprintf(key, sizeof key, "%.*s", BYTES_ARG(word));
+    while (lanes != NULL &&
+           (lanes->route == NULL || lanes->route->link.is_dialled ||
+            !secret_is_equal(lanes->key, key) ||
+            (lanes->route->peer.tls_version != NULL && link->peer.tls_version == NULL)))
+        lanes = lanes->next;
+    return lanes;
+}
+
+enum status lanes_add_accepted(struct route *link, struct bytes args)
+{
+    bool is_join = bytes_equal_str(bytes_take_until(&args, ' '), "JOIN");
+    struct lanes *lanes = find_by_key(link, bytes_take_until(&args, ' '));
+    bool is_sender = bytes_equal_str(bytes_take_until(&args, ' '), "IN");
+    uint64_t sender;
+
+    if (!is_join || link->link.is_dialled || link->link.has_connected)
+        return STATUS_PROTOCOL_ORDER;
+    if (lanes == NULL)
+        return STATUS_NOT_AUTHORIZED;
+    if (!lane_take_number(&args, SHARDS_MAX - 1, &sender))
+        return STATUS_BAD_ARGUMENTS;
+    return add_lane(lanes, link, is_sender ? LANE_OUT : LANE_IN, (unsigned)sender)
+               ? STATUS_OK
+               : STATUS_LANE_ENDED;
+}
+
+void lanes_register(struct route *link)
+{
+    link->link.has_connected = true;
+    link_register(&link->link, NULL, &(struct interest_source){.is_node = true});
+    peer_set_flow(&link->peer, FLOW_ROUTES);
+    keepalive_expect(&link->peer, 0);
+    keepalive_begin_pings(&link->peer, link->peer.shard->now_ns);
+    lane_set_stage(link, LANE_READY);
+    if (link->lane->way == LANE_OUT)
+        stop_soon(link->cluster);
+    if (!link->link.is_dialled)
+        lane_send(link, "READY");
+}
+
+/* --- load ------------------------------------------------------------------------------------- */
+
+static bool may_send_on_lanes(const struct route *route)
+{
+    return are_allowed(route->cluster) && route->synced_account == NULL &&
+           route->queue.lines_pending <= LANES_INTEREST_BYTES;
+}
+
+void lanes_note_work(struct route *route, unsigned sender, uint64_t work)
+{
+    struct lanes *lanes = route->lanes;
+
+    if (lanes == NULL)
+        return;
+    if (atomic_load(&lanes->shared.is_broken)) {
+        peer_close(&route->peer, STATUS_LANE_BROKEN);
+        return;
+    }
+    atomic_fetch_add(&lanes->shared.work[sender], work);
+    if (sender != SHARD_HOME && route->peer.shard->options->cluster_lanes == LANES_ALWAYS &&
+        may_send_on_lanes(route)) {
+        lanes->wanted |= bit_of(sender);
+        ask_for_lane(lanes, sender);
+    }
+}
+
+static void follow_load(struct lanes *lanes, unsigned sender)
+{
+    uint64_t work = atomic_exchange(&lanes->shared.work[sender], 0);
+    bool is_always = lanes->route->peer.shard->options->cluster_lanes == LANES_ALWAYS;
+    int *idle_ticks = &lanes->senders[sender].idle_ticks;
+
+    if (work >= LANES_IDLE_WORK || is_always)
+        *idle_ticks = 0;
+    else if (*idle_ticks < LANES_IDLE_TICKS)
+        ++*idle_ticks;
+    if (*idle_ticks == LANES_IDLE_TICKS || !may_send_on_lanes(lanes->route))
+        lanes->wanted &= ~bit_of(sender);
+    else if (work >= LANES_BUSY_WORK)
+        lanes->wanted |= bit_of(sender);
+    lanes->senders[sender].retry_ticks -= lanes->senders[sender].retry_ticks > 0;
+    if (((lanes->wanted ^ lanes->sending) & bit_of(sender)) == 0)
+        return;
+    if (lane_at(lanes, LANE_OUT, sender) != NULL)
+        stop_soon(lanes->route->cluster);
+    else if ((lanes->wanted & bit_of(sender)) != 0)
+        ask_for_lane(lanes, sender);
+}
+
+/* Tells the exchange of last values about the messages that lanes have dropped. */
+static void pass_on_drops(struct route *route)
+{
+    struct broker *broker = route->peer.shard->broker;
+    uint64_t missed = atomic_exchange(&route->lanes->shared.missed_accounts, 0);
+
+    for (struct account *a = broker->accounts.first; a != NULL && missed != 0;
+         a = accounts_next(a)) {
+        if ((missed & route_queue_account_bit(a)) != 0 && route->link.values.link != NULL)
+            broker->value_exchanges.missed(&route->link, a, bytes_of("", 0));
+    }
+    if (atomic_exchange(&route->lanes->shared.has_dropped, false)) {
+        route->link.values.has_dropped = true;
+        keepalive_ping(&route->peer); /* the exchange looks at that after a write */
+    }
+}
+
+void lanes_tick(struct cluster *cluster)
+{
+    for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
+        next = lanes->next;
+        for (unsigned i = 1; i < cluster->home->shard_messages.count && lanes->route != NULL; i++)
+            follow_load(lanes, i);
+        if (lanes->route != NULL)
+            pass_on_drops(lanes->route);
+        if (lanes->route != NULL && lanes->barrier != 0 &&
+            ++lanes->barrier_ticks > LANES_BARRIER_TICKS)
+            peer_close(&lanes->route->peer, STATUS_LANE_BROKEN);
+        if (lanes->route == NULL && !lanes->has_had_lanes)
+            free_lanes(cluster, lanes);
+    }
+}
+
+void lanes_leave(struct cluster *cluster)
+{
+    cluster->ends_lanes = true;
+}
+
+bool lanes_are_sending(const struct route *route)
+{
+    for (unsigned i = 0; i < SHARDS_MAX && route->lanes != NULL; i++) {
+        if (lane_at(route->lanes, LANE_OUT, i) != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* --- lines on the route ----------------------------------------------------------------------- */
+
+bool lanes_mark_interest(struct route *route, const struct account *account, uint64_t count)
+{
+    enum { ROOM = sizeof "LANE MARK  \r\n" + (size_t)2 * BYTES_U64_MAX };
+    struct writer *writer = &route->peer.shard->writer;
+    char *line;
+    size_t len;
+
+    if (route->lanes == NULL || route->lanes->sending == 0)
+        return true;
+    if (!route_queue_write_interest(&route->queue, &route->peer) ||
+        (line = writer_reserve(writer, ROOM)) == NULL)
+        return false;
+    len = (size_t)snprintf(line, ROOM, "LANE MARK %u %llu\r\n", account->index,
+                           (unsigned long long)count);
+    if (!route_queue_add_interest(&route->queue, &route->peer, account, bytes_of(line, len)))
+        return false;
+    writer_commit(writer, len);
+    peer_mark_dirty(&route->peer);
+    if (route->queue.lines_pending > LANES_INTEREST_BYTES)
+        stop_soon(route->cluster);
+    return true;
+}
+
+void lanes_ask_for_barrier(struct route *route)
+{
+    if (route != NULL && route->lanes != NULL)
+        lane_send(route, "FENCE");
+}
+
+static enum status on_mark(struct lanes *lanes, struct bytes args)
+{
+    struct shard *home = lanes->route->peer.shard;
+    uint64_t index;
+    uint64_t mark;
+    uint64_t shards;
+
+    if (!lane_take_number(&args, ACCOUNTS_MAX - 1, &index) ||
+        !lane_take_number(&args, INT64_MAX, &mark))
+        return STATUS_BAD_ARGUMENTS;
+    if (lanes->shared.marks == NULL)
+        return STATUS_PROTOCOL_ORDER;
+    atomic_store(&lanes->shared.marks[index], mark);
+    shards = atomic_exchange(&lanes->shared.waiting_shards, 0);
+    for (unsigned to = 1; to < home->shard_messages.count; to++) {
+        if ((shards & bit_of(to)) != 0)
+            shard_messages_send_interest_changed(home, to); /* it ends a turn then */
+    }
+    return STATUS_OK;
+}
+
+static enum status on_barrier(struct lanes *lanes, struct bytes args)
+{
+    uint64_t number;
+    uint64_t count;
+
+    if (!lane_take_number(&args, INT64_MAX, &number) || number == 0 ||
+        !lane_take_number(&args, SHARDS_MAX, &count) || count == 0)
+        return STATUS_BAD_ARGUMENTS;
+    lanes->barrier = number;
+    lanes->barrier_ticks = 0;
+    hold(lanes->route);
+    atomic_store(&lanes->shared.expected, (uint32_t)count);
+    if (atomic_load(&lanes->shared.arrived) >= count)
+        stop_soon(lanes->route->cluster);
+    return STATUS_OK;
+}
+
+enum status lanes_on_line(struct route *route, struct bytes args)
+{
+    struct lanes *lanes = route->lanes;
+    struct bytes verb = bytes_take_until(&args, ' ');
+    uint64_t sender;
+
+    if (lanes == NULL)
+        return STATUS_OK;
+    if (bytes_equal_str(verb, "MARK"))
+        return on_mark(lanes, args);
+    if (bytes_equal_str(verb, "BARRIER"))
+        return on_barrier(lanes, args);
+    if (bytes_equal_str(verb, "FENCE") && lanes->sending != 0) {
+        lanes->is_barrier_asked = true;
+        hold(route);
+        stop_soon(route->cluster);
+    } else if (bytes_equal_str(verb, "KEY") && route->link.is_dialled) {
+        if (args.len != LANE_KEY_LEN)
+            return STATUS_BAD_ARGUMENTS;
+        memcpy(lanes->key, args.data, LANE_KEY_LEN);
+    } else if (bytes_equal_str(verb, "WANT") && route->link.is_dialled) {
+        if (!lane_take_number(&args, SHARDS_MAX - 1, &sender))
+            return STATUS_BAD_ARGUMENTS;
+        dial(lanes, LANE_IN, (unsigned)sender);
+    }
+    return STATUS_OK;
+}
+
+/* --- while all shards are stopped: receiving -------------------------------------------------- */
+
+/* Returns the shard with the fewest incoming lanes. The routes count as one on the home shard. */
+static unsigned choose_shard(const struct cluster *cluster)
+{
+    const struct lane_callbacks *callbacks = &cluster->callbacks.lanes;
+    uint64_t usable = callbacks->usable_shards(callbacks->arg);
+    unsigned counts[SHARDS_MAX] = {[SHARD_HOME] = 1};
+    unsigned best = SHARD_HOME;
+
+    for (const struct lanes *lanes = cluster->lanes; lanes != NULL; lanes = lanes->next) {
+        for (unsigned i = 0; i < SHARDS_MAX; i++) {
+            const struct route *link = lane_at(lanes, LANE_IN, i);
+
+            if (link != NULL && link->lane->is_placed)
+                counts[link->peer.shard->index]++;
+        }
+    }
+    for (unsigned i = 1; i < SHARDS_MAX; i++) {
+        if ((usable & bit_of(i)) != 0 && counts[i] < counts[best] + (best == SHARD_HOME))
+            best = i;
+    }
+    return best;
+}
+
+static void pass_barrier(struct route *link)
+{
+    const struct lane_callbacks *callbacks = &link->cluster->callbacks.lanes;
+    struct lane *lane = link->lane;
+
+    lane->barrier = 0;
+    atomic_fetch_sub(&lane->shared->arrived, 1);
+    peer_resume(&link->peer);
+    if (lane->stage == LANE_ENDING) {
+        lane_set_stage(link, LANE_ENDED);
+        lane_send(link, "END");
+    } else if (!lane->is_placed) {
+        unsigned shard = choose_shard(link->cluster);
+
+        lane->is_placed =
+            shard == link->peer.shard->index || callbacks->move(callbacks->arg, &link->peer, shard);
+    }
+}
+
+/* A new lane may wait at a later barrier already. */
+static void end_barrier_if_reached(struct lanes *lanes)
+{
+    struct route *arrived[SHARDS_MAX];
+    uint32_t count = 0;
+
+    for (unsigned i = 0; i < SHARDS_MAX; i++) {
+        struct route *link = lane_at(lanes, LANE_IN, i);
+
+        if (link != NULL && link->lane->barrier == lanes->barrier)
+            arrived[count++] = link;
+    }
+    if (count < atomic_load(&lanes->shared.expected))
+        return;
+    lanes->barrier = 0;
+    atomic_store(&lanes->shared.expected, 0);
+    for (uint32_t i = 0; i < count; i++)
+        pass_barrier(arrived[i]);
+}
+
+/* --- while all shards are stopped: sending ---------------------------------------------------- */
+
+static bool is_link_behind(const struct route *link)
+{
+    return link != NULL && link->peer.outbox.pending + link->queue.pending > LANES_BEHIND_BYTES;
+}
+
+static bool is_behind(const struct lanes *lanes)
+{
+    for (unsigned i = 0; i < SHARDS_MAX; i++) {
+        if (is_link_behind(lane_at(lanes, LANE_OUT, i)))
+            return true;
+    }
+    return is_link_behind(lanes->route);
+}
+
+bool lanes_are_behind(const struct cluster *cluster)
+{
+    const struct lanes *lanes = cluster->lanes;
+
+    while (lanes != NULL && (lanes->sending == 0 || !is_behind(lanes)))
+        lanes = lanes->next;
+    return lanes != NULL;
+}
+
+/* Moves a lane to its shard, which sends on it from now on. False if it has to wait. */
+static bool begin_sending(struct route *link)
+{
+    const struct lane_callbacks *callbacks = &link->cluster->callbacks.lanes;
+    struct lane *lane = link->lane;
+
+    if (!callbacks->move(callbacks->arg, &link->peer, lane->sender))
+        return false;
+    if (!lane_list(link)) {
+        peer_close(&link->peer, STATUS_OUT_OF_MEMORY);
+        return false;
+    }
+    for (const struct account *a = link->peer.shard->broker->accounts.first; a != NULL;
+         a = accounts_next(a))
+        lane->announced[a->index] = atomic_load(&a->interest_count);
+    lane_set_stage(link, LANE_ACTIVE);
+    return true;
+}
+
+/* Begins and ends lanes as they are wanted. Returns the shards whose lanes send from now on. */
+static uint64_t change_lanes(struct lanes *lanes)
+{
+    uint64_t sending = lanes->sending & lanes->wanted;
+
+    for (unsigned i = 0; i < SHARDS_MAX; i++) {
+        struct route *link = lane_at(lanes, LANE_OUT, i);
+        bool is_wanted = (lanes->wanted & bit_of(i)) != 0;
+
+        if (link == NULL || link->lane->stage == LANE_ENDING)
+            continue;
+        if (link->lane->stage == LANE_ACTIVE && !is_wanted) {
+            lane_unlist(link);
+            lane_set_stage(link, LANE_ENDING);
+        } else if (!is_wanted) {
+            peer_close(&link->peer, STATUS_LANE_ENDED);
+        } else if (link->lane->stage == LANE_READY && begin_sending(link)) {
+            sending |= bit_of(i);
+            lanes->senders[i].doublings = 0;
+        }
+    }
+    return sending;
+}
+
+static void send_barrier(struct lanes *lanes, uint64_t senders)
+{
+    unsigned long long number = ++lanes->sent_barrier;
+    struct route *route = lanes->route;
+
+    peer_refill(&route->peer, REFILL_ALL);
+    lane_send(route, "BARRIER %llu %d", number, __builtin_popcountll(senders));
+    for (unsigned i = 0; i < SHARDS_MAX; i++) {
+        struct route *link = (senders & bit_of(i)) == 0 ? NULL : lane_at(lanes, LANE_OUT, i);
+
+        if (link == NULL)
+            continue;
+        peer_refill(&link->peer, REFILL_ALL);
+        lane_send(link, "%s %llu", link->lane->stage == LANE_ENDING ? "LAST" : "BARRIER", number);
+    }
+}
+
+static void update_sending(struct lanes *lanes, bool has_moved)
+{
+    uint64_t before = lanes->sending;
+    bool must_end = !may_send_on_lanes(lanes->route);
+
+    if (must_end)
+        lanes->wanted = 0;
+    if (must_end || !is_behind(lanes))
+        lanes->sending = change_lanes(lanes);
+    if (lanes->sending != before || (before != 0 && (has_moved || lanes->is_barrier_asked)))
+        send_barrier(lanes, before | lanes->sending);
+    lanes->is_barrier_asked = false;
+}
+
+static void close_lanes(struct cluster *cluster, struct lanes *lanes)
+{
+    for (int way = 0; way < LANE_WAYS; way++) {
+        for (unsigned i = 0; i < SHARDS_MAX; i++) {
+            struct route *link = lane_at(lanes, (enum lane_way)way, i);
+
+            if (link != NULL)
+                peer_close(&link->peer, cluster->ends_lanes ? STATUS_SHUTDOWN : STATUS_LANE_ENDED);
+        }
+    }
+    free_lanes(cluster, lanes);
+}
+
+void lanes_while_stopped(struct cluster *cluster)
+{
+    bool has_moved = cluster->home->broker->has_moved_peers;
+
+    cluster->home->broker->has_moved_peers = false;
+    if (cluster->lanes != NULL)
+        interest_sync_changes(
+            cluster); /* each MARK that a lane may wait for precedes the barrier */
+    for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
+        next = lanes->next;
+        if (lanes->route != NULL && atomic_load(&lanes->shared.is_broken))
+            peer_close(&lanes->route->peer, STATUS_LANE_BROKEN);
+        if (lanes->route != NULL && lanes->barrier != 0)
+            end_barrier_if_reached(lanes);
+        if (lanes->route != NULL && lanes->has_had_lanes)
+            update_sending(lanes, has_moved);
+        if (lanes->route == NULL)
+            close_lanes(cluster, lanes);
+    }
+    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
+        if (r->lanes == NULL || r->lanes->barrier == 0)
+            release(r);
+    }
+}

@@ -1,0 +1,99 @@
+/* lanes: opens and ends the lanes (lane.h) of each route, and keeps their messages in order.
+ *
+ * A shard that sends much to another node gets a lane, so that neither home shard has to handle these messages. The
+ * node that has dialled the route dials all its lanes. Until a lane is open, messages keep to the route.
+ *
+ * A *barrier* orders everything. While all shards of the sender are stopped, it writes a numbered line behind all
+ * messages on the route and on each lane. The receiver reads none of them further until all have reached that line, and
+ * its shards have delivered what came before. A node sends a barrier when a lane begins or ends, when connections have
+ * moved between its shards, and when the other node asks for one. docs/internals/cluster-protocol.md has the lines.
+ *
+ * A lane that breaks closes its route, and a route that closes ends its lanes.
+ *
+ * Ownership  The cluster owns a struct lanes for each route that may have lanes. The runtime owns the lanes as peers.
+ * Threads    the home shard's.
+ * Limits     LANES_MAX. A barrier has LANES_BARRIER_TICKS. */
+#ifndef NATTER_NODE_BROKER_CLUSTER_LANES_H
+#define NATTER_NODE_BROKER_CLUSTER_LANES_H
+
+#include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/lane.h"
+
+#define LANES_MAX 256 /* of a node, in both directions */
+
+/* Times are in calls of lanes_tick(), so a process that was stopped misses no deadline. */
+#define LANES_TICK_SECONDS 0.25
+#define LANES_IDLE_TICKS 40    /* an idle lane ends after so many */
+#define LANES_BARRIER_TICKS 40 /* the route closes if it waits longer */
+#define LANES_RETRY_TICKS 4    /* between two attempts to open a lane; it doubles six times */
+
+/* lane_work() of a shard for one node in one tick: 50,000 small messages a second open a lane. */
+#define LANES_BUSY_WORK 12500
+#define LANES_IDLE_WORK 1250
+
+/* A barrier would take long behind so many pending bytes on one connection, so those that can wait do so. */
+#define LANES_BEHIND_BYTES ((size_t)16 << 20)
+
+/* With more interest waiting for a route, its lanes end: they would hold up all accounts for the sake of one. */
+#define LANES_INTEREST_BYTES ((size_t)1 << 20)
+
+/* Whether this node can have lanes. Its INFO says so. */
+static inline bool lanes_are_possible(const struct cluster *cluster)
+{
+    return cluster->callbacks.lanes.dial != NULL && cluster->home->shard_messages.count > 1;
+}
+
+/* Call these when a route has been registered, and when it closes. The first one may suspend or close it. */
+void lanes_route_opened(struct route *route);
+void lanes_route_closed(struct route *route);
+void lanes_fini(struct cluster *cluster); /* after all routes and lanes have been freed */
+
+/* Counts lane_work() that the shard <sender> has passed to the home shard for this route. Call it before the
+ * messages are sent: it closes the route if a lane has broken, since they would overtake those of that lane. */
+void lanes_note_work(struct route *route, unsigned sender, uint64_t work);
+
+/* Opens and ends lanes by their load. Call it every LANES_TICK_SECONDS. */
+void lanes_tick(struct cluster *cluster);
+
+/* Does everything that concerns the lanes of other shards. Call it whenever all shards are stopped, and no records are
+ * in the rings; after connections have moved, if any do. */
+void lanes_while_stopped(struct cluster *cluster);
+
+/* While all shards are stopped: whether connections should not move now. See LANES_BEHIND_BYTES. */
+bool lanes_are_behind(const struct cluster *cluster);
+
+/* The node stops: its outgoing lanes end in the next lanes_while_stopped(), and no others begin. */
+void lanes_leave(struct cluster *cluster);
+bool lanes_are_sending(const struct route *route); /* one of them has not closed yet */
+
+/* Call it behind the lines about an account's interest, with its <interest_count>. False when out of memory. Never
+ * closes the route. */
+bool lanes_mark_interest(struct route *route, const struct account *account, uint64_t count);
+
+/* Call it before a PING whose PONG must follow all messages that the other node has sent, also those on its lanes. */
+void lanes_ask_for_barrier(struct route *route);
+
+/* Handles the words behind LANE on a registered route. May suspend it. Ignores unknown verbs. */
+enum status lanes_on_line(struct route *route, struct bytes args);
+
+/* Ends a dial of struct lane_callbacks. Returns its route, or NULL if that has closed. */
+struct route *lanes_end_dial(struct cluster *cluster, const struct lane_request *request);
+
+/* Makes the new connection <link> a lane of <route>, and sends JOIN. False if the route takes no such lane now, or
+ * memory is out. */
+bool lanes_add_dialled(struct route *route, struct route *link, const struct lane_request *request);
+
+/* The same for an accepted connection, with the words behind LANE. If it returns STATUS_OK, <link> is a lane. */
+enum status lanes_add_accepted(struct route *link, struct bytes args);
+
+/* Ends the handshake of a lane. */
+void lanes_register(struct route *link);
+
+/* The lanes of a route that carry messages, in both directions, and the sum of a counter of all its lanes. */
+uint32_t lanes_active(const struct route *route);
+uint64_t lanes_count(const struct route *route, enum lane_count count);
+
+/* Adds the traffic of all lanes that is not in cluster->past. */
+void lanes_add_traffic(const struct cluster *cluster, struct shard_stats *sum);
+
+#endif
