@@ -102,26 +102,33 @@ static const char *lacks_counted_losses(void)
     return nodes_count_lost().total < least_lost ? "the count of lost messages" : NULL;
 }
 
-/* No message leaves the frozen proxy, and no PONG confirms one. So the nodes must count each of them. */
-static void cut_everything(void)
+static const char *lacks_closing(void)
 {
-    traffic_set_reliable(false);
-    proxy_freeze();
-    least_lost = nodes_count_lost().total + traffic_send_probes();
-    run_rounds(1);
-    wait_while(traffic_lacks_pongs);
-    nodes_identify_links(); /* empties the rings between shards */
-    proxy_cut(PROXY_CUT_ALL);
-    run_rounds(ROUNDS_AROUND_A_CUT);
-    wait_while(lacks_counted_losses);
+    return proxy_is_cutting() ? "the end of a connection that was cut" : NULL;
 }
 
-static void cut_in_mid_traffic(enum proxy_cut which)
+static void cut(enum proxy_target target)
 {
     traffic_set_reliable(false);
     run_rounds(ROUNDS_AROUND_A_CUT);
-    proxy_cut(which);
+    proxy_freeze(target);
+    if (target == PROXY_ALL) {
+        /* These probes never arrive, and no PONG confirms them. So the nodes must count each of them. */
+        least_lost = nodes_count_lost().total + traffic_send_probes();
+        wait_while(traffic_lacks_pongs);
+        nodes_identify_links(); /* empties the rings between shards */
+    }
+    /* Without moves, since their barriers would keep later messages from overtaking those of a broken lane. */
+    for (int i = 0; i < 2 * ROUNDS_AROUND_A_CUT; i++) {
+        traffic_send_round();
+        clients_serve(0);
+        if (i == ROUNDS_AROUND_A_CUT)
+            proxy_cut();
+        wait_while(traffic_lacks_room);
+    }
     run_rounds(ROUNDS_AROUND_A_CUT);
+    wait_while(lacks_closing);
+    wait_while(lacks_counted_losses);
 }
 
 static void check_losses(void)
@@ -183,10 +190,7 @@ int main(void)
         run_reliable_phase();
     require(nodes_count_lost().total == lost_at_start, "the nodes count losses without a cut");
     for (unsigned long long i = 0; i < 3 * cycles; i++) {
-        if (i % 3 == 2)
-            cut_everything();
-        else
-            cut_in_mid_traffic(i % 3 == 0 ? PROXY_CUT_LANE : PROXY_CUT_ROUTE);
+        cut((const enum proxy_target[]){PROXY_ONE_LANE, PROXY_ONE_ROUTE, PROXY_ALL}[i % 3]);
         wait_for_cluster();
         run_reliable_phase();
     }

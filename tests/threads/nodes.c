@@ -18,7 +18,7 @@
 /* No timeout may pass on a busy machine. Rare PINGs also keep timers from hiding a missed wake-up. */
 static const char common_config[] =
     "listen: \"127.0.0.1:-1\", shards: 8, write_deadline: 1h, ping_interval: 1h, ping_max: 1000\n"
-    "authorization { timeout: \"10m\" }\n";
+    "authorization { timeout: 60 }\n";
 
 static const char hub_config[] =
     "accounts {\n"

@@ -23,6 +23,7 @@
 struct flow {
     int from;
     bool has_ended;
+    bool discards;
     uint64_t due_ns; /* <data> waits until then */
     size_t len;
     size_t written;
@@ -33,25 +34,25 @@ struct pair {
     struct flow flows[2]; /* the first one comes from the node that has dialled */
     bool has_begun;
     bool is_lane;
-    bool has_messages;
+    const struct flow *sender; /* of a lane that has carried messages; or NULL */
+    bool is_frozen;
     bool is_cut;
 };
 
 static struct {
     pthread_t thread;
     pthread_mutex_t lock; /* for all fields; the thread releases it only while it polls */
-    pthread_cond_t closed;
     int bell;
     int listeners[PROXY_PORTS];
     uint16_t targets[PROXY_PORTS];
     struct pair *pairs[PAIRS_MAX];
     unsigned count;
     unsigned closing; /* pairs that are cut, and still open at a node */
-    bool is_frozen;
+    bool breaks_one_end;
     bool is_stopping;
     struct random random;
     struct proxy_counts counts;
-} proxy = {.lock = PTHREAD_MUTEX_INITIALIZER, .closed = PTHREAD_COND_INITIALIZER};
+} proxy = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* --- the proxy's thread ---------------------------------------------------------------------- */
 
@@ -85,8 +86,8 @@ static void classify(struct pair *pair, const struct flow *flow)
         pair->has_begun = true;
         pair->is_lane = contains(flow, "LANE JOIN ");
     }
-    if (pair->is_lane && !pair->has_messages && contains(flow, "RMSG ")) {
-        pair->has_messages = true;
+    if (pair->is_lane && pair->sender == NULL && contains(flow, "RMSG ")) {
+        pair->sender = flow;
         proxy.counts.lanes_used++;
     }
 }
@@ -97,12 +98,14 @@ static void serve_flow(struct pair *pair, unsigned side, bool is_readable, uint6
     int to = pair->flows[1 - side].from;
     ssize_t n;
 
+    if (pair->is_frozen)
+        return;
     if (is_readable && flow->len == 0) {
         n = read(flow->from, flow->data, sizeof flow->data);
         flow->has_ended = n == 0 || (n < 0 && errno != EAGAIN);
         if (flow->has_ended)
             shutdown(to, SHUT_WR);
-        flow->len = n > 0 && !pair->is_cut ? (size_t)n : 0;
+        flow->len = n > 0 && !flow->discards ? (size_t)n : 0;
         flow->written = 0;
         classify(pair, flow);
         if (random_below(&proxy.random, DELAY_ONE_IN) == 0)
@@ -122,9 +125,8 @@ static void free_pair(unsigned index)
 
     close(pair->flows[0].from);
     close(pair->flows[1].from);
-    proxy.counts.lanes_closed += pair->has_messages && !pair->is_cut;
+    proxy.counts.lanes_closed += pair->sender != NULL && !pair->is_cut;
     proxy.closing -= pair->is_cut;
-    pthread_cond_signal(&proxy.closed);
     proxy.pairs[index] = proxy.pairs[--proxy.count];
     free(pair);
 }
@@ -139,8 +141,9 @@ static int list_sockets(struct pollfd *fds)
         *fds++ = (struct pollfd){proxy.targets[i] == 0 ? -1 : proxy.listeners[i], POLLIN, 0};
     for (unsigned i = 0; i < 2 * proxy.count; i++) {
         const struct flow *flow = &proxy.pairs[i / 2]->flows[i % 2];
+        bool may_read = !flow->has_ended && flow->len == 0 && !proxy.pairs[i / 2]->is_frozen;
 
-        *fds++ = (struct pollfd){flow->has_ended || flow->len > 0 ? -1 : flow->from, POLLIN, 0};
+        *fds++ = (struct pollfd){may_read ? flow->from : -1, POLLIN, 0};
         if (flow->len > 0)
             timeout_ms = 2;
     }
@@ -155,7 +158,7 @@ static void *run_proxy(void *arg)
     pthread_mutex_lock(&proxy.lock);
     while (!proxy.is_stopping) {
         int timeout_ms = list_sockets(fds);
-        nfds_t count = proxy.is_frozen ? 1 : 1 + PROXY_PORTS + 2 * proxy.count;
+        nfds_t count = 1 + PROXY_PORTS + 2 * proxy.count;
         uint64_t now_ns;
 
         pthread_mutex_unlock(&proxy.lock);
@@ -164,8 +167,6 @@ static void *run_proxy(void *arg)
         pthread_mutex_lock(&proxy.lock);
         if (fds[0].revents != 0)
             eventfd_read(proxy.bell, &(eventfd_t){0});
-        if (proxy.is_frozen)
-            continue;
         for (unsigned i = proxy.count; i-- > 0;) {
             for (unsigned side = 0; side < 2; side++)
                 serve_flow(proxy.pairs[i], side, of_pairs[2 * i + side].revents != 0, now_ns);
@@ -231,47 +232,62 @@ void proxy_lead_to(unsigned index, uint16_t port)
     unlock_and_wake();
 }
 
-void proxy_freeze(void)
+void proxy_freeze(enum proxy_target target)
 {
+    unsigned first;
+
     pthread_mutex_lock(&proxy.lock);
-    proxy.is_frozen = true;
+    first = random_below(&proxy.random, PAIRS_MAX);
+    for (unsigned i = 0; i < proxy.count; i++) {
+        struct pair *pair = proxy.pairs[(first + i) % proxy.count];
+
+        pair->is_frozen = target == PROXY_ALL ||
+                          (target == PROXY_ONE_LANE ? pair->sender != NULL : !pair->is_lane);
+        if (pair->is_frozen && target != PROXY_ALL)
+            break;
+    }
+    proxy.breaks_one_end = target == PROXY_ONE_LANE;
     unlock_and_wake();
 }
 
-/* Both nodes read the end of the stream. The proxy discards what they still send, until they close. */
+/* A node reads the end of the stream, and the proxy waits until it closes its own end. */
 static void cut_pair(struct pair *pair)
 {
     for (unsigned side = 0; side < 2; side++) {
-        shutdown(pair->flows[side].from, SHUT_WR);
-        pair->flows[side].len = 0;
+        struct flow *flow = &pair->flows[side];
+
+        if (proxy.breaks_one_end && flow == pair->sender) {
+            flow->due_ns = clock_now_ns() + DELAY_MS_MAX * CLOCK_NS_A_MS;
+        } else {
+            shutdown(pair->flows[1 - side].from, SHUT_WR);
+            flow->len = 0;
+            flow->discards = true;
+        }
     }
+    pair->is_frozen = false;
     pair->is_cut = true;
     proxy.closing++;
     proxy.counts.cuts++;
 }
 
-void proxy_cut(enum proxy_cut which)
+void proxy_cut(void)
 {
-    struct timespec deadline;
-    unsigned first;
-
-    clock_gettime(CLOCK_REALTIME, &deadline);
-    deadline.tv_sec += SILENCE_SECONDS_MAX;
     pthread_mutex_lock(&proxy.lock);
-    first = random_below(&proxy.random, PAIRS_MAX);
-    for (unsigned i = 0; i < proxy.count && (which == PROXY_CUT_ALL || proxy.closing == 0); i++) {
-        struct pair *pair = proxy.pairs[(first + i) % proxy.count];
+    for (unsigned i = 0; i < proxy.count; i++) {
+        if (proxy.pairs[i]->is_frozen)
+            cut_pair(proxy.pairs[i]);
+    }
+    unlock_and_wake();
+}
 
-        if (which == PROXY_CUT_ALL || pair->is_lane == (which == PROXY_CUT_LANE))
-            cut_pair(pair);
-    }
-    proxy.is_frozen = false;
-    eventfd_write(proxy.bell, 1);
-    while (proxy.closing > 0) {
-        require(pthread_cond_timedwait(&proxy.closed, &proxy.lock, &deadline) == 0,
-                "a node does not close a connection that was cut");
-    }
+bool proxy_is_cutting(void)
+{
+    bool is_cutting;
+
+    pthread_mutex_lock(&proxy.lock);
+    is_cutting = proxy.closing > 0;
     pthread_mutex_unlock(&proxy.lock);
+    return is_cutting;
 }
 
 struct proxy_counts proxy_counts(void)

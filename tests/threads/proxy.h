@@ -9,7 +9,8 @@
 
 #define PROXY_PORTS 4
 
-enum proxy_cut { PROXY_CUT_ALL, PROXY_CUT_ROUTE, PROXY_CUT_LANE };
+/* A leaf connection counts as a route. */
+enum proxy_target { PROXY_ALL, PROXY_ONE_ROUTE, PROXY_ONE_LANE };
 
 struct proxy_counts {
     unsigned lanes_used;   /* lanes that have carried messages */
@@ -24,12 +25,14 @@ void proxy_stop(void);
 uint16_t proxy_port(unsigned index);
 void proxy_lead_to(unsigned index, uint16_t port);
 
-/* Passes nothing on until the next proxy_cut(). */
-void proxy_freeze(void);
+/* Passes nothing on over these connections until proxy_cut(). */
+void proxy_freeze(enum proxy_target target);
 
-/* Cuts all connections, or a random one of a kind. A leaf connection counts as a route. Returns when the nodes have
- * closed their ends, too. */
-void proxy_cut(enum proxy_cut which);
+/* Cuts the frozen connections. A lane breaks only for its sender: the receiver still gets the rest, and late. */
+void proxy_cut(void);
+
+/* Whether a node has yet to close its end of a connection that was cut. */
+bool proxy_is_cutting(void);
 
 struct proxy_counts proxy_counts(void);
 
