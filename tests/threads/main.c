@@ -11,7 +11,7 @@
 
 #define ROUNDS_A_PHASE 30
 #define CONFIRMATIONS_A_PHASE 10 /* before its rounds, which can delay a PONG for too long */
-#define ROUNDS_AROUND_A_CUT 4
+#define FEW_ROUNDS 4
 #define RELOAD_ONE_IN 8 /* rounds */
 #define RECOVERY_NS_MAX (300 * CLOCK_NS_A_SECOND)
 
@@ -86,13 +86,18 @@ static void wait_for_cluster(void)
     traffic_set_reliable(true);
 }
 
+static void wait_for_messages(void)
+{
+    wait_while(traffic_lacks_pongs);
+    wait_while(traffic_lacks_messages);
+}
+
 static void run_reliable_phase(void)
 {
     traffic_confirm(CONFIRMATIONS_A_PHASE);
     wait_while(traffic_lacks_pongs);
     run_rounds(ROUNDS_A_PHASE);
-    wait_while(traffic_lacks_pongs);
-    wait_while(traffic_lacks_messages);
+    wait_for_messages();
 }
 
 static uint64_t least_lost;
@@ -110,7 +115,7 @@ static const char *lacks_closing(void)
 static void cut(enum proxy_target target)
 {
     traffic_set_reliable(false);
-    run_rounds(ROUNDS_AROUND_A_CUT);
+    run_rounds(FEW_ROUNDS);
     proxy_freeze(target);
     if (target == PROXY_ALL) {
         /* These probes never arrive, and no PONG confirms them. So the nodes must count each of them. */
@@ -119,14 +124,14 @@ static void cut(enum proxy_target target)
         nodes_identify_links(); /* empties the rings between shards */
     }
     /* Without moves, since their barriers would keep later messages from overtaking those of a broken lane. */
-    for (int i = 0; i < 2 * ROUNDS_AROUND_A_CUT; i++) {
+    for (int i = 0; i < 2 * FEW_ROUNDS; i++) {
         traffic_send_round();
         clients_serve(0);
-        if (i == ROUNDS_AROUND_A_CUT)
+        if (i == FEW_ROUNDS)
             proxy_cut();
         wait_while(traffic_lacks_room);
     }
-    run_rounds(ROUNDS_AROUND_A_CUT);
+    run_rounds(FEW_ROUNDS);
     wait_while(lacks_closing);
     wait_while(lacks_counted_losses);
 }
@@ -154,11 +159,11 @@ static void report(void)
 
     fprintf(stderr,
             "published=%llu received=%llu skipped=%llu confirmed=%llu gaps=%llu moves=%u "
-            "lanes_used=%u lanes_closed=%u cuts=%u\n",
+            "lanes_used=%u lanes_closed=%u cuts=%u pauses=%llu\n",
             (unsigned long long)traffic.published, (unsigned long long)traffic.received,
             (unsigned long long)traffic.skipped, (unsigned long long)traffic.confirmed,
             (unsigned long long)traffic.gaps, moves, proxy.lanes_used, proxy.lanes_closed,
-            proxy.cuts);
+            proxy.cuts, (unsigned long long)nodes_count_pauses());
     require(moves >= ROUNDS_A_PHASE, "too few clients have moved");
     require(traffic.skipped > 0 && traffic.gaps > 0, "the cuts have lost no message");
 }
@@ -186,8 +191,12 @@ int main(void)
 
     wait_for_cluster();
     lost_at_start = nodes_count_lost().total;
-    for (unsigned long long i = 0; i < cycles; i++)
+    for (unsigned long long i = 0; i < cycles; i++) {
         run_reliable_phase();
+        traffic_flood();
+        run_rounds(FEW_ROUNDS);
+        wait_for_messages();
+    }
     require(nodes_count_lost().total == lost_at_start, "the nodes count losses without a cut");
     for (unsigned long long i = 0; i < 3 * cycles; i++) {
         cut((const enum proxy_target[]){PROXY_ONE_LANE, PROXY_ONE_ROUTE, PROXY_ALL}[i % 3]);

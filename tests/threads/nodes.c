@@ -267,6 +267,21 @@ uint64_t nodes_identify_links(void)
     return links.count == HUB_NODES * (HUB_NODES - 1) + 2 ? links.cids : 0;
 }
 
+static void add_pauses(struct node *node, void *sum)
+{
+    for (unsigned i = 0; i < SHARDS; i++)
+        *(uint64_t *)sum += node->workers[i].shard.stats.stalled;
+}
+
+uint64_t nodes_count_pauses(void)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < NODES; i++)
+        call_node(i, (struct call){.act = add_pauses, .arg = &sum, .stops_workers = true});
+    return sum;
+}
+
 struct lost_counts nodes_count_lost(void)
 {
     struct lost_counts lost = {0};

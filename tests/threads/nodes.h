@@ -34,6 +34,9 @@ void nodes_set_lanes(unsigned index, const char *lanes);
  * is replaced. */
 uint64_t nodes_identify_links(void);
 
+/* Returns how often the nodes have paused a publisher. */
+uint64_t nodes_count_pauses(void);
+
 /* Adds up the losses of all nodes. */
 struct lost_counts nodes_count_lost(void);
 

@@ -18,6 +18,7 @@
 #define PAIRS_MAX 256
 #define DELAY_ONE_IN 6 /* reads */
 #define DELAY_MS_MAX 30
+#define RECEIVE_BYTES (128 << 10)
 
 /* One direction of a connection. */
 struct flow {
@@ -70,6 +71,7 @@ static void accept_pair(unsigned index)
     pair = calloc(1, sizeof *pair);
     require(pair != NULL && proxy.count < PAIRS_MAX, "the nodes open too many connections");
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    setsockopt(target, SOL_SOCKET, SO_RCVBUF, &(int){RECEIVE_BYTES}, sizeof(int));
     pair->flows[0].from = fd;
     pair->flows[1].from = target;
     proxy.pairs[proxy.count++] = pair;
@@ -201,6 +203,8 @@ void proxy_start(uint64_t seed)
     for (unsigned i = 0; i < PROXY_PORTS; i++) {
         int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
 
+        /* Otherwise the kernel would take a whole flood, and no publisher would be paused. */
+        setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){RECEIVE_BYTES}, sizeof(int));
         require(bind(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
                     listen(fd, PAIRS_MAX) == 0,
                 "the proxy cannot listen");

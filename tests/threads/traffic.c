@@ -16,6 +16,7 @@
 /* Subjects with last values of each publisher. Probes use only the first, so they repair no other. */
 #define VALUE_KEYS 8
 #define LARGE_BYTES 40000
+#define FLOOD_MESSAGES 400
 
 enum kind {
     PLAIN,
@@ -149,6 +150,7 @@ static struct {
 
 static struct random *chance;
 static bool is_reliable;
+static bool is_flooding;
 static struct traffic_counts counts;
 static char padding[LARGE_BYTES + 26]; /* the alphabet, again and again */
 
@@ -186,7 +188,8 @@ static void publish(unsigned from, enum kind kind, unsigned key, bool must_arriv
     struct publisher *p = &publishers[from];
     struct numbered *stream = &p->streams[kind];
     unsigned serial = ++p->serial;
-    int padding_len = (int)random_below(chance, random_below(chance, 200) == 0 ? LARGE_BYTES : 64);
+    bool is_large = is_flooding || random_below(chance, 200) == 0;
+    int padding_len = (int)random_below(chance, is_large ? LARGE_BYTES : 64);
     char subject[64];
     char head[64];
     int head_len =
@@ -220,6 +223,14 @@ static void publish_some(unsigned from)
                     1 + random_below(chance, VALUE_KEYS - 1), is_reliable);
         }
     }
+}
+
+void traffic_flood(void)
+{
+    is_flooding = true;
+    for (int i = 0; i < FLOOD_MESSAGES; i++)
+        publish(0, EXPORTED, 0, is_reliable); /* all its subscribers are at other nodes */
+    is_flooding = false;
 }
 
 unsigned traffic_send_probes(void)

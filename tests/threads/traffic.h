@@ -26,6 +26,9 @@ void traffic_free(void);
 /* Lets each publisher send some messages and a PING, and changes some subscriptions. */
 void traffic_send_round(void);
 
+/* Lets one publisher send megabytes, so that rings and outboxes fill up. */
+void traffic_flood(void);
+
 /* Lets each publisher send one message of each kind, and a PING. Returns the least number of messages that this sends
  * over routes. */
 unsigned traffic_send_probes(void);
