@@ -33,6 +33,7 @@ struct ring {
     uint64_t capacity;
     uint32_t records_max;
     struct ring_bell *bell; /* the reader's */
+    uint64_t bit;           /* in bell->active */
 
     /* only used by the writer */
     _Alignas(RING_CACHE_LINE) uint64_t committed;
@@ -67,6 +68,12 @@ struct ring {
 void ring_bell_init(struct ring_bell *bell)
 {
     atomic_init(&bell->is_set, false);
+    atomic_init(&bell->active, 0);
+}
+
+uint64_t ring_bell_active(const struct ring_bell *bell)
+{
+    return atomic_load(&bell->active);
 }
 
 void ring_bell_set(struct ring_bell *bell)
@@ -77,7 +84,8 @@ void ring_bell_set(struct ring_bell *bell)
 /* A writer that still sees the bell set wakes the reader once too often. That is harmless. */
 void ring_bell_clear(struct ring_bell *bell)
 {
-    atomic_store_explicit(&bell->is_set, false, memory_order_relaxed);
+    if (atomic_load_explicit(&bell->is_set, memory_order_relaxed))
+        atomic_store_explicit(&bell->is_set, false, memory_order_relaxed);
 }
 
 /* Any thread: true if the caller must wake the reader. Only one of several callers gets true.
@@ -87,17 +95,21 @@ static bool must_ring(struct ring_bell *bell)
     return atomic_load(&bell->is_set) && atomic_exchange(&bell->is_set, false);
 }
 
-struct ring *ring_open(size_t capacity, uint32_t records_max, struct ring_bell *bell)
+struct ring *ring_open(size_t capacity, uint32_t records_max, struct ring_bell *bell,
+                       unsigned number)
 {
     struct ring *ring;
 
     assert(capacity >= RING_CAPACITY_MIN && capacity <= RING_CAPACITY_MAX);
     assert((capacity & (capacity - 1)) == 0);
-    assert(bell != NULL);
+    assert(bell != NULL && number < 64);
     ring = aligned_alloc(RING_CACHE_LINE, sizeof *ring);
     if (ring == NULL)
         return NULL;
-    *ring = (struct ring){.capacity = capacity, .records_max = records_max, .bell = bell};
+    *ring = (struct ring){.capacity = capacity,
+                          .records_max = records_max,
+                          .bell = bell,
+                          .bit = UINT64_C(1) << number};
     ring->memory = mmap(NULL, capacity, PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (ring->memory == MAP_FAILED) {
@@ -222,6 +234,8 @@ bool ring_publish(struct ring *ring)
         return false;
     ring->published_copy = ring->committed;
     atomic_store(&ring->published, ring->committed);
+    if ((atomic_load(&ring->bell->active) & ring->bit) == 0)
+        atomic_fetch_or(&ring->bell->active, ring->bit);
     return must_ring(ring->bell);
 }
 
@@ -322,6 +336,14 @@ bool ring_release(struct ring *ring)
 bool ring_has_more(const struct ring *ring)
 {
     return ring->read != atomic_load(&ring->published);
+}
+
+/* A writer that has just seen the bit does not set it, but has published before. So look once more. */
+void ring_set_idle(struct ring *ring)
+{
+    atomic_fetch_and(&ring->bell->active, ~ring->bit);
+    if (ring_has_more(ring))
+        atomic_fetch_or(&ring->bell->active, ring->bit);
 }
 
 void ring_check(const struct ring *ring)

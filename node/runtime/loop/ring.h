@@ -15,6 +15,10 @@
  * and then sleeps. A writer that publishes while the bell is set must wake the reader. So no wake-up is lost, and a
  * running reader is never woken. A writer that waits for room works the same way.
  *
+ * The bell also has a bit for each ring that may have records, so the reader need not look at the others. The writer
+ * sets the bit when it publishes, and the reader clears it when it finds the ring empty. Neither does while records keep
+ * coming.
+ *
  * Limits     A record has at most ring_record_max() bytes, a little under half of the ring.
  * Ownership  The ring owns its memory. The system provides pages only when they are first written. A ring that
  *            the reader empties often uses only its first pages, and ring_trim() returns the others.
@@ -39,11 +43,16 @@
 /* Says whether a reader sleeps. Each shard has one, shared by all that write to it. */
 struct ring_bell {
     _Alignas(RING_CACHE_LINE) atomic_bool is_set;
+    _Atomic uint64_t active; /* see ring_bell_active() */
 };
 
 void ring_bell_init(struct ring_bell *bell);
 
-/* Reader: call this before sleeping. Then call ring_has_more() for each ring, and sleep only if all return false. */
+/* Reader: returns bit 1 << <number> for each ring that may have records. */
+uint64_t ring_bell_active(const struct ring_bell *bell);
+
+/* Reader: call this before sleeping. Then call ring_has_more() for each ring in ring_bell_active(), and sleep only if
+ * all return false. */
 void ring_bell_set(struct ring_bell *bell);
 
 /* Reader: call this after waking up, or instead of sleeping. */
@@ -53,8 +62,9 @@ struct ring; /* opaque: the indices of each thread have cache lines of their own
 
 /* <capacity> is a power of two from RING_CAPACITY_MIN to RING_CAPACITY_MAX. The ring is also full with <records_max>
  * records, since short records can take the reader as long as large ones. <bell> belongs to the reader and must outlive
- * the ring. NULL if memory runs out. */
-struct ring *ring_open(size_t capacity, uint32_t records_max, struct ring_bell *bell);
+ * the ring. <number> is below 64, and differs between the rings of a bell. NULL if memory runs out. */
+struct ring *ring_open(size_t capacity, uint32_t records_max, struct ring_bell *bell,
+                       unsigned number);
 
 void ring_close(struct ring *ring); /* accepts NULL */
 
@@ -96,6 +106,9 @@ bool ring_release(struct ring *ring);
 
 /* True if ring_peek() would return a record. Use it for the last check before sleeping. */
 bool ring_has_more(const struct ring *ring);
+
+/* Takes the ring out of ring_bell_active() until the writer publishes again, unless it has records. */
+void ring_set_idle(struct ring *ring);
 
 /* Asserts that the indices are in order and that the records follow one another without gaps. */
 void ring_check(const struct ring *ring);

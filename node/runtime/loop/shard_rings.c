@@ -31,7 +31,7 @@ static bool open_rings(struct shard_rings *shard_rings)
 
             if (from == to)
                 continue;
-            *ring = ring_open(RING_BYTES, RING_RECORDS, &shard_rings->ends[to].bell);
+            *ring = ring_open(RING_BYTES, RING_RECORDS, &shard_rings->ends[to].bell, from);
             if (*ring == NULL)
                 return false;
         }
@@ -141,23 +141,25 @@ static bool receive_from(struct shard_rings_end *end, unsigned from, uint64_t en
     /* The other shard must learn that consumers are behind before it gets room for more: see shard/pace.h. */
     if (count > 0 && end->shard->pace.watched_count > 0)
         shard_rings_publish(end);
-    if (count > 0 && ring_release(ring))
+    if (count == 0)
+        ring_set_idle(ring);
+    else if (ring_release(ring))
         wake_worker(end->shard_rings, from);
     return count > 0;
 }
 
 bool shard_rings_receive(struct shard_rings_end *end)
 {
+    uint64_t active;
     uint64_t begun_ns;
     bool any = false;
 
     if (end->shard_rings->count == 1)
         return false;
-    begun_ns = clock_now_ns();
-    for (unsigned from = 0; from < end->shard_rings->count; from++) {
-        if (from != end->shard->index)
-            any = receive_from(end, from, begun_ns + RECEIVE_NS) || any;
-    }
+    active = ring_bell_active(&end->bell);
+    begun_ns = active == 0 ? 0 : clock_now_ns();
+    for (; active != 0; active &= active - 1)
+        any = receive_from(end, (unsigned)__builtin_ctzll(active), begun_ns + RECEIVE_NS) || any;
     shard_messages_retry(end->shard);
     return any;
 }
@@ -183,11 +185,10 @@ bool shard_rings_publish(struct shard_rings_end *end)
 
 static bool has_records(const struct shard_rings_end *end)
 {
-    const struct shard_rings *shard_rings = end->shard_rings;
+    for (uint64_t left = ring_bell_active(&end->bell); left != 0; left &= left - 1) {
+        unsigned from = (unsigned)__builtin_ctzll(left);
 
-    for (unsigned from = 0; from < shard_rings->count; from++) {
-        if (from != end->shard->index &&
-            ring_has_more(ring_between(shard_rings, from, end->shard->index)))
+        if (ring_has_more(ring_between(end->shard_rings, from, end->shard->index)))
             return true;
     }
     return false;

@@ -3,8 +3,9 @@
  * Each pair of workers has one ring in each direction. At the end of a turn, everything that a shard sent during the
  * turn becomes visible to the receiving shards as one batch. A receiver is woken only if it sleeps.
  *
- * A worker reads its rings once a turn, and checks them once more before it sleeps. If it has something to send and a
- * ring is full, the reader of that ring wakes it when there is room.
+ * A worker reads its active rings (ring.h) once a turn, and checks them once more before it sleeps. So a turn costs
+ * nothing for workers that send nothing. If a worker has something to send and a ring is full, the reader of that ring
+ * wakes it when there is room.
  *
  * A ring takes up to 1 MiB while its reader is behind. Once a second, the writer returns the memory that its rings have
  * not needed since the last time. So idle rings have none.

@@ -19,7 +19,7 @@ static struct ring *ring;
 static void open_ring(void)
 {
     ring_bell_init(&bell);
-    ring = ring_open(CAPACITY, UINT32_MAX, &bell);
+    ring = ring_open(CAPACITY, UINT32_MAX, &bell, 0);
     cr_assert_not_null(ring);
 }
 
@@ -204,7 +204,7 @@ enum { LARGE = 1 << 20 };
 static void *open_large_ring(void)
 {
     ring_close(ring);
-    ring = ring_open(LARGE, UINT32_MAX, &bell);
+    ring = ring_open(LARGE, UINT32_MAX, &bell, 0);
     cr_assert_not_null(ring);
     if (sysconf(_SC_PAGESIZE) != 4096)
         cr_skip_test("made for pages of 4096 bytes");
@@ -299,7 +299,7 @@ Test(ring, wakes_only_a_sleeping_reader_and_only_once)
 
 Test(ring, rings_of_one_reader_share_a_bell)
 {
-    struct ring *other = ring_open(CAPACITY, UINT32_MAX, &bell);
+    struct ring *other = ring_open(CAPACITY, UINT32_MAX, &bell, 1);
     char *room;
 
     cr_assert_not_null(other);
@@ -311,6 +311,18 @@ Test(ring, rings_of_one_reader_share_a_bell)
     ring_commit(other, 0);
     cr_expect_not(ring_publish(other), "the first ring has already woken the reader");
     ring_close(other);
+}
+
+Test(ring, ring_is_active_from_a_publish_until_the_reader_finds_it_empty)
+{
+    put_record("one");
+    cr_expect_eq(ring_bell_active(&bell), 0);
+    ring_publish(ring);
+    ring_set_idle(ring);
+    cr_expect_eq(ring_bell_active(&bell), 1, "it has a record");
+    take_record();
+    ring_set_idle(ring);
+    cr_expect_eq(ring_bell_active(&bell), 0);
 }
 
 Test(ring, waiting_writer_is_woken_when_half_of_the_ring_is_free)
@@ -340,7 +352,7 @@ Test(ring, waiting_writer_is_woken_when_half_of_the_ring_is_free)
 /* Short records can take the reader as long as large ones. */
 Test(ring, writer_waits_also_for_too_many_short_records)
 {
-    struct ring *few = ring_open(CAPACITY, 4, &bell);
+    struct ring *few = ring_open(CAPACITY, 4, &bell, 1);
 
     for (int i = 0; i < 4; i++) {
         cr_assert_not_null(ring_reserve(few, 1));
@@ -547,10 +559,11 @@ static void wait_a_random_moment(struct random *random)
 /* Reads one record. Sleeps as a shard does if there is none. False if it is not woken in time. */
 static bool read_record_or_sleep(struct random *random)
 {
-    while (ring_peek(ring).data == NULL) {
+    while (ring_bell_active(&bell) == 0 || ring_peek(ring).data == NULL) {
         wait_a_random_moment(random);
+        ring_set_idle(ring);
         ring_bell_set(&bell);
-        if (!ring_has_more(ring) && !sleep_until_woken(&reader))
+        if ((ring_bell_active(&bell) == 0 || !ring_has_more(ring)) && !sleep_until_woken(&reader))
             return false;
         ring_bell_clear(&bell);
     }

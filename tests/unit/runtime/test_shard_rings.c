@@ -74,6 +74,15 @@ Test(shard_rings, running_shard_is_not_woken_and_reads_before_it_sleeps)
     cr_expect(shard_rings_may_sleep(ends[READER]));
 }
 
+Test(shard_rings, shard_stops_looking_at_a_ring_that_is_empty)
+{
+    send_one();
+    shard_rings_publish(ends[WRITER]);
+    cr_expect_eq(ring_bell_active(&ends[READER]->bell), 1 << WRITER);
+    receive_all(READER);
+    cr_expect_eq(ring_bell_active(&ends[READER]->bell), 0);
+}
+
 /* Nothing else would retry these messages, so the reader must wake the sender. */
 Test(shard_rings, sleeping_sender_is_woken_when_a_full_ring_has_room)
 {
