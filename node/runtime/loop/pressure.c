@@ -22,6 +22,10 @@
 #define SAMPLE_NS (100 * CLOCK_NS_A_MS)
 #define FOLLOW_SECONDS 1.0
 
+/* The count of a shard's blocks may be wrong by this much, and the counts of all by this part of the budget. */
+#define UNREPORTED_BYTES_MAX (UINT64_C(256) << 10)
+#define UNREPORTED_SHARE 1024
+
 /* A connection that holds less is not closed because memory is short, except if is_full_of_messages(). */
 #define HELD_BYTES_MIN ((size_t)64 << 10)
 
@@ -131,15 +135,27 @@ static void sample_if_due(struct pressure *pressure, const struct shard *shard)
         atomic_store(&pressure->counts_kernel, true);
 }
 
-static uint64_t measure(struct pressure *pressure, struct shard *shard)
+/* All shards read these counts after each input, so they skip small changes while there is enough memory. */
+static void report_blocks(struct pressure_end *end, const struct shard *shard)
 {
+    _Atomic uint64_t *reported = &end->pressure->block_bytes[shard->index];
+    uint64_t before = atomic_load_explicit(reported, memory_order_relaxed);
+    uint64_t bytes =
+        shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled + shard->waiting_bytes;
+    uint64_t change = bytes > before ? bytes - before : before - bytes;
+
+    if (end->budget.level != MEMORY_NORMAL || change >= UNREPORTED_BYTES_MAX ||
+        change * end->pressure->shard_count >= end->budget.bytes / UNREPORTED_SHARE)
+        atomic_store_explicit(reported, bytes, memory_order_release);
+}
+
+static uint64_t measure(struct pressure_end *end, struct shard *shard)
+{
+    struct pressure *pressure = end->pressure;
     uint64_t blocks;
 
     report_transit(pressure, shard);
-    atomic_store_explicit(&pressure->block_bytes[shard->index],
-                          shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled +
-                              shard->waiting_bytes,
-                          memory_order_release);
+    report_blocks(end, shard);
     blocks = sum_block_bytes(pressure);
     if (blocks > atomic_load_explicit(&pressure->block_bytes_peak, memory_order_relaxed))
         atomic_store(&pressure->block_bytes_peak, blocks);
@@ -150,7 +166,7 @@ static uint64_t measure(struct pressure *pressure, struct shard *shard)
 void pressure_update(struct pressure_end *end, struct shard *shard)
 {
     if (end->budget.bytes != MEMORY_BUDGET_NONE)
-        memory_budget_update(&end->budget, measure(end->pressure, shard));
+        memory_budget_update(&end->budget, measure(end, shard));
 }
 
 bool pressure_wants_trim(const struct pressure_end *end)
@@ -472,7 +488,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
         return;
     if (end->budget.level == MEMORY_CRITICAL) /* rather than close another client */
         waiting_free_discarded(shard, false);
-    used = measure(end->pressure, shard);
+    used = measure(end, shard);
     memory_budget_update(&end->budget, used);
     sample_accounts(end, worker);
     /* Before closing more, wait until the memory of the last ones is free: see shard_discard(). */
@@ -480,7 +496,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
                     shard->discarded.first == NULL && (largest = find_largest(end, worker)) != NULL;
          i++) {
         close_connection(end->pressure, largest);
-        used = measure(end->pressure, shard);
+        used = measure(end, shard);
         memory_budget_update(&end->budget, used);
     }
     if (end->budget.level == MEMORY_CRITICAL)
