@@ -105,7 +105,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .configured_wall_ns = node->configured_wall_ns,
         .certificates = node->certificates};
     for (unsigned i = 0; i < node->worker_count; i++)
-        facts->lock_wait_ns[i] = atomic_load(&node->workers[i].lock_wait_ns);
+        facts->lock_wait_ns[i] = atomic_load(&node->locks.slots[i].wait_ns);
     node_measure(node, &facts->usage);
     collect_memory(node, facts);
     collect_cluster(broker->cluster, facts);

@@ -143,17 +143,14 @@ bool node_init(struct node *node, const struct options *options)
 
     *node = (struct node){.options = options, .worker_count = count_workers(options)};
     client_ports_init(node);
-    shared_lock_init(&node->interest_lock);
-    shared_lock_init(&node->last_values_lock);
+    shared_locks_init(&node->locks);
     password_verifier_init(&node->password_verifier);
     stop_the_world_init(&node->stop_the_world, node->worker_count);
     meter_init(&node->meter, &system_folders_usual);
     if (!broker_init(&node->broker, options,
-                     node->worker_count > 1 ? &node->interest_lock.face : NULL) ||
+                     node->worker_count > 1 ? &node->locks.callbacks : NULL) ||
         !shard_rings_init(&node->shard_rings, node->worker_count))
         return false;
-    if (node->worker_count > 1)
-        node->broker.accounts.last_values.lock = &node->last_values_lock.face;
     node->configured_wall_ns = clock_wall_ns();
     node->broker.wall_offset_ns = node->configured_wall_ns - clock_now_ns();
     node->workers = calloc(node->worker_count, sizeof *node->workers);
@@ -187,8 +184,6 @@ void node_fini(struct node *node)
     shard_rings_fini(&node->shard_rings);
     broker_fini(&node->broker);
     stop_the_world_fini(&node->stop_the_world);
-    shared_lock_fini(&node->interest_lock);
-    shared_lock_fini(&node->last_values_lock);
 }
 
 static void stop_posted_worker(struct worker *worker, struct command *command)

@@ -36,8 +36,7 @@ struct node {
     const struct options *options; /* replaced on reload */
     struct settings *settings;     /* contain them; NULL: this node cannot reload */
     struct file_watch config_watch;
-    struct shared_lock interest_lock;
-    struct shared_lock last_values_lock;
+    struct shared_locks locks;
     struct shard_rings shard_rings;
     struct stop_the_world stop_the_world;
     struct balance balance;

@@ -12,10 +12,10 @@
 
 static const struct account_limits unlimited = {-1, -1, -1, -1};
 
-bool account_init(struct account *account, struct bytes name, struct account_lock *lock)
+bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks)
 {
-    *account =
-        (struct account){.name = bytes_dup(name), .name_len = (uint32_t)name.len, .lock = lock};
+    *account = (struct account){
+        .name = bytes_dup(name), .name_len = (uint32_t)name.len, .lock.callbacks = locks};
     if (account->name == NULL)
         return false;
     if (!interest_init(&account->interest, offsetof(struct subscription, text))) {
@@ -97,7 +97,8 @@ static void list_if_changed(struct account *account)
         return;
     account->is_listed = true;
     account->next_changed = atomic_load_explicit(&changes->first, memory_order_relaxed);
-    atomic_store_explicit(&changes->first, account, memory_order_release);
+    while (!atomic_compare_exchange_weak(&changes->first, &account->next_changed, account))
+        continue;
     atomic_store_explicit(&account->interest_count, account->interest_count + 1,
                           memory_order_release);
 }

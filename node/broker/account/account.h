@@ -4,14 +4,15 @@
  * the global account "$G". Servers use the system account "$SYS". The configuration can define more accounts
  * (accounts.h).
  *
- * Threads    The shards share the interest table. With one shard there is no lock. With more, a shard takes
- *            the lock to change the table or to build a plan, but not to deliver by a plan. Any thread may use
- *            limits, mappings and counters. accounts.h manages the pointers to other accounts. */
+ * Threads    The shards share the interest table. With one shard there is no lock. With more, a shard takes the
+ *            account's own lock to change the table or to build a plan, but not to deliver by a plan. Any thread may
+ *            use limits, mappings and counters. accounts.h manages the pointers to other accounts. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_ACCOUNT_H
 #define NATTER_NODE_BROKER_ACCOUNT_ACCOUNT_H
 
 #include "lib/nats/interest.h"
 #include "lib/nats/jetstream.h"
+#include "node/broker/account/account_lock.h"
 #include "node/broker/account/leaf_interest.h"
 #include "node/broker/account/local_interest.h"
 #include "node/broker/account/usage.h"
@@ -157,7 +158,7 @@ struct account {
     bool has_cluster;                /* the node may have routes, so maintain <local_interest> */
     _Atomic uint64_t interest_count; /* how often it was listed in <changes>: see cluster/lane.h */
     struct leaf_interest leaf_interest; /* what leaf nodes and hubs are told */
-    struct account_lock *lock;          /* shared by all accounts; NULL with one shard */
+    struct account_lock lock;
 
     struct work_budget work_budget;
     struct work_budget link_budget;
@@ -214,47 +215,16 @@ struct account {
     struct account *next_in_bucket;
     struct account_changes *changes; /* NULL: changes are not listed */
     struct account *next_changed;
-    bool is_listed;     /* is in <changes> */
+    struct account *next_locked; /* these two are for accounts_lock_several() */
+    bool is_locked;
+    bool is_listed;     /* is in <changes>, or was just taken from there; under <lock> */
     bool is_owned;      /* accounts_fini() frees it */
     bool is_configured; /* for accounts_configure(): it is in the configuration */
 };
 
-/* A read-write lock. The runtime provides it, since the broker knows no threads. */
-struct account_lock {
-    void (*read)(struct account_lock *lock);
-    void (*read_end)(struct account_lock *lock);
-    void (*write)(struct account_lock *lock);
-    void (*write_end)(struct account_lock *lock);
-};
-
-/* Each does nothing if <lock> is NULL: the node has one shard. */
-static inline void account_lock_read(struct account_lock *lock)
-{
-    if (lock != NULL)
-        lock->read(lock);
-}
-
-static inline void account_lock_read_end(struct account_lock *lock)
-{
-    if (lock != NULL)
-        lock->read_end(lock);
-}
-
-static inline void account_lock_write(struct account_lock *lock)
-{
-    if (lock != NULL)
-        lock->write(lock);
-}
-
-static inline void account_lock_write_end(struct account_lock *lock)
-{
-    if (lock != NULL)
-        lock->write_end(lock);
-}
-
-/* Returns false if memory runs out; the account is then zeroed, and account_fini() is safe. <lock>
- * may be NULL, and must outlive the account. */
-bool account_init(struct account *account, struct bytes name, struct account_lock *lock);
+/* Returns false if memory runs out; the account is then zeroed, and account_fini() is safe. <locks> may be NULL,
+ * and must outlive the account. */
+bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks);
 void account_fini(struct account *account); /* call it after all clients have left */
 
 /* Memory that the account causes, as far as it is known. Any thread. */
@@ -343,22 +313,22 @@ void account_unsubscribe_all(struct account *account, struct table *subs);
 
 static inline void account_read(struct account *account)
 {
-    account_lock_read(account->lock);
+    account_lock_read(&account->lock);
 }
 
 static inline void account_read_end(struct account *account)
 {
-    account_lock_read_end(account->lock);
+    account_lock_read_end(&account->lock);
 }
 
 static inline void account_write(struct account *account)
 {
-    account_lock_write(account->lock);
+    account_lock_write(&account->lock);
 }
 
 static inline void account_write_end(struct account *account)
 {
-    account_lock_write_end(account->lock);
+    account_lock_write_end(&account->lock);
 }
 
 #endif

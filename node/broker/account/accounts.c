@@ -10,10 +10,11 @@ static_assert(AUTH_ACCOUNT_NAME_MAX <= ACCOUNT_NAME_MAX, "configured names are v
 static_assert(AUTH_ACCOUNTS_MAX + ACCOUNTS_REMOTE_MAX <= ACCOUNTS_MAX,
               "configured accounts always have room");
 
-void accounts_init(struct accounts *accounts, struct account_lock *lock)
+void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks)
 {
-    *accounts = (struct accounts){
-        .lock = lock, .last_values = {.due_ns = UINT64_MAX, .presence_due_ns = UINT64_MAX}};
+    *accounts =
+        (struct accounts){.lock.callbacks = locks,
+                          .last_values = {.due_ns = UINT64_MAX, .presence_due_ns = UINT64_MAX}};
 }
 
 void accounts_fini(struct accounts *accounts)
@@ -93,28 +94,18 @@ void accounts_adopt(struct accounts *accounts, struct account *account)
     add_account(accounts, account);
 }
 
-static struct account *account_new(struct bytes name, struct account_lock *lock)
+static struct account *account_new(struct bytes name, const struct lock_callbacks *locks)
 {
     struct account *account = malloc(sizeof *account);
 
     if (account == NULL)
         return NULL;
-    if (!account_init(account, name, lock)) {
+    if (!account_init(account, name, locks)) {
         free(account);
         return NULL;
     }
     account->is_owned = true;
     return account;
-}
-
-static void lock_accounts(struct accounts *accounts)
-{
-    account_lock_write(accounts->lock);
-}
-
-static void unlock_accounts(struct accounts *accounts)
-{
-    account_lock_write_end(accounts->lock);
 }
 
 struct account *accounts_take(struct accounts *accounts, struct bytes name)
@@ -123,14 +114,14 @@ struct account *accounts_take(struct accounts *accounts, struct bytes name)
 
     if (account != NULL || !account_name_is_good(name))
         return account;
-    lock_accounts(accounts);
+    account_lock_write(&accounts->lock);
     account = accounts_find(accounts, name); /* another shard may have created it */
     if (account == NULL && atomic_load(&accounts->count) < ACCOUNTS_MAX) {
-        account = account_new(name, accounts->lock);
+        account = account_new(name, accounts->lock.callbacks);
         if (account != NULL)
             add_account(accounts, account);
     }
-    unlock_accounts(accounts);
+    account_lock_write_end(&accounts->lock);
     return account;
 }
 
@@ -221,16 +212,40 @@ void accounts_join_cluster(struct accounts *accounts)
 
 /* --- changes --------------------------------------------------------------------------------- */
 
+void accounts_lock_several(struct accounts *accounts)
+{
+    account_lock_write(&accounts->lock);
+}
+
+void accounts_lock_too(struct accounts *accounts, struct account *account)
+{
+    if (account->is_locked)
+        return;
+    account_write(account);
+    account->is_locked = true;
+    account->next_locked = accounts->locked;
+    accounts->locked = account;
+}
+
+void accounts_unlock_several(struct accounts *accounts)
+{
+    for (struct account *a = accounts->locked; a != NULL; a = a->next_locked) {
+        a->is_locked = false;
+        account_write_end(a);
+    }
+    accounts->locked = NULL;
+    account_lock_write_end(&accounts->lock);
+}
+
 struct account *accounts_take_changed(struct accounts *accounts)
 {
-    struct account *account = atomic_load_explicit(&accounts->changes.first, memory_order_relaxed);
+    return atomic_exchange(&accounts->changes.first, NULL);
+}
 
-    if (account == NULL)
-        return NULL;
-    atomic_store_explicit(&accounts->changes.first, account->next_changed, memory_order_release);
-    account->next_changed = NULL;
+struct account *account_unlist(struct account *account)
+{
     account->is_listed = false;
-    return account;
+    return account->next_changed;
 }
 
 void accounts_check(const struct accounts *accounts)
@@ -241,7 +256,7 @@ void accounts_check(const struct accounts *accounts)
     for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
         assert(a->index == count++);
         assert(accounts_find(accounts, account_name(a)) == a);
-        assert(a->lock == accounts->lock && a->changes == &accounts->changes);
+        assert(!a->is_locked && a->changes == &accounts->changes);
         assert(a->is_listed || !a->has_cluster || !local_interest_has_changed(&a->local_interest));
         interest_check(&a->interest);
         local_interest_check(&a->local_interest);

@@ -6,8 +6,8 @@
  * shard.
  *
  * Ownership  Owns all accounts except those given to accounts_adopt().
- * Threads    Any shard may look up an account without a lock. Creating an account, and listing or taking
- *            changes, requires the accounts' lock.
+ * Threads    Any shard may look up an account, and walk through all, without a lock. <lock> is only for creating an
+ *            account, and for accounts_lock_several(). The list of changed accounts has no lock.
  * Cost       About 11 kB for an account without interest.
  * Limits     ACCOUNTS_MAX. No accounts are created for other nodes beyond ACCOUNTS_REMOTE_MAX, so that
  *            configured accounts always have room. The interest of other nodes in further accounts is ignored
@@ -35,7 +35,8 @@ struct auth;
 struct auth_account;
 
 struct accounts {
-    struct account_lock *lock; /* NULL with one shard */
+    struct account_lock lock;
+    struct account *locked; /* see accounts_lock_several(); linked by <next_locked> */
     bool has_cluster;
     bool has_leafnodes; /* accounts that are added keep their leaf_interest from the start */
     _Atomic uint32_t count;
@@ -48,7 +49,7 @@ struct accounts {
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
 };
 
-void accounts_init(struct accounts *accounts, struct account_lock *lock);
+void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks);
 void accounts_fini(struct accounts *accounts); /* call it after all clients and routes have left */
 
 /* Adds an initialized account, which the caller frees after accounts_fini(). Call it before any shard runs. */
@@ -73,6 +74,13 @@ static inline struct account *accounts_next(const struct account *account)
     return atomic_load_explicit(&account->next, memory_order_acquire);
 }
 
+/* Locks several accounts for writing, for rare changes that the plans of all of them depend on. Call the first function
+ * while you hold no lock, then the second for each account, in any order and as often as you like, and then the third.
+ * Only one thread at a time gets past the first, and all others hold one lock at most. So there is no deadlock. */
+void accounts_lock_several(struct accounts *accounts);
+void accounts_lock_too(struct accounts *accounts, struct account *account);
+void accounts_unlock_several(struct accounts *accounts);
+
 /* Gives one account its limits, mappings, imports, last_value and rate limit; NULL: none of them. Its clients may keep
  * publishing meanwhile. The account points into <configured>. The previous one may be freed once each shard has called
  * turn_set_options(), which also applies the change to existing connections. Returns false if memory runs out. Any
@@ -93,8 +101,10 @@ static inline bool accounts_have_changed(const struct accounts *accounts)
     return atomic_load_explicit(&accounts->changes.first, memory_order_acquire) != NULL;
 }
 
-/* Removes an account from the list of changed ones. Returns NULL if the list is empty. */
+/* Empties the list of changed accounts, and returns its first one, or NULL. Lock each for writing, and call
+ * account_unlist(), which returns the next one. Later changes list the account again. */
 struct account *accounts_take_changed(struct accounts *accounts);
+struct account *account_unlist(struct account *account);
 
 void accounts_check(const struct accounts *accounts);
 

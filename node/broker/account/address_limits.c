@@ -12,9 +12,9 @@ struct entry {
     uint64_t failed_ns; /* the last failure */
 };
 
-void address_limits_init(struct address_limits *limits, struct account_lock *lock)
+void address_limits_init(struct address_limits *limits, const struct lock_callbacks *locks)
 {
-    *limits = (struct address_limits){.lock = lock};
+    *limits = (struct address_limits){.lock.callbacks = locks};
 }
 
 void address_limits_fini(struct address_limits *limits)
@@ -121,7 +121,7 @@ bool address_limits_enter(struct address_limits *limits, const struct options *o
     *is_counted = false;
     if (max_connections == 0 && options->max_failed_logins_per_ip == 0)
         return true;
-    account_lock_write(limits->lock);
+    account_lock_write(&limits->lock);
     entry = take_entry(limits, network, now_ns);
     if (entry != NULL) {
         may_enter = (max_connections == 0 || entry->connections < max_connections) &&
@@ -129,7 +129,7 @@ bool address_limits_enter(struct address_limits *limits, const struct options *o
         entry->connections += may_enter;
         *is_counted = may_enter;
     }
-    account_lock_write_end(limits->lock);
+    account_lock_write_end(&limits->lock);
     return may_enter;
 }
 
@@ -137,13 +137,13 @@ void address_limits_leave(struct address_limits *limits, uint64_t network, uint6
 {
     struct entry *entry;
 
-    account_lock_write(limits->lock);
+    account_lock_write(&limits->lock);
     entry = find_entry(limits, network);
     if (entry != NULL) {
         entry->connections--;
         drop_if_unused(limits, entry, now_ns);
     }
-    account_lock_write_end(limits->lock);
+    account_lock_write_end(&limits->lock);
 }
 
 bool address_limits_allow_login(struct address_limits *limits, const struct options *options,
@@ -154,10 +154,10 @@ bool address_limits_allow_login(struct address_limits *limits, const struct opti
 
     if (options->max_failed_logins_per_ip == 0)
         return true;
-    account_lock_write(limits->lock);
+    account_lock_write(&limits->lock);
     entry = find_entry(limits, network);
     is_allowed = entry == NULL || !has_too_many_failures(entry, options, now_ns);
-    account_lock_write_end(limits->lock);
+    account_lock_write_end(&limits->lock);
     return is_allowed;
 }
 
@@ -168,12 +168,12 @@ void address_limits_note_failure(struct address_limits *limits, const struct opt
 
     if (options->max_failed_logins_per_ip == 0)
         return;
-    account_lock_write(limits->lock);
+    account_lock_write(&limits->lock);
     entry = take_entry(limits, network, now_ns);
     if (entry != NULL) {
         forget_failures(entry, now_ns);
         entry->failures++;
         entry->failed_ns = now_ns;
     }
-    account_lock_write_end(limits->lock);
+    account_lock_write_end(&limits->lock);
 }

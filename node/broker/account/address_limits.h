@@ -12,6 +12,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/table.h"
+#include "node/broker/account/account_lock.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -24,17 +25,16 @@
 /* Failed logins count for this long. */
 #define ADDRESS_FAILURES_NS (60 * CLOCK_NS_A_SECOND)
 
-struct account_lock;
 struct options;
 
 /* <network> identifies the address: see address_network() in lib/net/address.h. */
 struct address_limits {
-    struct account_lock *lock; /* NULL with one shard */
+    struct account_lock lock;
     struct table entries;
     uint64_t swept_ns; /* when unused entries were last removed because there were too many */
 };
 
-void address_limits_init(struct address_limits *limits, struct account_lock *lock);
+void address_limits_init(struct address_limits *limits, const struct lock_callbacks *locks);
 void address_limits_fini(struct address_limits *limits);
 
 /* Counts a connection from <network>. False if the address has too many, or too many failed logins; it is not counted

@@ -102,7 +102,15 @@ static struct last_value_store *lock_store(const struct account *account, uint64
 {
     struct last_value_store *store = atomic_load(&account->last_values);
 
-    last_values_lock(store->all, now_ns);
+    stored_write(store, now_ns);
+    return store;
+}
+
+static struct last_value_store *read_store(const struct account *account)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+
+    stored_read(store, 0);
     return store;
 }
 
@@ -265,8 +273,8 @@ static bool keep(struct last_value_store *store, const struct store_rule *rule,
     *k = (struct kept){.subject = subject,
                        .number = ++h->number,
                        .position = position,
-                       .stored_ns = store->all->now_ns,
-                       .expires_ns = (uint64_t)store->all->now_ns + (uint64_t)rule->max_age_ns,
+                       .stored_ns = store->now_ns,
+                       .expires_ns = (uint64_t)store->now_ns + (uint64_t)rule->max_age_ns,
                        .payload = memcpy(payload, value->payload.data, value->payload.len),
                        .payload_len = (uint32_t)value->payload.len,
                        .header_len = value->header_len};
@@ -303,7 +311,7 @@ bool history_add(struct account *account, struct bytes subject, const struct las
         if (p->time_ns <= store->history->forgotten_ns || !keep(store, rule, value, *p))
             s->lost_ns = p->time_ns;
     }
-    last_values_unlock(store->all);
+    stored_write_end(store);
     return rule != NULL;
 }
 
@@ -343,13 +351,13 @@ static uint64_t find_start(const struct history *h, const struct event_id *id)
 }
 
 /* Returns whether reading goes on. Sets <has_gap> before the id covers the gap. */
-static bool read_one(const struct last_value_store *store, const struct kept *k,
+static bool read_one(const struct last_value_store *store, const struct kept *k, int64_t now_ns,
                      struct history_reading *r)
 {
     struct last_value message = {.subject = name_of(k->subject),
                                  .payload = bytes_of(k->payload, k->payload_len),
                                  .header_len = k->header_len,
-                                 .age_ns = (uint64_t)(store->all->now_ns - k->stored_ns)};
+                                 .age_ns = (uint64_t)(now_ns - k->stored_ns)};
     /* The reader may have received it at another node, with another position. */
     bool is_unsure = (k->position.source & HISTORY_LOCAL) != 0 && r->is_resuming &&
                      event_id_find(r->reached, k->position.source) == NULL;
@@ -367,7 +375,8 @@ static bool read_one(const struct last_value_store *store, const struct kept *k,
 bool history_read(struct account *account, uint64_t *cursor, uint64_t now_ns,
                   struct history_reading *r)
 {
-    struct last_value_store *store = lock_store(account, now_ns);
+    struct last_value_store *store = atomic_load(&account->last_values);
+    int64_t read_ns = stored_read(store, now_ns);
     const struct history *h = store->history;
     const struct kept *k;
     struct tree_walk walk;
@@ -380,11 +389,11 @@ bool history_read(struct account *account, uint64_t *cursor, uint64_t now_ns,
     tree_walk_begin(&walk, h->by_number, compare_number, cursor);
     while (goes_on && (k = (const struct kept *)tree_walk_next(&walk)) != NULL) {
         *cursor = k->number;
-        goes_on = read_one(store, k, r) && r->visits > 0 && --r->visits > 0;
+        goes_on = read_one(store, k, read_ns, r) && r->visits > 0 && --r->visits > 0;
     }
     if (goes_on)
         cover_all(h, r->reached);
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return goes_on;
 }
 
@@ -399,10 +408,10 @@ bool history_exists(const struct account *account)
 
 bool history_keeps(const struct account *account, struct bytes subject)
 {
-    struct last_value_store *store = lock_store(account, 0);
+    struct last_value_store *store = read_store(account);
     bool keeps = keeping_rule(store, subject) != NULL;
 
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return keeps;
 }
 
@@ -420,12 +429,12 @@ void history_note_head(struct account *account, struct position head, uint64_t w
     struct last_value_store *store = lock_store(account, 0);
 
     note_hole(store->history, get_source(store->history, head.source, wall_ns), head.time_ns);
-    last_values_unlock(store->all);
+    stored_write_end(store);
 }
 
 uint32_t history_copy_heads(const struct account *account, struct position out[HISTORY_SOURCES_MAX])
 {
-    struct last_value_store *store = lock_store(account, 0);
+    struct last_value_store *store = read_store(account);
     const struct history *h = store->history;
     uint32_t count = 0;
 
@@ -433,39 +442,39 @@ uint32_t history_copy_heads(const struct account *account, struct position out[H
         if (h->sources[i].head.time_ns != 0 && (h->sources[i].head.source & HISTORY_LOCAL) == 0)
             out[count++] = h->sources[i].head;
     }
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return count;
 }
 
 bool history_knows(const struct account *account, uint32_t source)
 {
-    struct last_value_store *store = lock_store(account, 0);
+    struct last_value_store *store = read_store(account);
     const struct history *h = store->history;
     int shift = (source & HISTORY_LOCAL) != 0 ? 0 : HISTORY_NODE_SHIFT;
     bool knows = false;
 
     for (uint32_t i = 0; i < h->source_count && !knows; i++)
         knows = h->sources[i].head.source >> shift == source >> shift;
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return knows;
 }
 
 void history_copy_progress(const struct account *account, struct history_progress *out)
 {
-    struct last_value_store *store = lock_store(account, 0);
+    struct last_value_store *store = read_store(account);
     const struct history_progress *progress = &store->history->progress;
 
     memcpy(&out->missing, &progress->missing, event_id_bytes(&progress->missing));
     memcpy(&out->settled, &progress->settled, event_id_bytes(&progress->settled));
-    last_values_unlock(store->all);
+    stored_read_end(store);
 }
 
 void history_cover_all(const struct account *account, struct event_id *id)
 {
-    struct last_value_store *store = lock_store(account, 0);
+    struct last_value_store *store = read_store(account);
 
     cover_all(store->history, id);
-    last_values_unlock(store->all);
+    stored_read_end(store);
 }
 
 /* --- for the store --------------------------------------------------------------------------- */
@@ -490,12 +499,12 @@ bool history_tick(struct last_value_store *store)
     struct history *h = store->history;
     struct tree_node *first = tree_after(h->by_expiry, compare_expiry, &(struct kept){0});
 
-    if (store->all->now_ns >= h->settles_ns) {
-        h->settles_ns = store->all->now_ns + SETTLE_NS;
+    if (store->now_ns >= h->settles_ns) {
+        h->settles_ns = store->now_ns + SETTLE_NS;
         h->progress.settled = h->settling;
         cover_all(h, &h->settling);
     }
-    if (first == NULL || KEPT_OF(first, by_expiry)->expires_ns > (uint64_t)store->all->now_ns)
+    if (first == NULL || KEPT_OF(first, by_expiry)->expires_ns > (uint64_t)store->now_ns)
         return false;
     remove_kept(store, KEPT_OF(first, by_expiry), true);
     return true;

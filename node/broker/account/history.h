@@ -9,7 +9,7 @@
  * docs/internals/cluster-protocol.md has the lines between nodes, and client/catch_up.h the readers.
  *
  * Ownership  The account's store of last values owns it, from the first rule with `keep` on.
- * Threads    Any. The functions take the lock of last_values.h. Callbacks run under it.
+ * Threads    Any. The functions take the lock of the store (last_values.h). Callbacks run under it.
  * Limits     Messages and notes count in the limits of last values, and are evicted before these. HISTORY_SOURCES_MAX
  *            sources; then the one that has been silent longest is forgotten. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_HISTORY_H

@@ -49,6 +49,7 @@ struct last_value_cursor {
 /* One call of last_values_read(). */
 struct reading {
     struct last_value_cursor *cursor;
+    int64_t now_ns;
     uint32_t visits;
     last_value_fn *take;
     void *arg;
@@ -88,10 +89,10 @@ static struct last_value_cursor *new_cursor(struct account *account, struct byte
     if (store == NULL || cursor->prefix_len > LAST_VALUE_SUBJECT_MAX)
         return cursor;
     cursor->method = READ_BY_AGE;
-    last_values_lock(store->all, 0);
-    cursor->opened = (struct age_key){store->all->now_ns, store->all->number};
+    stored_read(store, 0);
+    cursor->opened = (struct age_key){store->now_ns, store->all->number};
     cursor->entry_count = table_count(&store->by_hash);
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return cursor;
 }
 
@@ -146,20 +147,22 @@ static bool may_go_on(const struct reading *r)
     return r->visits > 0 && !r->is_stopped;
 }
 
-static bool is_wanted(const struct last_value_cursor *cursor, const struct stored_value *v)
+static bool is_wanted(const struct reading *r, const struct stored_value *v)
 {
+    const struct last_value_cursor *cursor = r->cursor;
+
     return (cursor->method == READ_ALL ? v->key.change : v->put_number) <= cursor->number_max &&
            (v->payload_len > 0 || cursor->method == READ_ALL) &&
            subject_matches(bytes_of(cursor->pattern, cursor->pattern_len), stored_subject(v)) &&
-           stored_is_valid(cursor->store, v);
+           stored_is_valid(cursor->store, v, r->now_ns);
 }
 
 /* <v> may be NULL. */
 static void visit_entry(struct reading *r, const struct stored_value *v)
 {
     r->visits--;
-    if (v != NULL && is_wanted(r->cursor, v)) {
-        struct last_value value = stored_describe(r->cursor->store, v);
+    if (v != NULL && is_wanted(r, v)) {
+        struct last_value value = stored_describe(v, r->now_ns);
 
         r->is_stopped = !r->take(r->arg, &value);
     }
@@ -245,7 +248,7 @@ static void collect_batch(struct reading *r)
         subject_key_set(&batch->after, stored_subject(v));
         if ((is_by_name ? v->first_change <= cursor->opened.change
                         : age_key_compare(&v->key, &cursor->after) > 0) &&
-            is_wanted(cursor, v))
+            is_wanted(r, v))
             add_to_batch(batch, v);
         /* Would all batches together take more visits than there are entries? */
         if (!is_by_name && batch->visited * (batch->matched / LAST_VALUE_BATCH) >
@@ -298,7 +301,7 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
 
     if (cursor->method == READ_NOTHING)
         return true;
-    last_values_lock(cursor->store->all, now_ns);
+    r.now_ns = stored_read(cursor->store, now_ns);
     while (cursor->method != READ_NOTHING && may_go_on(&r)) {
         if (cursor->method == READ_ONE) {
             visit_entry(&r,
@@ -312,7 +315,7 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
             collect_batch(&r);
         }
     }
-    last_values_unlock(cursor->store->all);
+    stored_read_end(cursor->store);
     *visits = r.visits;
     return cursor->method == READ_NOTHING;
 }
@@ -322,20 +325,21 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
 bool last_values_get(struct account *account, struct bytes subject, uint64_t now_ns,
                      last_value_fn *take, void *arg)
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct last_value_store *store = atomic_load(&account->last_values);
     const struct stored_value *v;
+    int64_t read_ns;
     bool is_found;
 
     if (store == NULL)
         return false;
-    last_values_lock(store->all, now_ns);
+    read_ns = stored_read(store, now_ns);
     v = stored_find(store, subject);
-    is_found = v != NULL && v->payload_len > 0 && stored_is_valid(store, v);
+    is_found = v != NULL && v->payload_len > 0 && stored_is_valid(store, v, read_ns);
     if (is_found) {
-        struct last_value value = stored_describe(store, v);
+        struct last_value value = stored_describe(v, read_ns);
 
         take(arg, &value);
     }
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return is_found;
 }

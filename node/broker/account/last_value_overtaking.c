@@ -37,7 +37,8 @@ bool stored_has_overtaken(const struct last_value_store *store, const struct sto
                           const struct last_value *message, uint64_t wall_ns)
 {
     struct value_version sent = message->version;
-    uint64_t ahead_ns = v != NULL && stored_is_valid(store, v) ? VALUE_VERSION_AHEAD_MAX_NS : 0;
+    uint64_t ahead_ns =
+        v != NULL && stored_is_valid(store, v, store->now_ns) ? VALUE_VERSION_AHEAD_MAX_NS : 0;
     const struct gone_value *gone =
         store->gone == NULL ? NULL : &store->gone[place_of(message->subject, sent)];
 
@@ -49,11 +50,11 @@ bool stored_has_overtaken(const struct last_value_store *store, const struct sto
 bool last_values_have_overtaken(struct account *account, const struct last_value *value,
                                 uint64_t now_ns, uint64_t wall_ns)
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct last_value_store *store = atomic_load(&account->last_values);
     bool is_overtaken;
 
-    last_values_lock(store->all, now_ns);
+    stored_write(store, now_ns);
     is_overtaken = stored_has_overtaken(store, stored_find(store, value->subject), value, wall_ns);
-    last_values_unlock(store->all);
+    stored_write_end(store);
     return is_overtaken;
 }

@@ -42,62 +42,57 @@ uint64_t last_values_reloaded(const struct account *account)
 
 void last_values_copy_digests(const struct account *account, uint32_t out[LAST_VALUE_BUCKETS])
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct last_value_store *store = atomic_load(&account->last_values);
 
-    last_values_lock(store->all, 0);
+    stored_read(store, 0);
     memcpy(out, store->digests, sizeof store->digests);
-    last_values_unlock(store->all);
+    stored_read_end(store);
 }
 
 void last_values_write_patterns(const struct account *account, struct buffer *out)
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct last_value_store *store = atomic_load(&account->last_values);
 
-    last_values_lock(store->all, 0);
+    stored_read(store, 0);
     for (uint32_t i = 0; i < atomic_load(&store->rule_count); i++) {
         buffer_put_str(out, " ");
         buffer_put(out, subscription_pattern(store->rules[i].sub));
     }
-    last_values_unlock(store->all);
+    stored_read_end(store);
 }
 
 bool last_values_overlap(const struct account *account, struct bytes pattern)
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct last_value_store *store = atomic_load(&account->last_values);
     bool overlaps = false;
 
     if (store == NULL || atomic_load(&store->rule_count) == 0)
         return false;
-    last_values_lock(store->all, 0);
+    stored_read(store, 0);
     for (uint32_t i = 0; i < atomic_load(&store->rule_count) && !overlaps; i++)
         overlaps = subject_overlap(subscription_pattern(store->rules[i].sub), pattern);
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return overlaps;
 }
 
 uint64_t last_values_number(const struct account *account)
 {
-    uint64_t number;
-
-    last_values_lock(account->all_last_values, 0);
-    number = account->all_last_values->number;
-    last_values_unlock(account->all_last_values);
-    return number;
+    return atomic_fetch_add(&account->all_last_values->number, 0); /* a load would order nothing */
 }
 
 void last_values_add_stats(const struct account *account, struct last_value_stats *sum)
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct last_value_store *store = atomic_load(&account->last_values);
 
     if (store == NULL)
         return;
-    last_values_lock(store->all, 0);
+    stored_read(store, 0);
     sum->values += store->stats.values;
     sum->deletions += store->stats.deletions;
     sum->bytes += store->stats.bytes;
     sum->evicted += store->stats.evicted;
     sum->refused += store->stats.refused;
-    last_values_unlock(store->all);
+    stored_read_end(store);
 }
 
 /* --- the option ------------------------------------------------------------------------------ */
@@ -210,7 +205,7 @@ static bool replace_rules(struct last_value_store *store, const struct last_valu
         digest += bytes_digest(bytes_of_str(option->rules[i].pattern), 0) << 1;
         rules[i].since = same == NULL ? UINT64_MAX : same->since;
     }
-    last_values_lock(store->all, 0);
+    stored_write(store, 0);
     for (uint32_t i = 0; i < option->rule_count; i++) {
         if (!store->is_reviewed || rules[i].since == UINT64_MAX)
             rules[i].since = store->is_reviewed ? store->all->number : 0;
@@ -225,7 +220,7 @@ static bool replace_rules(struct last_value_store *store, const struct last_valu
     atomic_store(&store->option_digest, digest);
     store->is_reviewed = store->by_subject != NULL;
     store->reviewed.len = 0;
-    last_values_unlock(store->all);
+    stored_write_end(store);
     free_rules(store->account, former, former_count);
     return true;
 }
@@ -241,12 +236,11 @@ static struct last_value_store *new_store(struct account *account)
     store->all = all;
     store->account = account;
     store->merged_ns = store->reloaded_ns = INT64_MIN;
-    last_values_lock(all, 0);
+    store->lock.callbacks = account->lock.callbacks;
     store->next = all->first;
-    all->first = store;
     if (all->largest == NULL)
         all->largest = store;
-    last_values_unlock(all);
+    all->first = store;
     atomic_store(&account->last_values, store);
     return store;
 }
@@ -267,16 +261,14 @@ bool last_values_configure(struct account *account, const struct last_value_opti
         if (store->history == NULL)
             return false;
     }
-    last_values_lock(store->all, 0);
+    stored_write(store, 0);
     if (option->rule_count > 0) {
         store->count_max = (uint64_t)option->max_count; /* -1 becomes the largest number */
         store->bytes_max = (uint64_t)option->max_bytes;
     }
-    last_values_unlock(store->all);
+    stored_write_end(store);
     is_done = has_rules_of(store, option) || replace_rules(store, option);
-    last_values_lock(store->all, 0);
-    atomic_store(&store->all->due_ns, (uint64_t)store->all->now_ns);
-    last_values_unlock(store->all);
+    atomic_store(&store->all->due_ns, 0);
     return is_done;
 }
 
@@ -286,11 +278,11 @@ void last_values_note_reload(struct account *account, uint64_t now_ns)
 
     if (store == NULL)
         return;
-    last_values_lock(store->all, now_ns);
+    stored_write(store, now_ns);
     if (store->has_new_patterns)
         store->reloaded_ns = (int64_t)now_ns;
     store->has_new_patterns = false;
-    last_values_unlock(store->all);
+    stored_write_end(store);
 }
 
 void last_values_set_subscribed(struct account *account, bool is_subscribed)

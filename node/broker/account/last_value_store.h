@@ -7,7 +7,7 @@
  *
  * Cursors and sweeps remember a key, not an entry. So entries can be freed at any time.
  *
- * Threads    Everything needs the lock of struct last_values, except the atomics. */
+ * Threads    Everything needs the store's lock, except the atomics, <all>, <account> and <next>. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LAST_VALUE_STORE_H
 #define NATTER_NODE_BROKER_ACCOUNT_LAST_VALUE_STORE_H
 
@@ -68,6 +68,9 @@ struct last_value_store {
     struct last_values *all;
     struct account *account;
     struct last_value_store *next;
+    struct account_lock lock;
+    int64_t now_ns;  /* the latest time that a writer has passed */
+    bool needs_room; /* the stores have too much memory, and a larger one must give way */
 
     struct store_rule *rules;
     _Atomic uint32_t rule_count;
@@ -81,7 +84,8 @@ struct last_value_store {
     struct tree_node *deletions;
     struct gone_value *gone;         /* see stored_note_gone(); NULL until there is one */
     struct presence *presence;       /* NULL until a subject is held */
-    size_t notice_bytes;             /* that wait for presence_take_notice() */
+    struct value_notices notices;    /* until presence_tick() */
+    _Atomic size_t notice_bytes;     /* that wait for presence_take_notice() */
     int64_t merged_ns;               /* the latest time of a merged entry */
     struct history *_Atomic history; /* NULL until a rule has `keep` */
     uint64_t kept_count;             /* its messages and notes */
@@ -130,18 +134,23 @@ static inline void subject_key_set(struct subject_key *key, struct bytes subject
 int stored_compare_age(const void *key, const struct tree_node *node);
 int stored_compare_subject(const void *key, const struct tree_node *node);
 
-/* Takes the lock, and advances all->now_ns. The clocks of shards differ a little, and ages must not. */
-void last_values_lock(struct last_values *all, uint64_t now_ns);
-void last_values_unlock(struct last_values *all);
+/* Lock the store for writing, and unlock it. The first advances store->now_ns: the clocks of shards differ a little,
+ * and ages must not go back. The second then evicts from the largest store, if this one has needed its room. */
+void stored_write(struct last_value_store *store, uint64_t now_ns);
+void stored_write_end(struct last_value_store *store);
+
+/* The same for reading. Returns the time that the reader uses instead of store->now_ns. */
+int64_t stored_read(struct last_value_store *store, uint64_t now_ns);
+void stored_read_end(struct last_value_store *store);
 
 /* Returns the entry of a subject, or NULL. */
 struct stored_value *stored_find(const struct last_value_store *store, struct bytes subject);
 
 /* False if it has expired or is no longer named, and only waits to be freed. */
-bool stored_is_valid(const struct last_value_store *store, const struct stored_value *v);
+bool stored_is_valid(const struct last_value_store *store, const struct stored_value *v,
+                     int64_t now_ns);
 
-struct last_value stored_describe(const struct last_value_store *store,
-                                  const struct stored_value *v);
+struct last_value stored_describe(const struct stored_value *v, int64_t now_ns);
 
 /* Call it before <v> is removed, or replaced by a value of another author. */
 void stored_note_gone(struct last_value_store *store, const struct stored_value *v);
@@ -174,7 +183,7 @@ static inline bool stored_has_many_notices(const struct last_value_store *store)
 
 void stored_add_notice(struct last_value_store *store, struct bytes subject, enum value_end why);
 
-/* Also frees the notices of all accounts. */
+/* Also frees the collected notices of all accounts. */
 void stored_free_presence(struct last_value_store *store);
 
 /* --- history.c ------------------------------------------------------------------------------- */

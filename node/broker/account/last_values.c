@@ -22,21 +22,45 @@ static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for 
 #define MEMORY_SHARE 2        /* all stores together may have this part of the node's memory */
 #define SMALL_MEMORY_SHARE 16 /* a store with less may grow while memory is short */
 
+/* Other shards may be about to evict. So new values are refused only if the stores exceed their memory by this part. */
+#define EXCESS_SHARE 16
+
 #define TRIM_BYTES_MIN (UINT64_C(8) << 20) /* less is not worth returning to the system */
 
 /* A large value may need more room than this makes. Later changes and last_values_tick() evict the rest. */
 #define EVICTIONS_A_CHANGE_MAX 64
 
-void last_values_lock(struct last_values *all, uint64_t now_ns)
+void stored_write(struct last_value_store *store, uint64_t now_ns)
 {
-    account_lock_write(all->lock);
-    if ((int64_t)now_ns > all->now_ns)
-        all->now_ns = (int64_t)now_ns;
+    account_lock_write(&store->lock);
+    if ((int64_t)now_ns > store->now_ns)
+        store->now_ns = (int64_t)now_ns;
 }
 
-void last_values_unlock(struct last_values *all)
+void stored_write_end(struct last_value_store *store)
 {
-    account_lock_write_end(all->lock);
+    bool needs_room = store->needs_room;
+
+    store->needs_room = false;
+    account_lock_write_end(&store->lock);
+    if (needs_room) {
+        struct last_value_store *largest = store->all->largest;
+
+        stored_write(largest, 0);
+        stored_evict_some(largest);
+        account_lock_write_end(&largest->lock);
+    }
+}
+
+int64_t stored_read(struct last_value_store *store, uint64_t now_ns)
+{
+    account_lock_read(&store->lock);
+    return (int64_t)now_ns > store->now_ns ? (int64_t)now_ns : store->now_ns;
+}
+
+void stored_read_end(struct last_value_store *store)
+{
+    account_lock_read_end(&store->lock);
 }
 
 /* --- digests --------------------------------------------------------------------------------- */
@@ -125,25 +149,25 @@ static uint64_t max_age_of(const struct last_value_store *store, int rule, bool 
     return (uint64_t)(is_deletion ? LAST_VALUE_DELETION_NS : store->rules[rule].max_age_ns);
 }
 
-static uint64_t age_of(const struct last_value_store *store, const struct stored_value *v)
+static uint64_t age_of(const struct stored_value *v, int64_t now_ns)
 {
-    return (uint64_t)store->all->now_ns - (uint64_t)v->key.time_ns;
+    return (uint64_t)now_ns - (uint64_t)v->key.time_ns;
 }
 
-bool stored_is_valid(const struct last_value_store *store, const struct stored_value *v)
+bool stored_is_valid(const struct last_value_store *store, const struct stored_value *v,
+                     int64_t now_ns)
 {
     int rule = rule_of(store, v);
 
-    return rule != NO_RULE && age_of(store, v) < max_age_of(store, rule, v->payload_len == 0);
+    return rule != NO_RULE && age_of(v, now_ns) < max_age_of(store, rule, v->payload_len == 0);
 }
 
-struct last_value stored_describe(const struct last_value_store *store,
-                                  const struct stored_value *v)
+struct last_value stored_describe(const struct stored_value *v, int64_t now_ns)
 {
     return (struct last_value){.subject = stored_subject(v),
                                .payload = bytes_of(v->text + v->subject_len, v->payload_len),
                                .header_len = v->header_len,
-                               .age_ns = age_of(store, v),
+                               .age_ns = age_of(v, now_ns),
                                .version = v->version,
                                .change = v->key.change,
                                .is_merged = v->is_merged};
@@ -159,15 +183,21 @@ static uint64_t bytes_of_entry(const struct stored_value *v)
     return bytes_for((size_t)v->subject_len + v->payload_len + v->spare);
 }
 
+/* Needs no lock. */
+static uint64_t largest_bytes(const struct last_values *all)
+{
+    return atomic_load(&all->largest)->account->last_value_bytes;
+}
+
 static void count_bytes(struct last_value_store *store, uint64_t added, uint64_t removed)
 {
     struct last_values *all = store->all;
 
     store->stats.bytes = store->stats.bytes + added - removed;
-    all->bytes = all->bytes + added - removed;
+    all->bytes += added - removed;
     atomic_store_explicit(&store->account->last_value_bytes, store->stats.bytes,
                           memory_order_relaxed);
-    if (store->stats.bytes > all->largest->stats.bytes)
+    if (store->stats.bytes > largest_bytes(all))
         all->largest = store;
 }
 
@@ -236,7 +266,8 @@ static bool exceeds_memory(const struct last_values *all)
     return all->bytes > memory_share(all, MEMORY_SHARE);
 }
 
-/* Evicts one entry, if the store or the node has too many. False if there was no need. */
+/* Evicts one entry, if the store or the node has too many. False if there was no need, or if a larger store
+ * must give way. */
 static bool evict_one(struct last_value_store *store)
 {
     const char *limit = exceeded_limit(store);
@@ -246,8 +277,10 @@ static bool evict_one(struct last_value_store *store)
         if (!exceeds_memory(store->all))
             return false;
         limit = "max_memory";
-        if (store->deletions == NULL && store->all->largest->stats.bytes > store->stats.bytes)
-            store = store->all->largest;
+        store->needs_room =
+            store->deletions == NULL && largest_bytes(store->all) > store->stats.bytes;
+        if (store->needs_room)
+            return false;
     }
     if (history_evict(store)) {
         log_ratelimited(LOG_WARN, "last_value.history_evicted", "account=\"%s\" limit=%s",
@@ -289,7 +322,8 @@ static const char *why_no_room(const struct last_value_store *store, const struc
     if (bytes > memory_share(all, MEMORY_SHARE) ||
         (atomic_load_explicit(&all->is_memory_short, memory_order_relaxed) &&
          store->stats.bytes + bytes > memory_share(all, SMALL_MEMORY_SHARE)) ||
-        (exceeds_memory(all) && store->stats.bytes + bytes > all->largest->stats.bytes / 2))
+        (all->bytes / (EXCESS_SHARE + 1) > memory_share(all, MEMORY_SHARE) / EXCESS_SHARE &&
+         store->stats.bytes + bytes > largest_bytes(all) / 2))
         return "max_memory";
     return exceeded_limit(store); /* eviction has not caught up with an earlier change */
 }
@@ -440,7 +474,7 @@ static bool begin_change(const struct last_value_store *store, struct change *c)
 static struct stored_value *rival_of(const struct last_value_store *store, const struct change *c,
                                      uint64_t wall_ns)
 {
-    return c->old != NULL && stored_is_valid(store, c->old) &&
+    return c->old != NULL && stored_is_valid(store, c->old, store->now_ns) &&
                    c->old->version.time_ns <= wall_ns + VALUE_VERSION_AHEAD_MAX_NS
                ? c->old
                : NULL;
@@ -470,13 +504,17 @@ bool last_values_put(struct account *account, const struct last_value *value,
     struct change c = {.value = value};
     bool is_stored = false;
 
-    last_values_lock(all, change->now_ns);
-    change->number = c.put_number = ++all->number;
     change->version = value->version;
     change->was_overtaken = false;
-    c.key = (struct age_key){all->now_ns, all->number};
     change->ends_with_client = false;
-    if (store != NULL && begin_change(store, &c)) {
+    if (store == NULL) {
+        change->number = ++all->number;
+        return false;
+    }
+    stored_write(store, change->now_ns);
+    change->number = c.put_number = ++all->number;
+    c.key = (struct age_key){store->now_ns, change->number};
+    if (begin_change(store, &c)) {
         is_stored = put(store, &c, change);
         change->ends_with_client = store->rules[c.rule].grace_ns > 0;
     } else if (c.old != NULL) {
@@ -484,7 +522,7 @@ bool last_values_put(struct account *account, const struct last_value *value,
     }
     if (change->ends_with_client)
         stored_note_publisher(store, value->subject, change->cid);
-    last_values_unlock(all);
+    stored_write_end(store);
     return is_stored;
 }
 
@@ -563,9 +601,9 @@ enum last_value_merge last_values_merge(struct account *account, const struct la
 
     if (store == NULL)
         return LAST_VALUE_IGNORED;
-    last_values_lock(store->all, change->now_ns);
+    stored_write(store, change->now_ns);
     result = merge(store, value, change);
-    last_values_unlock(store->all);
+    stored_write_end(store);
     return result;
 }
 
@@ -615,10 +653,10 @@ static void expire_entries(struct last_value_store *store, struct tree_node *con
     while (!tick->is_over && !stored_has_many_notices(store)) {
         struct stored_value *v = stored_by_age(tree_after(*root, stored_compare_age, swept));
 
-        if (v == NULL || age_of(store, v) < (uint64_t)max_age_ns)
+        if (v == NULL || age_of(v, store->now_ns) < (uint64_t)max_age_ns)
             return;
         *swept = v->key;
-        if (!stored_is_valid(store, v))
+        if (!stored_is_valid(store, v, store->now_ns))
             stored_end(store, v, VALUE_EXPIRED);
         count_operation(tick);
     }
@@ -660,28 +698,34 @@ void last_values_tick(struct last_values *all, uint64_t now_ns, last_values_is_o
 {
     struct tick tick = {.ask = is_over, .arg = arg};
 
-    last_values_lock(all, now_ns);
     ask_for_trim(all);
     for (struct last_value_store *store = all->first; store != NULL; store = store->next) {
-        if (store->stats.bytes > all->largest->stats.bytes)
+        if (store->account->last_value_bytes > largest_bytes(all))
             all->largest = store;
     }
-    while (!tick.is_over && exceeds_memory(all) && evict_one(all->largest))
-        count_operation(&tick);
+    if (exceeds_memory(all)) {
+        struct last_value_store *largest = all->largest;
+
+        stored_write(largest, now_ns);
+        while (!tick.is_over && exceeds_memory(all) && evict_one(largest))
+            count_operation(&tick);
+        stored_write_end(largest);
+    }
     if (all->ticked == NULL) {
         all->ticked = all->first;
         all->has_backlog = false;
     }
     /* Each store gets at most one step in a round, so that none has to wait for the backlog of another. */
     while (all->ticked != NULL && !tick.is_over) {
+        stored_write(all->ticked, now_ns);
         tick_store(all->ticked, &tick);
+        stored_write_end(all->ticked);
         all->has_backlog |= tick.is_over;
         count_operation(&tick);
         all->ticked = all->ticked->next;
     }
     atomic_store(&all->due_ns,
                  now_ns + (all->has_backlog || tick.is_over ? CLOCK_NS_A_MS : CLOCK_NS_A_SECOND));
-    last_values_unlock(all);
 }
 
 /* --- checks ---------------------------------------------------------------------------------- */
@@ -698,7 +742,7 @@ static uint64_t check_by_age(const struct last_value_store *store, bool are_dele
     tree_walk_begin(&walk, are_deletions ? store->deletions : store->values, stored_compare_age,
                     &before);
     for (; (v = stored_by_age(tree_walk_next(&walk))) != NULL; count++) {
-        assert(age_key_compare(&before, &v->key) < 0 && v->key.time_ns <= store->all->now_ns);
+        assert(age_key_compare(&before, &v->key) < 0 && v->key.time_ns <= store->now_ns);
         assert((v->payload_len == 0) == are_deletions);
         assert(stored_find(store, stored_subject(v)) == v);
         assert(store->is_reviewed || v->rule == find_rule(store, stored_subject(v)));

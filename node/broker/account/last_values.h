@@ -4,8 +4,8 @@
  * last_values_put(). A message with an empty body deletes the value. The store remembers that for an hour, so that
  * another node cannot bring the value back. Of two values, the one with the higher version stays (value_version.h).
  *
- * Threads    Any, unless noted. The stores of all accounts share one lock, which each function takes for itself.
- *            Callbacks run under it, and must not call this module.
+ * Threads    Any, unless noted. The store of each account has its own lock, which each function takes for itself.
+ *            Callbacks run under it, and must take no lock. Those that read values may run on several shards at once.
  * Memory     About 135 bytes for each value, besides subject and payload. Replacing a value by one of similar size
  *            allocates nothing. 24 KiB for each account remember merged values that are gone.
  * Limits     Number and bytes for each account (last_value_option.h), and half of the node's memory for all accounts
@@ -24,7 +24,6 @@
 #define LAST_VALUE_DELETION_NS (INT64_C(3600) * 1000 * 1000 * 1000)
 
 struct account;
-struct account_lock;
 struct buffer;
 struct last_value_cursor;
 struct last_value_option;
@@ -50,10 +49,15 @@ static inline bool last_value_is_deletion(const struct last_value *value)
     return value->payload.len == value->header_len;
 }
 
+/* See presence.h. */
+struct value_notices {
+    struct value_notice *oldest; /* NULL: there are none */
+    struct value_notice *newest;
+};
+
 /* State that the stores of all accounts share. Part of struct accounts. */
 struct last_values {
-    struct account_lock *lock; /* not that of the accounts; NULL with one shard */
-    struct peer *peer;         /* of the node's own subscriptions */
+    struct peer *peer; /* of the node's own subscriptions */
 
     _Atomic uint64_t due_ns;          /* of last_values_tick(); UINT64_MAX: never */
     _Atomic uint64_t presence_due_ns; /* the same for presence_tick() */
@@ -61,17 +65,20 @@ struct last_values {
     _Atomic bool is_memory_short;
     _Atomic bool wants_trim; /* much memory was freed; the runtime clears this */
 
-    /* under the lock */
-    uint64_t number; /* of the last change */
-    int64_t now_ns;  /* the latest time that any shard has passed */
-    uint64_t bytes;
-    uint64_t peak_bytes; /* since <wants_trim> was set */
-    struct last_value_store *first;
-    struct last_value_store *largest;   /* as far as known */
-    struct last_value_store *ticked;    /* last_values_tick() goes on here; NULL: with the first */
-    bool has_backlog;                   /* a store in this round of ticks has more to do */
-    struct value_notice *oldest_notice; /* see presence.h */
-    struct value_notice *newest_notice;
+    _Atomic(struct last_value_store *) first;
+    _Atomic(struct last_value_store *) largest; /* as far as known */
+
+    /* the home shard's */
+    uint64_t peak_bytes;             /* since <wants_trim> was set */
+    struct last_value_store *ticked; /* last_values_tick() goes on here; NULL: with the first */
+    bool has_backlog;                /* a store in this round of ticks has more to do */
+    struct value_notices notices;    /* that presence_tick() has collected from the stores */
+
+    /* Changed under the lock of any store, so they have a cache line of their own. */
+    char before[56];
+    _Atomic uint64_t number; /* of the last change */
+    _Atomic uint64_t bytes;
+    char after[56];
 };
 
 /* --- storing and reading --------------------------------------------------------------------- */
@@ -123,7 +130,8 @@ bool last_values_put(struct account *account, const struct last_value *value,
 bool last_values_have_overtaken(struct account *account, const struct last_value *value,
                                 uint64_t now_ns, uint64_t wall_ns);
 
-/* The number of the last change on this node, read under the lock. Any account will do. */
+/* The number of the last change on this node. Any account will do. A shard that gets a higher number sees
+ * everything that the caller has done before. */
 uint64_t last_values_number(const struct account *account);
 
 /* <value> is only valid during the call. */

@@ -90,13 +90,16 @@ static void take_place(struct presence *p, struct tree_node **root, struct place
 
 static void tick_at(struct last_values *all, int64_t due_ns)
 {
-    if ((uint64_t)due_ns < presence_next_due(all))
-        atomic_store(&all->presence_due_ns, (uint64_t)due_ns);
+    uint64_t before_ns = presence_next_due(all);
+
+    while ((uint64_t)due_ns < before_ns &&
+           !atomic_compare_exchange_weak(&all->presence_due_ns, &before_ns, (uint64_t)due_ns))
+        continue;
 }
 
 static void look_again(struct last_value_store *store, struct held *h, int64_t wait_ns)
 {
-    take_place(store->presence, &store->presence->due, &h->due, store->all->now_ns + wait_ns);
+    take_place(store->presence, &store->presence->due, &h->due, store->now_ns + wait_ns);
     tick_at(store->all, h->due.key.time_ns);
 }
 
@@ -263,43 +266,44 @@ void presence_take_change(struct account *account, uint64_t cid, enum hold_direc
 {
     struct last_value_store *store = atomic_load(&account->last_values);
 
-    last_values_lock(store->all, now_ns);
+    stored_write(store, now_ns);
     if (change->is_held)
         hold(store, cid, direction, change->subject);
     else
         release(store, cid, change->subject, change->why);
-    last_values_unlock(store->all);
+    stored_write_end(store);
 }
 
 void presence_leave(struct last_values *all, const struct account *account, uint64_t cid,
                     enum value_end why)
 {
-    last_values_lock(all, 0);
     for (struct last_value_store *store = account == NULL ? all->first
                                                           : atomic_load(&account->last_values);
          store != NULL; store = account == NULL ? store->next : NULL) {
-        struct holder *holder = find_holder(store, cid);
+        struct holder *holder;
 
-        if (holder == NULL)
-            continue;
-        table_remove(&store->presence->holders, hash_of(cid), holder);
-        holder->why = why;
-        holder->next = store->presence->left;
-        store->presence->left = holder;
-        tick_at(all, 0);
+        stored_write(store, 0);
+        holder = find_holder(store, cid);
+        if (holder != NULL) {
+            table_remove(&store->presence->holders, hash_of(cid), holder);
+            holder->why = why;
+            holder->next = store->presence->left;
+            store->presence->left = holder;
+            tick_at(all, 0);
+        }
+        stored_write_end(store);
     }
-    last_values_unlock(all);
 }
 
 enum hold_reading presence_read(struct account *account, enum hold_direction direction,
                                 struct hold_cursor *cursor, struct hold_change *change, char *text)
 {
-    const struct last_value_store *store = atomic_load(&account->last_values);
+    struct last_value_store *store = atomic_load(&account->last_values);
     enum hold_reading result = HOLDS_ARE_READ;
     const struct presence *p;
     const struct place *next;
 
-    last_values_lock(store->all, 0);
+    stored_read(store, 0);
     p = store->presence;
     if (p != NULL && cursor->told == 0)
         cursor->begun = p->number;
@@ -319,7 +323,7 @@ enum hold_reading presence_read(struct account *account, enum hold_direction dir
             (struct hold_change){bytes_of(text, h->subject_len), h->holders[direction] > 0, h->why};
         result = HOLDS_CHANGE;
     }
-    last_values_unlock(store->all);
+    stored_read_end(store);
     return result;
 }
 
@@ -365,24 +369,34 @@ static bool end_wait(struct last_value_store *store, struct held *h)
     return false;
 }
 
+/* Moves the notices of <more> to the end of <notices>. */
+static void append_notices(struct value_notices *notices, struct value_notices *more)
+{
+    if (more->oldest == NULL)
+        return;
+    *(notices->oldest == NULL ? &notices->oldest : &notices->newest->newer) = more->oldest;
+    notices->newest = more->newest;
+    more->oldest = NULL;
+}
+
 void presence_tick(struct last_values *all, uint64_t now_ns, last_values_is_over_fn *is_over,
                    presence_changed_fn *changed, void *arg)
 {
-    last_values_lock(all, now_ns);
     atomic_store(&all->presence_due_ns, UINT64_MAX);
     for (struct last_value_store *store = all->first; store != NULL; store = store->next) {
-        struct presence *p = store->presence;
+        struct presence *p;
         bool lacks_values = false;
-        bool goes_on = p != NULL;
 
-        while (goes_on) {
+        stored_write(store, now_ns);
+        p = store->presence;
+        for (bool goes_on = p != NULL; goes_on;) {
             struct place *due = (struct place *)tree_after(p->due, compare_place, &AGE_KEY_FIRST);
 
             if (due != NULL)
                 tick_at(all, due->key.time_ns);
             if (p->left != NULL)
                 release_next(store);
-            else if (due != NULL && due->key.time_ns <= all->now_ns &&
+            else if (due != NULL && due->key.time_ns <= store->now_ns &&
                      !stored_has_many_notices(store))
                 lacks_values |= end_wait(store, (struct held *)(due - HOLD_DIRECTIONS));
             else
@@ -394,8 +408,9 @@ void presence_tick(struct last_values *all, uint64_t now_ns, last_values_is_over
             p->has_changes = false;
             changed(arg, store->account, lacks_values);
         }
+        append_notices(&all->notices, &store->notices);
+        stored_write_end(store);
     }
-    last_values_unlock(all);
 }
 
 void stored_free_presence(struct last_value_store *store)
@@ -403,8 +418,9 @@ void stored_free_presence(struct last_value_store *store)
     struct presence *p = store->presence;
     void *item;
 
-    while ((item = store->all->oldest_notice) != NULL) {
-        store->all->oldest_notice = store->all->oldest_notice->newer;
+    append_notices(&store->all->notices, &store->notices);
+    while ((item = store->all->notices.oldest) != NULL) {
+        store->all->notices.oldest = store->all->notices.oldest->newer;
         free(item);
     }
     if (p == NULL)
@@ -438,25 +454,21 @@ void stored_add_notice(struct last_value_store *store, struct bytes subject, enu
     *notice = (struct value_notice){
         .account = store->account, .number = ++all->number, .why = why, .subject_len = subject.len};
     memcpy(notice->subject, subject.data, subject.len);
-    *(all->oldest_notice == NULL ? &all->oldest_notice : &all->newest_notice->newer) = notice;
-    all->newest_notice = notice;
+    append_notices(&store->notices, &(struct value_notices){notice, notice});
     store->notice_bytes += sizeof *notice + subject.len;
     tick_at(all, 0);
 }
 
 struct value_notice *presence_take_notice(struct last_values *all)
 {
-    struct value_notice *notice;
+    struct value_notice *notice = all->notices.oldest;
 
-    last_values_lock(all, 0);
-    notice = all->oldest_notice;
     if (notice != NULL) {
         struct last_value_store *store = atomic_load(&notice->account->last_values);
 
-        all->oldest_notice = notice->newer;
+        all->notices.oldest = notice->newer;
         store->notice_bytes -= sizeof *notice + notice->subject_len;
         tick_at(all, 0);
     }
-    last_values_unlock(all);
     return notice;
 }

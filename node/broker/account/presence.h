@@ -10,7 +10,7 @@
  *     HOLDS_UP     holds of clients and leaf nodes; other nodes and hubs learn these
  *     HOLDS_DOWN   all holds; leaf nodes learn these
  *
- * Threads    Any, unless noted. Each function takes the lock of last_values.h. Callbacks run under it.
+ * Threads    Any, unless noted. Each function takes the lock of the store (last_values.h). Callbacks run under it.
  * Memory     Nothing without the rule. About 150 bytes for each subject besides its text, and 24 for each hold.
  * Limits     The holds of an account may take max_last_value_bytes, and an eighth of the node's memory. Further holds
  *            are refused and logged, so their values end after the grace time. */
@@ -84,7 +84,7 @@ struct value_notice {
     char subject[];
 };
 
-/* Returns the oldest notice, which the caller frees, or NULL. */
+/* Home shard: returns the oldest notice that presence_tick() has found, which the caller frees, or NULL. */
 struct value_notice *presence_take_notice(struct last_values *all);
 
 #endif

@@ -40,6 +40,38 @@ static void count_bytes(const struct importer *importer, const struct stream_imp
     atomic_fetch_add_explicit(&importer->account->subscription_bytes, bytes, memory_order_relaxed);
 }
 
+/* --- locks ----------------------------------------------------------------------------------- */
+
+/* Call it after accounts_lock_several(). */
+static void lock_exporters(struct accounts *accounts, const struct table *table)
+{
+    const struct stream_import *imported;
+
+    for (uint32_t at = 0; (imported = table_next(table, &at)) != NULL;)
+        accounts_lock_too(accounts, imported->account);
+}
+
+void stream_import_lock(struct accounts *accounts, struct account *account,
+                        const struct table *imported)
+{
+    if (table_count(imported) == 0) {
+        account_write(account);
+        return;
+    }
+    accounts_lock_several(accounts);
+    accounts_lock_too(accounts, account);
+    lock_exporters(accounts, imported);
+}
+
+void stream_import_unlock(struct accounts *accounts, struct account *account,
+                          const struct table *imported)
+{
+    if (table_count(imported) == 0)
+        account_write_end(account);
+    else
+        accounts_unlock_several(accounts);
+}
+
 /* --- the importers' last changes ------------------------------------------------------------- */
 
 /* The last change of one of an exporter's counters (interest.h) by an importer. */
@@ -49,7 +81,7 @@ struct import_change {
     uint64_t at_ns;
 };
 
-/* The accounts are locked. Without memory, the change stays anonymous. */
+/* The exporter is locked. Without memory, the change stays anonymous. */
 static void note_change(const struct importer *importer, const struct stream_import *imported)
 {
     struct account *exporter = imported->account;
@@ -94,6 +126,7 @@ struct chain_step {
     const struct account *account;
     struct bytes pattern;
     const struct stream_import *via;
+    bool keeps_locks; /* the caller has called accounts_lock_several() */
 };
 
 /* Adds the subscription <pattern> in the exporting account. Returns NULL if memory runs out. */
@@ -152,16 +185,23 @@ static enum status add_imports_of(const struct chain_step *step)
             (step->importer->source != NULL && interest_is_for_loops(next.pattern)))
             continue;
         next.account = account;
+        if (step->keeps_locks)
+            accounts_lock_too(step->importer->accounts, account);
+        else
+            account_write(account);
         next.via = add_imported(step, account, import, next.pattern);
+        if (!step->keeps_locks)
+            account_write_end(account);
         st = next.via == NULL ? STATUS_OUT_OF_MEMORY : add_imports_of(&next);
     }
     return st;
 }
 
 static enum status add_imports_of_original(const struct importer *importer,
-                                           struct subscription *original)
+                                           struct subscription *original, bool keeps_locks)
 {
     return add_imports_of(&(struct chain_step){.importer = importer,
+                                               .keeps_locks = keeps_locks,
                                                .original = original,
                                                .account = importer->account,
                                                .pattern = subscription_pattern(original)});
@@ -173,9 +213,7 @@ enum status stream_import_add(const struct importer *importer, struct subscripti
 
     if (atomic_load(&importer->account->imports) == NULL)
         return STATUS_OK;
-    account_write(importer->account);
-    st = add_imports_of_original(importer, original);
-    account_write_end(importer->account);
+    st = add_imports_of_original(importer, original, false);
     if (st != STATUS_OK)
         stream_import_remove(importer, original);
     return st;
@@ -186,8 +224,10 @@ static bool follow_weight(const struct stream_import *imported, void *arg)
     const struct importer *importer = arg;
     struct interest_source source = source_of(importer, imported->sub);
 
+    account_write(imported->account);
     note_change(importer, imported);
     account_change_weight(imported->account, imported->sub, &source, imported->original->weight);
+    account_write_end(imported->account);
     return false;
 }
 
@@ -196,78 +236,91 @@ void stream_import_follow_weight(const struct importer *importer,
 {
     struct importer copy = *importer;
 
-    if (table_count(importer->imported) == 0)
-        return;
-    account_write(importer->account);
     stream_import_find(importer->imported, original, follow_weight, &copy);
-    account_write_end(importer->account);
 }
 
 /* --- removing -------------------------------------------------------------------------------- */
 
-/* The accounts are locked. */
-static void remove_imported(const struct importer *importer, struct stream_import *imported)
+/* Plans in one exporter follow <via> into others. So a whole chain leaves the interest before any part is freed. The
+ * exporter is locked. */
+static void withdraw_imported(const struct importer *importer, const struct stream_import *imported)
 {
     struct interest_source source = source_of(importer, imported->sub);
 
     count_bytes(importer, imported, -1);
     note_change(importer, imported);
     account_remove_from(imported->account, imported->sub, &source);
+}
+
+static bool lock_and_withdraw(const struct stream_import *imported, void *importer)
+{
+    account_write(imported->account);
+    withdraw_imported(importer, imported);
+    account_write_end(imported->account);
+    return false;
+}
+
+static void free_imported(struct stream_import *imported)
+{
     subscription_free(imported->sub);
     free(imported);
+}
+
+static void free_all_imported(struct table *table)
+{
+    struct stream_import *imported;
+
+    for (uint32_t at = 0; (imported = table_next(table, &at)) != NULL;)
+        free_imported(imported);
+    table_fini(table);
 }
 
 void stream_import_remove(const struct importer *importer, const struct subscription *original)
 {
     struct stream_import *imported;
+    struct importer copy;
 
     if (table_count(importer->imported) == 0)
         return;
-    account_write(importer->account);
+    copy = *importer;
+    stream_import_find(importer->imported, original, lock_and_withdraw, &copy);
     while ((imported = table_find(importer->imported, hash_of(original), is_import_of, original)) !=
            NULL) {
         table_remove(importer->imported, hash_of(original), imported);
-        remove_imported(importer, imported);
+        free_imported(imported);
     }
-    account_write_end(importer->account);
-}
-
-/* The accounts are locked. */
-static void remove_all_imported(const struct importer *importer, struct table *table)
-{
-    struct stream_import *imported;
-
-    for (uint32_t at = 0; (imported = table_next(table, &at)) != NULL;)
-        remove_imported(importer, imported);
-    table_fini(table);
 }
 
 void stream_import_remove_all(const struct importer *importer)
 {
-    if (table_count(importer->imported) == 0) {
-        table_fini(importer->imported);
-        return;
-    }
-    account_write(importer->account);
-    remove_all_imported(importer, importer->imported);
-    account_write_end(importer->account);
+    const struct stream_import *imported;
+    struct importer copy = *importer;
+
+    for (uint32_t at = 0; (imported = table_next(importer->imported, &at)) != NULL;)
+        lock_and_withdraw(imported, &copy);
+    free_all_imported(importer->imported);
 }
 
 enum status stream_import_rebuild(const struct importer *importer, const struct table *originals)
 {
     struct table before = *importer->imported;
+    const struct stream_import *imported;
     struct subscription *sub;
     enum status st = STATUS_OK;
 
     if (!importer->account->has_new_streams)
         return STATUS_OK;
     table_init(importer->imported);
-    account_write(importer->account);
+    /* No plan may find both the old and the new ones. */
+    accounts_lock_several(importer->accounts);
+    lock_exporters(importer->accounts, &before);
     for (uint32_t at = 0; st == STATUS_OK && (sub = table_next(originals, &at)) != NULL;)
-        st = add_imports_of_original(importer, sub);
+        st = add_imports_of_original(importer, sub, true);
     /* Remove the old ones last, so that no subject is unsubscribed in between. */
-    remove_all_imported(importer, &before);
-    account_write_end(importer->account);
+    for (uint32_t at = 0; (imported = table_next(&before, &at)) != NULL;)
+        withdraw_imported(importer, imported);
+    accounts_unlock_several(importer->accounts);
+    free_all_imported(&before);
     return st;
 }
 
@@ -318,7 +371,9 @@ static void invalidate_plans(const struct importer *importer, const struct strea
 
 static bool invalidate_and_go_on(const struct stream_import *imported, void *arg)
 {
+    account_write(imported->account);
     invalidate_plans(arg, imported);
+    account_write_end(imported->account);
     return false;
 }
 

@@ -13,8 +13,9 @@
  * stream from a third account, the chain continues there.
  *
  * Ownership  The importer owns its imported subscriptions. Its table is empty for accounts without imports.
- * Threads    The importer's shard. Functions that change subscriptions lock the accounts, and any shard may read an
- *            imported subscription under that lock.
+ * Threads    The importer's shard. Functions lock the exporting accounts themselves, one at a time, unless noted. While
+ *            an exporting account is locked, any shard may read its imported subscriptions, their chains, and their
+ *            originals and importers. So an importer changes such fields only under stream_import_lock().
  * Limits     IMPORT_CHAINS_MAX imported subscriptions for each subscription. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_STREAM_IMPORT_H
 #define NATTER_NODE_BROKER_ACCOUNT_STREAM_IMPORT_H
@@ -44,7 +45,7 @@ struct stream_import {
 struct importer {
     struct peer *peer;
     struct account *account;
-    const struct accounts *accounts;
+    struct accounts *accounts;
     struct table *imported;               /* struct stream_import by original */
     uint64_t *subscription_bytes;         /* also charged to <account> */
     const struct interest_source *source; /* of a leaf node or hub; NULL: a client */
@@ -66,13 +67,21 @@ void stream_import_remove_all(const struct importer *importer);
  * reload, which then frees the imports that they point to. STATUS_OUT_OF_MEMORY: some may be missing. */
 enum status stream_import_rebuild(const struct importer *importer, const struct table *originals);
 
-/* Invalidate the plans that contain the imported subscriptions of one subscription, or of all. The
- * accounts must be locked for writing. */
+/* Lock and unlock, for writing, the importer's account and all accounts in which it has imported subscriptions.
+ * <imported> must not change in between. */
+void stream_import_lock(struct accounts *accounts, struct account *account,
+                        const struct table *imported);
+void stream_import_unlock(struct accounts *accounts, struct account *account,
+                          const struct table *imported);
+
+/* Invalidates the plans that contain the imported subscriptions of one subscription. */
 void stream_import_touch(const struct importer *importer, const struct subscription *original);
+
+/* The same for all subscriptions. The caller has locked the accounts: see stream_import_lock(). */
 void stream_import_touch_all(const struct importer *importer);
 
 /* Returns an importer that has changed the stamp <at> of <exporter> since its import_change_count was <count>, and not
- * before <since_ns>; or NULL. Locks the accounts for reading. */
+ * before <since_ns>; or NULL. Locks <exporter> for reading. */
 struct account *stream_import_who_changed(struct account *exporter, struct interest_stamp_at at,
                                           uint64_t count, uint64_t since_ns);
 

@@ -345,12 +345,22 @@ void client_touch_subscription(struct client *c, const struct subscription *sub)
 {
     account_write(c->account);
     interest_touch(&c->account->interest, &sub->entry);
+    account_write_end(c->account);
     if (table_count(&c->stream_imports) > 0) {
         struct importer importer = importer_of(c);
 
         stream_import_touch(&importer, sub);
     }
-    account_write_end(c->account);
+}
+
+void client_lock(struct client *c)
+{
+    stream_import_lock(&c->peer.shard->broker->accounts, c->account, &c->stream_imports);
+}
+
+void client_unlock(struct client *c)
+{
+    stream_import_unlock(&c->peer.shard->broker->accounts, c->account, &c->stream_imports);
 }
 
 /* Plans group subscriptions by whether the client supports headers. */
@@ -360,7 +370,7 @@ void client_regroup(struct peer *p)
     struct importer importer = importer_of(c);
     struct subscription *sub;
 
-    account_write(c->account);
+    client_lock(c);
     if (table_count(&c->subs) > REGROUP_SINGLY_MAX) {
         interest_touch_all(&c->account->interest);
     } else {
@@ -368,7 +378,7 @@ void client_regroup(struct peer *p)
             interest_touch(&c->account->interest, &sub->entry);
     }
     stream_import_touch_all(&importer);
-    account_write_end(c->account);
+    client_unlock(c);
     if (c->waiting != NULL) {
         waiting_follow_client(c);
         replay_follow_client(c);

@@ -129,6 +129,10 @@ void client_set_checked(struct client *c);
 /* Invalidates the plans that contain its subscriptions. If it has moved to another shard, its timers follow. */
 void client_regroup(struct peer *p);
 
+/* Lock and unlock, for writing, all accounts in which other shards can find its subscriptions. */
+void client_lock(struct client *c);
+void client_unlock(struct client *c);
+
 /* Applies new options. Limits apply from the next operation on. */
 void client_options_changed(struct peer *p);
 

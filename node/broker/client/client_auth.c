@@ -130,6 +130,8 @@ static enum status accept_client(struct peer *p, const struct user *user)
 static struct log_window refused_clients;
 
 const struct login_rules client_login_rules = {.offset = offsetof(struct client, login),
+                                               .imports_offset =
+                                                   offsetof(struct client, stream_imports),
                                                .auth_of = auth_of_clients,
                                                .timeout_ns = timeout_of_clients,
                                                .connect_of = connect_of_client,

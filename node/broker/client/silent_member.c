@@ -22,13 +22,13 @@ static void count_in_groups(struct client *c, bool is_silent)
     const struct stream_import *imported;
     const struct subscription *sub;
 
-    account_write(c->account);
+    client_lock(c);
     c->is_silent = is_silent;
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
         account_count_silent(c->account, sub, is_silent);
     for (uint32_t at = 0; (imported = table_next(&c->stream_imports, &at)) != NULL;)
         account_count_silent(imported->account, imported->sub, is_silent);
-    account_write_end(c->account);
+    client_unlock(c);
     c->peer.shard->has_new_interest = true;
 }
 

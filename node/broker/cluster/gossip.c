@@ -9,6 +9,7 @@
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/node_sync.h"
 #include "node/broker/cluster/route.h"
+#include "node/broker/link/link_interest.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
@@ -341,16 +342,8 @@ static bool imports_differ(const struct server_info *a, const struct server_info
            !is_same_list(&a->import_deny, &b->import_deny);
 }
 
-/* Invalidates all plans. The accounts are locked. */
-static void touch_all_interest(struct broker *broker)
-{
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a))
-        interest_touch_all(&a->interest);
-}
-
 void gossip_receive(struct cluster *cluster, struct route *route, struct server_info *info)
 {
-    struct broker *broker = cluster->home->broker;
     struct server_info before;
 
     if (info->server_id == NULL)
@@ -366,13 +359,11 @@ void gossip_receive(struct cluster *cluster, struct route *route, struct server_
     if (info->ldm != route->info.ldm)
         log_event(LOG_INFO, info->ldm ? "cluster.lame_duck" : "cluster.lame_duck_over",
                   "peer=\"%s\" id=%s", route_name(route), info->server_id);
-    broker_lock(broker); /* plans depend on what the other node imports */
+    link_lock(&route->link); /* plans depend on what the other node imports */
     before = route->info;
     route->info = *info;
     *info = before;
-    if (imports_differ(&route->info, &before))
-        touch_all_interest(broker);
-    broker_unlock(broker);
+    link_unlock(&route->link, imports_differ(&route->info, &before));
 }
 
 /* --- URLs for clients ------------------------------------------------------------------------- */

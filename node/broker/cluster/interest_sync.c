@@ -190,7 +190,7 @@ static void send_lines(struct cluster *cluster, const struct account *account,
     }
 }
 
-/* Closes the routes that have missed a change. This takes the lock of all accounts. */
+/* Closes the routes that have missed a change. This locks accounts. */
 static void close_lost_routes(struct cluster *cluster, struct route *only)
 {
     for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
@@ -282,14 +282,15 @@ static void sync_account(struct cluster *cluster, struct account *account)
 void interest_sync_changes(struct cluster *cluster)
 {
     struct broker *broker = cluster->home->broker;
-    struct account *account;
 
     if (!accounts_have_changed(&broker->accounts))
         return;
-    broker_lock(broker);
-    while ((account = accounts_take_changed(&broker->accounts)) != NULL)
-        sync_account(cluster, account);
-    broker_unlock(broker);
+    for (struct account *a = accounts_take_changed(&broker->accounts), *next; a != NULL; a = next) {
+        account_write(a);
+        next = account_unlist(a);
+        sync_account(cluster, a);
+        account_write_end(a);
+    }
     close_lost_routes(cluster, NULL);
 }
 
@@ -345,10 +346,11 @@ void interest_sync_permissions(struct cluster *cluster)
     struct broker *broker = cluster->home->broker;
 
     begin_with_lines(cluster, NULL);
-    broker_lock(broker);
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a))
+    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a)) {
+        account_write(a);
         update_account(cluster, a);
-    broker_unlock(broker);
+        account_write_end(a);
+    }
     close_lost_routes(cluster, NULL);
 }
 

@@ -43,7 +43,7 @@
 
 /* --- entries ---------------------------------------------------------------------------------- */
 
-/* Describes a connection. For one of another shard, the accounts must be locked. */
+/* Describes a connection. For one of another shard, an account with its interest must be locked. */
 static struct trace_entry entry_for(enum trace_step step, const struct peer *p)
 {
     static const enum trace_kind kinds[] = {[PEER_INTERNAL] = TRACE_SYSTEM,

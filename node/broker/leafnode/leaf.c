@@ -499,14 +499,12 @@ void leaf_set_rules(struct leaf *leaf, struct leaf_rules *rules)
     struct leaf_rules before = leaf->rules;
 
     if (leaf->account != NULL)
-        account_write(leaf->account);
+        link_lock(&leaf->link);
     leaf->rules = *rules;
     if (leaf->account != NULL) {
         if (before.listed_bytes[LEAF_INWARD] > 0 || rules->listed_bytes[LEAF_INWARD] > 0)
             leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
-        interest_touch_all(&leaf->account->interest);
-        link_touch_imports(&leaf->link);
-        account_write_end(leaf->account);
+        link_unlock(&leaf->link, true);
     }
     *rules = (struct leaf_rules){0};
     leaf_rules_fini(&before);

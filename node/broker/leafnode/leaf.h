@@ -27,7 +27,7 @@
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
- * Threads    The home shard's. All shards move <told.position>, with the accounts locked for writing.
+ * Threads    The home shard's. All shards move <told.position>, with the account locked for writing.
  * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
  *            LINK_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H

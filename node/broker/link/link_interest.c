@@ -114,11 +114,53 @@ static struct importer importer_of(struct link *link)
                              .now_ns = link->peer.shard->now_ns};
 }
 
-void link_touch_imports(struct link *link)
+/* Call it after accounts_lock_several(). */
+static void lock_accounts_of(struct link *link)
+{
+    struct accounts *accounts = &link->peer.shard->broker->accounts;
+    const struct stream_import *imported;
+
+    if (link->account != NULL)
+        accounts_lock_too(accounts, link->account);
+    for (uint32_t at = 0; (imported = table_next(&link->stream_imports, &at)) != NULL;)
+        accounts_lock_too(accounts, imported->account);
+    for (struct account *a = link->account == NULL ? accounts->first : NULL;
+         a != NULL && a->index < link->interest_cap; a = accounts_next(a)) {
+        if (table_count(&link->interest[a->index]) > 0)
+            accounts_lock_too(accounts, a);
+    }
+}
+
+void link_lock(struct link *link)
+{
+    accounts_lock_several(&link->peer.shard->broker->accounts);
+    lock_accounts_of(link);
+}
+
+static void touch_imports(struct link *link)
 {
     struct importer importer = importer_of(link);
 
     stream_import_touch_all(&importer);
+}
+
+static void touch_locked(const struct accounts *accounts)
+{
+    for (struct account *a = accounts->locked; a != NULL; a = a->next_locked)
+        interest_touch_all(&a->interest);
+}
+
+void link_unlock(struct link *link, bool is_changed)
+{
+    struct accounts *accounts = &link->peer.shard->broker->accounts;
+
+    if (is_changed && link->account == NULL) {
+        touch_locked(accounts);
+    } else if (is_changed) {
+        interest_touch_all(&link->account->interest);
+        touch_imports(link);
+    }
+    accounts_unlock_several(accounts);
 }
 
 static void drop_interest(struct link *link, struct account *account, struct subscription *sub,
@@ -209,13 +251,12 @@ enum status link_rebuild_imports(struct link *link)
 
 void link_replace_interest(struct link *from, struct link *to)
 {
-    account_write(to->account);
+    link_lock(to);
+    lock_accounts_of(from);
     from->is_gone = true;
     to->is_gone = false;
-    interest_touch_all(&to->account->interest);
-    link_touch_imports(from);
-    link_touch_imports(to);
-    account_write_end(to->account);
+    touch_imports(from);
+    link_unlock(to, true);
 }
 
 /* --- the end ---------------------------------------------------------------------------------- */
@@ -227,19 +268,20 @@ static struct account *first_account(const struct link *link)
 
 static void remove_all_interest(struct link *link)
 {
-    struct broker *broker = link->peer.shard->broker;
     struct account *account = first_account(link);
     struct importer importer = importer_of(link);
     struct subscription *sub;
 
     stream_import_remove_all(&importer);
-    broker_lock(broker);
     for (uint32_t i = 0; i < link->interest_cap; i++, account = accounts_next(account)) {
-        for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
-            remove_interest(link, account, sub);
+        if (table_count(&link->interest[i]) > 0) {
+            account_write(account);
+            for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
+                remove_interest(link, account, sub);
+            account_write_end(account);
+        }
         table_fini(&link->interest[i]);
     }
-    broker_unlock(broker);
     free(link->interest);
     link->interest = NULL;
     link->interest_cap = 0;
@@ -247,22 +289,15 @@ static void remove_all_interest(struct link *link)
 
 void link_end_interest(struct link *link)
 {
-    struct broker *broker = link->peer.shard->broker;
-    bool has_imports = table_count(&link->stream_imports) > 0;
-
     if (link_interest_count(link) + table_count(&link->stream_imports) <= REMOVED_AT_ONCE_MAX) {
         remove_all_interest(link);
         return;
     }
     link->shed_account = first_account(link);
-    broker_lock(broker);
+    link_lock(link);
     link->is_gone = true;
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a)) {
-        if (has_imports || link->account == a ||
-            (link->account == NULL && table_count(link_interest(link, a)) > 0))
-            interest_touch_all(&a->interest);
-    }
-    broker_unlock(broker);
+    touch_locked(&link->peer.shard->broker->accounts);
+    link_unlock(link, false);
 }
 
 /* Removes one subscription in <shed_account>, which must have some. Returns the visits that this took. */

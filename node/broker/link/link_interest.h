@@ -30,8 +30,10 @@ enum status link_set_interest(struct link *link, struct account *account,
 /* Call it after a reload. Errors are those of stream_import_rebuild(). */
 enum status link_rebuild_imports(struct link *link);
 
-/* Invalidates the plans that contain its imported subscriptions. The accounts must be locked for writing. */
-void link_touch_imports(struct link *link);
+/* Lock and unlock, for writing, all accounts in which other shards can find the link: its own account, and those in
+ * which it has interest. With <is_changed>, link_unlock() invalidates the plans that may contain it. */
+void link_lock(struct link *link);
+void link_unlock(struct link *link, bool is_changed);
 
 /* From now on, plans contain the interest of <to> instead of that of <from>. Both are leaf connections of the same
  * account. <to> has had <is_gone> since before it was registered. */

@@ -1,4 +1,5 @@
 #include "node/broker/login/login.h"
+#include "node/broker/account/stream_import.h"
 
 #include "lib/nats/connect.h"
 #include "node/auth/certificate.h"
@@ -128,7 +129,7 @@ enum status login_refuse(struct peer *p)
 
 static enum status enter_person(struct peer *p, const struct user *user)
 {
-    struct account_lock *lock = p->shard->broker->address_limits.lock;
+    struct account_lock *lock = &p->shard->broker->address_limits.lock;
     enum status st;
 
     if (user == NULL || user->kind != AUTH_JWT)
@@ -298,13 +299,14 @@ void login_set_user(struct peer *p, const struct user *user)
     struct login *login = login_of(p);
     const struct user *before = login->user;
     struct account *shared = p->kind->has_interest(p) ? p->kind->account_of(p) : NULL;
+    const struct table *imported = (void *)((char *)p + p->kind->login->imports_offset);
 
     if (shared != NULL)
-        account_write(shared);
+        stream_import_lock(&p->shard->broker->accounts, shared, imported);
     login->user = user_ref(user);
     login->permissions = user == NULL ? NULL : user->permissions;
     if (shared != NULL)
-        account_write_end(shared);
+        stream_import_unlock(&p->shard->broker->accounts, shared, imported);
     login_rate_limit_end(p); /* it may have tokens of <before> */
     user_unref(before);
     login->is_admitted = true;

@@ -15,8 +15,8 @@
  * limit.
  *
  * Ownership  Has a reference to its user (node/auth/user.h), so a reload never frees the user of a connection.
- * Threads    The peer's shard. Any shard may read <user> and <permissions> of a peer with subscriptions, while the
- *            accounts are locked. */
+ * Threads    The peer's shard. Any shard may read <user> and <permissions> of a peer with subscriptions, while it has
+ *            locked an account with one of them. */
 #ifndef NATTER_NODE_BROKER_LOGIN_LOGIN_H
 #define NATTER_NODE_BROKER_LOGIN_LOGIN_H
 
@@ -48,7 +48,8 @@ struct login {
 
 /* The part of a login that differs between the kinds of connection. */
 struct login_rules {
-    size_t offset; /* of struct login, from the peer */
+    size_t offset;         /* of struct login, from the peer */
+    size_t imports_offset; /* of its table of imported subscriptions: see stream_import.h */
     /* Returns the users that it can log in as. NULL: anybody may connect. */
     const struct auth *(*auth_of)(const struct options *options);
     /* Returns the time for sending CONNECT; for a hub, the time for its next INFO. */

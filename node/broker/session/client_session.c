@@ -367,17 +367,17 @@ static void estimate_rtt(struct peer *p)
         p->rtt_ns = p->shard->now_ns - p->started_ns;
 }
 
-/* Traces on other shards read the name of a client with subscriptions, while they have locked the accounts. */
+/* Traces on other shards read the name of a client with subscriptions, while they have locked an account. */
 static enum status read_connect(struct client *c, struct bytes json)
 {
     bool is_shared = client_subscription_count(c) > 0;
     enum status st;
 
     if (is_shared)
-        account_write(c->account);
+        client_lock(c);
     st = connect_read(json, &c->connect);
     if (is_shared)
-        account_write_end(c->account);
+        client_unlock(c);
     return st;
 }
 

@@ -283,6 +283,8 @@ static const struct connect_options *connect_of_leaf(const struct peer *p)
 static struct log_window refused_leafs;
 
 static const struct login_rules leaf_login_rules = {.offset = offsetof(struct leaf, login),
+                                                    .imports_offset =
+                                                        offsetof(struct leaf, link.stream_imports),
                                                     .auth_of = options_leaf_auth,
                                                     .timeout_ns = timeout_of_leafs,
                                                     .connect_of = connect_of_leaf,

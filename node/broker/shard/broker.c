@@ -11,7 +11,8 @@
 /* Owns the subscriptions for last values. Nothing is ever sent to it. */
 static struct peer last_values_peer = {.type = PEER_INTERNAL};
 
-bool broker_init(struct broker *broker, const struct options *options, struct account_lock *lock)
+bool broker_init(struct broker *broker, const struct options *options,
+                 const struct lock_callbacks *locks)
 {
     uint8_t key[NKEY_BYTES];
     const char *system =
@@ -25,18 +26,18 @@ bool broker_init(struct broker *broker, const struct options *options, struct ac
     nkey_encode(NKEY_SERVER, key, broker->server_id);
     broker->server_name =
         bytes_dup(bytes_of_str(has_name ? options->server_name : broker->server_id));
-    broker->lock = lock;
+    broker->lock.callbacks = locks;
     broker->has_system = system != NULL;
     is_complete = broker->server_name != NULL &&
-                  account_init(&broker->global, bytes_of_str("$G"), lock) &&
+                  account_init(&broker->global, bytes_of_str("$G"), locks) &&
                   account_init(&broker->system,
-                               bytes_of_str(system == NULL ? AUTH_SYSTEM_ACCOUNT : system), lock);
+                               bytes_of_str(system == NULL ? AUTH_SYSTEM_ACCOUNT : system), locks);
     if (!is_complete) {
         broker_fini(broker);
         return false;
     }
-    address_limits_init(&broker->address_limits, lock);
-    accounts_init(&broker->accounts, lock);
+    address_limits_init(&broker->address_limits, locks);
+    accounts_init(&broker->accounts, locks);
     broker->accounts.last_values.peer = &last_values_peer;
     broker->accounts.has_leafnodes = options->leafnode_port != 0 || options->leaf_remote_count > 0;
     accounts_adopt(&broker->accounts, &broker->global);

@@ -4,8 +4,8 @@
  *
  * Threads    Fields up to <lock> are set before the shards run, and only read afterwards. Fields between
  *            <lock> and <cluster> are read between broker_read() and broker_read_end(), and changed between
- *            broker_lock() and broker_unlock(). Any thread may use atomics. account.h describes how accounts
- *            are locked. */
+ *            broker_lock() and broker_unlock(). Any thread may use atomics. This lock covers no account:
+ *            account_lock.h has the rules for all locks. */
 #ifndef NATTER_NODE_BROKER_SHARD_BROKER_H
 #define NATTER_NODE_BROKER_SHARD_BROKER_H
 
@@ -75,7 +75,7 @@ struct broker {
     struct system_hooks system_hooks;
     struct accounts accounts; /* all accounts, including these two */
 
-    struct account_lock *lock;               /* for the next fields; NULL with one shard */
+    struct account_lock lock;                /* for the next fields */
     const char *cluster_name;                /* NULL: no cluster, and no name configured */
     _Atomic uint32_t cluster_names;          /* changes of <cluster_name>, to detect old copies */
     struct client_urls own_urls[PORT_KINDS]; /* of this node */
@@ -116,8 +116,9 @@ struct broker {
 };
 
 /* Returns false if there is no memory or no random numbers. broker_fini() is then not needed, but
- * safe. Copies what it needs from <options>. <lock> may be NULL, and must outlive the broker. */
-bool broker_init(struct broker *broker, const struct options *options, struct account_lock *lock);
+ * safe. Copies what it needs from <options>. <locks> may be NULL, and must outlive the broker. */
+bool broker_init(struct broker *broker, const struct options *options,
+                 const struct lock_callbacks *locks);
 void broker_fini(struct broker *broker);
 
 /* Returns the account, and creates it if needed. It lives until broker_fini(). Returns NULL if
@@ -127,23 +128,23 @@ struct account *broker_account(struct broker *broker, struct bytes name);
 /* Any shard: lock the fields after <lock> for reading. */
 static inline void broker_read(struct broker *broker)
 {
-    account_lock_read(broker->lock);
+    account_lock_read(&broker->lock);
 }
 
 static inline void broker_read_end(struct broker *broker)
 {
-    account_lock_read_end(broker->lock);
+    account_lock_read_end(&broker->lock);
 }
 
 /* The home shard: lock them for writing. */
 static inline void broker_lock(struct broker *broker)
 {
-    account_lock_write(broker->lock);
+    account_lock_write(&broker->lock);
 }
 
 static inline void broker_unlock(struct broker *broker)
 {
-    account_lock_write_end(broker->lock);
+    account_lock_write_end(&broker->lock);
 }
 
 /* Whether clients should use other nodes. Any thread. */

@@ -1,25 +1,35 @@
-/* shared_lock: the read-write lock around an account's interest, for nodes with more than one shard.
+/* shared_lock: implements struct account_lock (account_lock.h) for nodes with more than one shard.
  *
- * It implements struct account_lock (account.h), because node/broker contains no threading code. Shards lock it to
- * change interest and to compute a plan. Delivering by an existing plan takes no lock.
+ * Each shard has one slot for all locks, in a cache line of its own. A reader notes there which lock it reads. A writer
+ * takes the lock's mutex, turns new readers away, and waits until no slot names the lock. It looks only at the
+ * shards that have read the lock since the last writer. So a lock needs no memory for each shard, and idle shards cost
+ * nothing. A reader that finds a writer queues for the mutex like another writer, so neither kind starves the other.
  *
- * Threads   any */
+ * A thread that has to wait spins for some microseconds, and then sleeps: the holder may have lost its processor.
+ *
+ * Threads   Any. A thread without a slot reads by taking the mutex. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_SHARED_LOCK_H
 #define NATTER_NODE_RUNTIME_LOOP_SHARED_LOCK_H
 
-#include "node/broker/account/account.h"
+#include "node/broker/account/account_lock.h"
+#include "node/broker/shard/shard.h"
+#include "node/runtime/loop/ring.h"
 
-#include <pthread.h>
-
-struct shared_lock {
-    struct account_lock face; /* first: the part that the broker calls */
-    pthread_rwlock_t lock;
+struct shared_lock_slot {
+    _Alignas(RING_CACHE_LINE) _Atomic(struct account_lock *) reading; /* NULL: none */
+    _Atomic uint64_t wait_ns; /* time that the shard has waited for locks */
 };
 
-void shared_lock_init(struct shared_lock *lock);
-void shared_lock_fini(struct shared_lock *lock);
+/* All locks of a node point to it, so it must outlive them. */
+struct shared_locks {
+    struct lock_callbacks callbacks; /* first: the part that the broker knows */
+    struct shared_lock_slot slots[SHARDS_MAX];
+};
 
-/* From now on, adds the time that the calling thread waits for any lock to <wait_ns>. NULL ends that. */
-void shared_lock_count_waits(_Atomic uint64_t *wait_ns);
+void shared_locks_init(struct shared_locks *locks);
+
+/* Gives the calling thread the slot of shard <index>, or takes it away if <callbacks> is NULL. The thread must hold no
+ * lock now, and must use no locks of another node while it has the slot. */
+void shared_locks_use_slot(const struct lock_callbacks *callbacks, unsigned index);
 
 #endif

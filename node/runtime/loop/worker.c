@@ -447,9 +447,9 @@ static void write_rest(struct peer *p)
 
 void worker_run(struct worker *worker)
 {
-    shared_lock_count_waits(&worker->lock_wait_ns);
+    shared_locks_use_slot(worker->shard.broker->lock.callbacks, worker->shard.index);
     ev_run(worker->loop, 0);
-    shared_lock_count_waits(NULL);
+    shared_locks_use_slot(NULL, 0);
     receive_rest(worker);
     for (struct peer *p = worker->shard.peers, *next; p != NULL; p = next) {
         next = p->next;

@@ -50,7 +50,6 @@ struct worker {
     uint32_t lingering; /* unauthenticated peers that are being closed: see LINGERING_MAX */
     _Atomic uint32_t connection_count; /* written by this worker, read by any thread */
     _Atomic uint32_t ending_count;     /* the same, for connections whose session has ended */
-    _Atomic uint64_t lock_wait_ns;     /* the same: time that it has waited for other shards */
     struct tls_queue handshakes;       /* handshakes that can continue */
     struct pressure_end pressure;
     struct connection *paused; /* see peer_pause(); the first ones come first */

@@ -220,6 +220,7 @@ bool fixture_try_open(unsigned shards)
     random_init(&chance, fixture.seed);
     if (!broker_init(&fixture.broker, &fixture.options, shards > 1 ? &account_lock : NULL))
         return false;
+    account_lock_allow_several(&fixture.broker.accounts);
     for (unsigned i = 0; i < shards; i++) {
         if (open_shard(i))
             continue;

@@ -1,48 +1,66 @@
-/* account_lock: checks the use of the accounts' lock in single-threaded tests. It never blocks. It asserts that
- * no lock is taken twice or kept.
+/* account_lock: checks the use of locks in single-threaded tests. It never blocks. It asserts the order in
+ * node/broker/account/account_lock.h, and that no lock is kept.
  *
  * Threads  One. */
 #ifndef NATTER_TESTS_UNIT_SUPPORT_ACCOUNT_LOCK_H
 #define NATTER_TESTS_UNIT_SUPPORT_ACCOUNT_LOCK_H
 
-#include "node/broker/account/account.h"
+#include "node/broker/account/accounts.h"
 
 #include <assert.h>
 
-static int account_readers;
-static int account_writers;
+enum { LOCK_FREE, LOCK_READ, LOCK_WRITTEN };
+
+static int locks_held;
+static const struct account_lock *first_lock; /* of those that are held */
+
+static inline void lock_as(struct account_lock *lock, uint32_t how)
+{
+    assert(lock->mutex == LOCK_FREE);
+    assert(locks_held == 0 || (how == LOCK_WRITTEN && first_lock->writer));
+    if (locks_held++ == 0)
+        first_lock = lock;
+    lock->mutex = how;
+}
+
+static inline void unlock_as(struct account_lock *lock, uint32_t how)
+{
+    assert(lock->mutex == how);
+    lock->mutex = LOCK_FREE;
+    locks_held--;
+}
 
 static inline void lock_read(struct account_lock *lock)
 {
-    (void)lock;
-    assert(account_writers == 0);
-    account_readers++;
+    lock_as(lock, LOCK_READ);
 }
 
 static inline void lock_read_end(struct account_lock *lock)
 {
-    (void)lock;
-    account_readers--;
+    unlock_as(lock, LOCK_READ);
 }
 
 static inline void lock_write(struct account_lock *lock)
 {
-    (void)lock;
-    assert(account_readers == 0 && account_writers == 0);
-    account_writers++;
+    lock_as(lock, LOCK_WRITTEN);
 }
 
 static inline void lock_write_end(struct account_lock *lock)
 {
-    (void)lock;
-    account_writers--;
+    unlock_as(lock, LOCK_WRITTEN);
 }
 
-static struct account_lock account_lock = {lock_read, lock_read_end, lock_write, lock_write_end};
+static struct lock_callbacks account_lock = {lock_read, lock_read_end, lock_write, lock_write_end};
+
+/* Marks the one lock under which others may be taken. Call it after broker_init(). */
+static inline void account_lock_allow_several(struct accounts *accounts)
+{
+    accounts->lock.writer = true;
+}
 
 static inline bool account_lock_is_free(void)
 {
-    return account_readers == 0 && account_writers == 0;
+    return locks_held == 0;
 }
 
 #endif

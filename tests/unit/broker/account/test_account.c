@@ -55,7 +55,7 @@ Test(account, one_shard_needs_no_lock)
 
 Test(account, locks_are_forwarded_to_the_runtime)
 {
-    struct account_lock lock = {
+    struct lock_callbacks lock = {
         .read = read_begin, .read_end = end, .write = write_begin, .write_end = end};
     struct account account;
 

@@ -129,13 +129,16 @@ static void (*unlock)(struct account_lock *lock);
 static void unlock_and_publish(struct account_lock *lock)
 {
     unlock(lock);
+    if (lock != &fixture.broker.global.lock)
+        return;
     turn_input(&publisher->peer, bytes_of_str("PUB jobs 2\r\nhi\r\n"), NULL, fixture.now_ns);
     published++;
 }
 
 static void say_while_another_shard_publishes(struct peer *p, const char *line)
 {
-    struct account_lock *lock = fixture.broker.global.lock;
+    struct lock_callbacks *lock =
+        (struct lock_callbacks *)(uintptr_t)fixture.broker.global.lock.callbacks;
 
     publisher = join(1);
     unlock = lock->write_end;
