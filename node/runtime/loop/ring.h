@@ -16,8 +16,8 @@
  * running reader is never woken. A writer that waits for room works the same way.
  *
  * The bell also has a bit for each ring that may have records, so the reader need not look at the others. The writer
- * sets the bit when it publishes, and the reader clears it when it finds the ring empty. Neither does while records keep
- * coming.
+ * sets the bit when it publishes, and the reader clears it when it finds the ring empty. Neither does while records
+ * keep coming.
  *
  * Limits     A record has at most ring_record_max() bytes, a little under half of the ring.
  * Ownership  The ring owns its memory. The system provides pages only when they are first written. A ring that
