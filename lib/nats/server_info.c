@@ -57,6 +57,7 @@ static const struct field fields[] = {
     FIELD(zone, TEXT, false),
     FIELD(lookupd, FLAG, false),
     FIELD(unready, FLAG, false),
+    FIELD(stopping, FLAG, false),
     FIELD(ws_http, FLAG, false),
     FIELD(ready_nodes, NUMBER, false),
     FIELD(cluster_adopted, FLAG, false),

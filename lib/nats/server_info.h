@@ -103,6 +103,7 @@ struct server_info {
     const char *zone;          /* natter only: the node's zone */
     bool lookupd;              /* natter only: it is a lookup daemon, which receives no messages */
     bool unready;         /* natter only: the node takes no clients yet, even if it names URLs */
+    bool stopping;        /* natter only: the node is about to close its routes and end */
     int64_t ready_nodes;  /* natter only: see admission_count_ready(); 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */

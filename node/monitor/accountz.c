@@ -1,6 +1,7 @@
 /* /accountz: the accounts and their configuration. /accstatz: the traffic of each account. */
 #include "lib/base/clock.h"
 #include "node/broker/client/client.h"
+#include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -176,6 +177,29 @@ void put_losses(struct page *page, const struct losses *losses)
     page_number(page, "perhaps_lost_msgs", atomic_load(&losses->perhaps));
 }
 
+void put_outages(struct page *page, const struct broker *broker)
+{
+    uint64_t count = broker->cluster == NULL ? 0 : broker->cluster->outage_count;
+
+    if (count == 0)
+        return;
+    page_number(page, "total_outages", count);
+    page_open(page, "outages", '[');
+    for (uint64_t n = count; n > 0 && count - n < CLUSTER_OUTAGES_MAX; n--) {
+        const struct outage *outage = &broker->cluster->outages[(n - 1) % CLUSTER_OUTAGES_MAX];
+        uint64_t until_ns = outage->until_ns != 0 ? outage->until_ns : page->now_ns;
+
+        page_open(page, NULL, '{');
+        page_str(page, "node", outage->name);
+        page_time_at(page, "start", &outage->since_ns);
+        page_number(page, "duration_ms", page_age(until_ns, outage->since_ns) / CLOCK_NS_A_MS);
+        page_flag(page, "is_back", outage->until_ns != 0);
+        page_str(page, "cause", status_reason(outage->why));
+        page_close(page, '}');
+    }
+    page_close(page, ']');
+}
+
 static void put_account(struct request *request, struct account *account,
                         const struct shard_stats *sum)
 {
@@ -277,6 +301,7 @@ static void begin_accounts(struct request *request)
     if (accstatz->names[0] == '\0') { /* clients of other accounts always ask for their own */
         page_open(&request->page, "no_account", '{');
         put_losses(&request->page, &request->facts.broker->losses_without_account);
+        put_outages(&request->page, request->facts.broker);
         page_close(&request->page, '}');
     }
     page_open(&request->page, "account_statz", '[');

@@ -40,6 +40,9 @@ void account_traffic_add(struct account_traffic *traffic, const struct shard *sh
 /* Writes "lost_msgs", with the reasons that have occurred, and "perhaps_lost_msgs". */
 void put_losses(struct page *page, const struct losses *losses);
 
+/* Writes "outages", the newest first, and "total_outages", unless no node has been unreachable. */
+void put_outages(struct page *page, const struct broker *broker);
+
 /* Writes "last_values", unless all figures are 0. */
 struct last_value_stats;
 void put_last_values(struct page *page, const struct last_value_stats *stats);

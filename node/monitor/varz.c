@@ -312,6 +312,7 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     page_close(page, ']');
     put_last_values(page, &last_values);
     put_losses(page, &facts->broker->losses);
+    put_outages(page, facts->broker);
     page_close(page, '}');
 }
 

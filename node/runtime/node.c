@@ -340,6 +340,8 @@ void node_leave(struct node *node)
     node->leaves_by_ns = clock_now_ns() + LEAVE_NS_MAX;
     client_ports_close(node);
     system_account_say_shutdown(&node->system_account);
+    if (node->broker.cluster != NULL)
+        membership_announce_stop(node->broker.cluster);
     leaf_io_give_notice(&node->leaf_io);
     work_queues_stop(&node->workers[SHARD_HOME].shard);
     lanes_leave(&node->cluster_io.cluster);

@@ -744,6 +744,12 @@ static const struct table_column lost_columns[] = {
     {"MESSAGES", "messages", TABLE_NUMBER, 0},
 };
 
+static const struct table_column outage_columns[] = {
+    {"SERVER", "server", TABLE_ID, 0},    {"UNREACHABLE NODE", "node", TABLE_ID, 0},
+    {"BEGAN AGO", "start", TABLE_AGE, 0}, {"FOR", "duration_ms", TABLE_MS, 0},
+    {"BACK", "is_back", TABLE_FLAG, 0},   {"CAUSE", "cause", TABLE_TEXT, 0},
+};
+
 static const struct rows_key lost_keys[] = {
     {"messages", "messages"}, {"server", "server"}, {"account", "account"},
     {"reason", "reason"},     {NULL, NULL},
@@ -806,6 +812,34 @@ static json_t *list_losses(const json_t *answers, const char *only)
     return rows;
 }
 
+/* Returns the times in which a server had no route to a node, as rows without a number of messages. */
+static json_t *list_outages(const json_t *answers, size_t top)
+{
+    json_t *rows = json_array();
+    size_t total = 0;
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *answer = json_array_get(answers, i);
+        const json_t *list = rows_find(answer, "data.no_account.outages");
+
+        total += (size_t)json_integer_value(rows_find(answer, "data.no_account.total_outages"));
+        for (size_t k = 0; k < json_array_size(list) && json_array_size(rows) < top; k++) {
+            json_t *row = json_pack(
+                "{s:O?, s:s, s:s, s:s}", "server", rows_find(answer, "server.name"), "reason",
+                "node_unreachable", "text",
+                "without a route, a server does not know the node's subscribers, so nobody can "
+                "count the messages that they have missed",
+                "advice", "Check the node and the network to it.");
+
+            json_object_update_missing(row, json_array_get(list, k));
+            json_array_append_new(rows, row);
+        }
+    }
+    if (total > json_array_size(rows))
+        report_notice("%zu of %zu outages shown", json_array_size(rows), total);
+    return rows;
+}
+
 /* Explains each reason once. False if standard output cannot be written. */
 static bool print_advice(const json_t *rows)
 {
@@ -829,19 +863,45 @@ static bool print_advice(const json_t *rows)
     return is_printed && output_flush();
 }
 
+/* Prints both lists, and frees them. */
+static bool print_losses(const struct report_options *o, json_t *rows, json_t *outages)
+{
+    const struct report report = {lost_keys,
+                                  "messages",
+                                  lost_columns,
+                                  sizeof lost_columns / sizeof lost_columns[0],
+                                  json_array_size(outages) == 0 ? "no lost messages"
+                                                                : "no lost messages were counted",
+                                  is_perhaps_lost,
+                                  0};
+    bool is_printed;
+
+    if (o->server.common.is_json) {
+        sort_rows(&report, o, rows);
+        json_array_extend(rows, outages);
+        is_printed = output_document(rows);
+    } else {
+        is_printed =
+            print_report(&report, o, json_incref(rows)) == COMMAND_DONE &&
+            (json_array_size(rows) == 0 || json_array_size(outages) == 0 ||
+             output_wrapped(bytes_of_str(""), 0)) &&
+            table_print(outage_columns, sizeof outage_columns / sizeof outage_columns[0], outages);
+        json_array_extend(rows, outages);
+        if (is_printed && !print_advice(rows)) {
+            output_explain_failure();
+            is_printed = false;
+        }
+    }
+    json_decref(rows);
+    json_decref(outages);
+    return is_printed;
+}
+
 static enum command_status run_lost(const void *options)
 {
-    static const struct report report = {lost_keys,
-                                         "messages",
-                                         lost_columns,
-                                         sizeof lost_columns / sizeof lost_columns[0],
-                                         "no lost messages",
-                                         is_perhaps_lost,
-                                         0};
     const struct report_options *o = options;
     struct server_source source;
     json_t *answers;
-    json_t *rows;
     json_t *all = json_pack("{s:b}", "include_unused", true); /* the clients may have left */
     enum command_status status =
         ask(&source, o, lost_keys, &(struct server_question){.page = "ACCSTATZ", .options = all},
@@ -851,14 +911,9 @@ static enum command_status run_lost(const void *options)
     if (status != COMMAND_DONE)
         return status;
     server_source_close(&source);
-    rows = list_losses(answers, o->account);
-    json_decref(answers);
-    status = print_report(&report, o, json_incref(rows));
-    if (status == COMMAND_DONE && !o->server.common.is_json && !print_advice(rows)) {
-        output_explain_failure();
+    if (!print_losses(o, list_losses(answers, o->account), list_outages(answers, o->top)))
         status = COMMAND_FAILED;
-    }
-    json_decref(rows);
+    json_decref(answers);
     return status;
 }
 
@@ -873,7 +928,9 @@ const struct command command_server_report_lost = {
     .summary = "lost messages, why, and what to do",
     .details = "Each node counts since it started. A message without subscribers is not lost.\n"
                "perhaps_lost counts what was written to a connection since its last PONG, if\n"
-               "it broke. ACCOUNT is the one of the messages; it is - if the node cannot tell.\n",
+               "it broke. ACCOUNT is the one of the messages; it is - if the node cannot tell.\n"
+               "A second table shows when a node was unreachable. Nobody can count the messages\n"
+               "that were missed then. Users of ordinary accounts do not see that table.\n",
     .examples = "  natter server report lost\n"
                 "  natter server report lost SHOP --user admin\n",
     .groups = (const struct args_group *const[]){&lost_group, &server_filter_group,

@@ -429,6 +429,7 @@ void admission_accept(struct route *route)
     struct dial_target *t = NULL;
 
     route->is_accepted = true;
+    cluster_end_outage(route->cluster, route);
     route->cluster->client_urls_are_old |=
         route->link.is_dialled && gossip_clients_need(route->cluster, route);
     route->cluster->has_changed = true;

@@ -4,8 +4,10 @@
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/shard.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 static const char *key_of(const struct route *route, enum route_key key)
@@ -51,6 +53,38 @@ struct route *cluster_next_route(const struct cluster *cluster, enum route_key k
 struct route *cluster_find(const struct cluster *cluster, const char *server_id)
 {
     return cluster_next_route(cluster, ROUTE_BY_ID, server_id, NULL);
+}
+
+void cluster_begin_outage(struct cluster *cluster, const struct route *lost)
+{
+    struct outage *outage = &cluster->outages[cluster->outage_count % CLUSTER_OUTAGES_MAX];
+    enum status why = lost->peer.status;
+    bool is_silent = why == STATUS_STALE || status_fate(why) == CLOSES_SLOW;
+    char *name;
+
+    if (lost->is_lookupd || !lost->is_accepted || lost->has_left || lost->info.stopping ||
+        (lost->info.ldm && !is_silent) || why == STATUS_SHUTDOWN || why == STATUS_DUPLICATE_ROUTE)
+        return;
+    name = strdup(route_name(lost)[0] != '\0' ? route_name(lost) : lost->info.server_id);
+    if (name == NULL)
+        return;
+    free(outage->name);
+    *outage = (struct outage){.name = name,
+                              .id = lost->link.id,
+                              .since_ns = is_silent ? lost->peer.heard_ns : cluster->home->now_ns,
+                              .why = why};
+    cluster->outage_count++;
+}
+
+void cluster_end_outage(struct cluster *cluster, const struct route *route)
+{
+    for (size_t i = 0; i < CLUSTER_OUTAGES_MAX && !route->is_lookupd; i++) {
+        struct outage *outage = &cluster->outages[i];
+
+        if (outage->name != NULL && outage->until_ns == 0 &&
+            (outage->id == route->link.id || strcmp(outage->name, route_name(route)) == 0))
+            outage->until_ns = cluster->home->now_ns;
+    }
 }
 
 void cluster_flush(struct cluster *cluster)

@@ -46,6 +46,18 @@ struct lane_callbacks {
     bool (*move)(void *arg, struct peer *p, unsigned shard);
 };
 
+#define CLUSTER_OUTAGES_MAX 64
+
+/* A time without a route to a node that had not announced its end. Nobody can count the messages that its subscribers
+ * have missed, since their interest was unknown. */
+struct outage {
+    char *name;        /* of the node; NULL: the entry is unused */
+    uint64_t id;       /* see struct link */
+    uint64_t since_ns; /* for a node that fell silent: when it was last heard */
+    uint64_t until_ns; /* 0: it has not come back */
+    enum status why;
+};
+
 struct cluster_callbacks {
     void *arg;
     /* Find all addresses of seed->url.host, then call membership_resolved(). */
@@ -80,6 +92,7 @@ struct cluster {
     uint32_t sent_info_number; /* the last one that all registered routes know */
     uint32_t review_count;     /* how often it has looked at all routes after changes */
     uint64_t ticked_ns;
+    bool is_stopping;                  /* see membership_announce_stop() */
     bool has_become_ready;             /* the others do not know yet */
     bool has_changed;                  /* in this turn: see membership_turn_end() */
     bool client_urls_are_old;          /* nodes have changed that clients know, or should */
@@ -87,6 +100,8 @@ struct cluster {
     size_t gone_urls[PORT_KINDS]; /* URLs that clients know, but new ones do not: see gossip.c */
     uint64_t next_gossip_ns;
     struct node_sync node_sync;
+    struct outage outages[CLUSTER_OUTAGES_MAX]; /* the latest ones, as a ring */
+    uint64_t outage_count;                      /* since the start */
     bool has_new_permissions;    /* the last reload has changed cluster.permissions */
     size_t interest_lines_max;   /* ROUTE_INTEREST_LINES_MAX; tests use less */
     struct lanes *lanes;         /* see lanes.h */
@@ -111,6 +126,11 @@ struct route *cluster_next_route(const struct cluster *cluster, enum route_key k
 
 /* Returns the registered route to the node or lookup daemon <server_id>, or NULL. */
 struct route *cluster_find(const struct cluster *cluster, const char *server_id);
+
+/* Call these when the last route to a node has closed, and when a node has accepted a route. An outage also ends if its
+ * node comes back with another id. It is not recorded if memory runs out. */
+void cluster_begin_outage(struct cluster *cluster, const struct route *lost);
+void cluster_end_outage(struct cluster *cluster, const struct route *route);
 
 /* Use these before the node closes its routes, after it has closed its clients. cluster_flush() withdraws its
  * interest from the other nodes. cluster_is_flushed() is true once no message can be on its way here. Until

@@ -108,6 +108,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .zone = options->zone,
         .ldm = is_leaving,
         .unready = !is_ready,
+        .stopping = cluster->is_stopping,
         .ws_http = options->websocket_http,
         .ready_nodes = admission_count_ready(route),
         .lnoc = true,

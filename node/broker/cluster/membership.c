@@ -172,6 +172,10 @@ void membership_fini(struct cluster *cluster)
     timers_cancel(&cluster->home->timers, &cluster->deadline.timer);
     dial_targets_fini(&cluster->dial_targets);
     lanes_fini(cluster);
+    for (size_t i = 0; i < CLUSTER_OUTAGES_MAX; i++) {
+        free(cluster->outages[i].name);
+        cluster->outages[i].name = NULL;
+    }
     cluster->home->broker->cluster = NULL;
 }
 
@@ -255,6 +259,15 @@ void membership_begin_lame_duck(struct cluster *cluster)
 {
     atomic_store(&cluster->home->broker->is_lame_duck, true);
     membership_urls_changed(cluster);
+}
+
+void membership_announce_stop(struct cluster *cluster)
+{
+    cluster->is_stopping = true;
+    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
+        if (cluster_has_node(r) && route_is_natter(r))
+            gossip_send_info(cluster, r);
+    }
 }
 
 bool membership_set_drained(struct cluster *cluster, bool is_drained)
@@ -634,6 +647,7 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     }
     if (cluster_find(cluster, id) == NULL) {
         dial_targets_route_closed(&cluster->dial_targets, id, now_of(cluster));
+        cluster_begin_outage(cluster, route);
         gossip_node_lost(cluster, route);
         report_fewer_ready_nodes(cluster, route);
     }

@@ -90,6 +90,9 @@ void membership_urls_changed(struct cluster *cluster);
  * asked to leave. This cannot be undone. */
 void membership_begin_lame_duck(struct cluster *cluster);
 
+/* Tells the other natter nodes that this node ends in good order, so that they record no outage. */
+void membership_announce_stop(struct cluster *cluster);
+
 /* The same for a node that continues, which can be undone. Announces nothing while the node is a
  * lame duck. False if there is no change. */
 bool membership_set_drained(struct cluster *cluster, bool is_drained);

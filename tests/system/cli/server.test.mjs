@@ -150,6 +150,26 @@ test('lost messages are reported with advice, and each account sees only its own
     await cluster.stop()
 })
 
+test('a node that was unreachable is reported with the lost messages, unless it left in order', async () => {
+    const cluster = await Cluster.start(natterNode)
+    const [one, two] = cluster.servers
+    const report = async (...how) => (await run(['server', 'report', 'lost', ...cluster.admin, ...how])).stdout
+    const outages = async () => JSON.parse(await report('--json')).filter((row) => row.reason === 'node_unreachable')
+    const logged = (event, count) => until(() => one.program.stderr.split(event).length > count, event)
+    await logged('cluster.joined', 1)
+    await two.program.signalled('SIGKILL')
+    await logged('cluster.left', 1)
+    assert.match(await report(), /^SERVER +UNREACHABLE NODE +BEGAN AGO +FOR +BACK +CAUSE\neast-1 +east-2 .* m?s +no .*\n[^]*nobody\s+can\s+count/m)
+    const again = await cluster.startServer(natterNode, 'east-2', [one.routeUrl], '')
+    await logged('cluster.joined', 2)
+    await until(() => again.program.stderr.includes('cluster.joined'), 'the route')
+    await again.program.signalled('SIGTERM')
+    await logged('cluster.left', 2)
+    assert.deepEqual((await outages()).map((row) => [row.server, row.node, row.is_back]), [['east-1', 'east-2', true]])
+    cluster.servers = [one]
+    await cluster.stop()
+})
+
 test('perhaps_lost comes after the real reasons', async () => {
     const page = { server_name: 'n', server_id: 'N', account_statz: [{ acc: 'A', lost_msgs: { slow_consumer: 1 }, perhaps_lost_msgs: 9 }] }
     const http = createServer((_, response) => response.end(JSON.stringify(page)))
