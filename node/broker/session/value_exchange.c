@@ -79,6 +79,12 @@ static struct value_exchanges *all_of(const struct link *link)
     return &link->peer.shard->broker->value_exchanges;
 }
 
+/* Only these links are in the lists of all_of(), and may use it. */
+static bool is_at_home(const struct link *link)
+{
+    return link->peer.shard->index == SHARD_HOME;
+}
+
 static void continue_in(struct shard *home, uint64_t wait_ns)
 {
     value_exchanges_continue(&home->broker->value_exchanges, &home->timers,
@@ -312,7 +318,7 @@ static void advance_fences(struct shard *home)
 
 void value_exchange_pong(struct link *link)
 {
-    if (all_of(link)->oldest != NULL)
+    if (is_at_home(link) && all_of(link)->oldest != NULL)
         continue_in(link->peer.shard, 0);
 }
 
