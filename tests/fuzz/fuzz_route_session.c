@@ -8,6 +8,10 @@
  *     H       the same, with a complete handshake
  *     V       the same for a node that has last values; this node gets the option by a reload
  *     W       the same for a node that has work queues; this node gets rules by a reload, or with a rest loses them
+ *     K       the same for a node that knows lanes; with two shards, this node wants them at once
+ *     I J     node R dials this lane, with the rest behind the key in JOIN
+ *     X Y     that lane sends the rest; without a rest it disconnects
+ *     Z       the lanes have a tick, and all shards stop; with a rest, client B moves to the other shard
  *     D       node R disconnects, and accepts the oldest dial
  *     d       the oldest dial fails
  *     A B     this client sends the rest      a b   it reads its output
@@ -18,6 +22,7 @@
  * After each step all structures are checked, and that other nodes receive only valid lines. All memory must be freed
  * at the end. */
 #include "lib/nats/route_parser.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/broker/auth_cases.h"
@@ -25,13 +30,14 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define SCRIPT_MAX 65536
 #define PASS_SECONDS_MAX 100
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct fake_route *nodes[2]; /* R and S; NULL: not connected */
+static struct fake_route *nodes[4]; /* R, S, and the lanes I and J; NULL: not connected */
 static struct client *clients[2];
 
 /* --- checking output --- */
@@ -105,6 +111,33 @@ static void say_as(char who, struct bytes text)
         say_bytes(clients[who - 'A'], text);
 }
 
+static void run_lane_step(char what, struct bytes rest)
+{
+    unsigned lane = what == 'I' || what == 'X' ? 2 : 3;
+
+    if (what == 'K') {
+        disconnect_node(0);
+        fixture.options.cluster_lanes = LANES_ALWAYS;
+        cluster_allow_lanes();
+        nodes[0] = fake_route_with_lanes("r");
+    } else if (what == 'Z') {
+        struct peer *p = &clients[1]->peer;
+
+        lanes_tick(&test_cluster);
+        fixture.rings[0][1].is_full = fixture.rings[1][0].is_full = false;
+        fixture_carry();
+        if (rest.len > 0 && fixture.shard_count == 2 && !p->is_suspended && !p->is_closing)
+            peer_move(p, fixture.shards[1 - p->shard->index]);
+        cluster_stop_shards(true);
+    } else if (what == 'I' || what == 'J' || rest.len == 0) {
+        disconnect_node(lane);
+        if (rest.len > 0 && nodes[0] != NULL && nodes[0]->key != NULL)
+            nodes[lane] = fake_lane_joins(nodes[0], text_of("%.*s", BYTES_ARG(rest)));
+    } else if (nodes[lane] != NULL) {
+        fake_route_say_bytes(nodes[lane], rest);
+    }
+}
+
 static void run_step(struct bytes text)
 {
     char what = text.data[0];
@@ -136,6 +169,8 @@ static void run_step(struct bytes text)
         configure(
             "work_queues: [ {subject: \"foo.*\", group: q, max_in_flight: 2, max_work: 3s, "
             "max_wait: 5s, max_pending: 2000, dead_letter: dead}, {subject: dead, group: p} ]");
+    } else if (what != '\0' && strchr("KIJXYZ", what) != NULL) {
+        run_lane_step(what, rest);
     } else if (what == 'D') {
         accept_dial();
     } else if (what == 'd' && asked_to_dial()[0] != '\0') {
@@ -185,7 +220,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     has_begun = cluster_begin();
     assert(has_begun);
     connect_clients();
-    nodes[0] = nodes[1] = NULL;
+    memset(nodes, 0, sizeof nodes);
     connect_node(1);
     fake_route_introduces_itself(nodes[1]);
     fake_route_say(nodes[1], "RS+ $G foo.bar\r\nRS+ $G foo.* q 3\r\n");
@@ -194,6 +229,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (unsigned i = 0; i < 2; i++) {
         read_client_output(i);
         read_node_output(i);
+        read_node_output(2 + i);
     }
     fixture_close();
     return 0;

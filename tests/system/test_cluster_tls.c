@@ -62,6 +62,38 @@ Test(cluster_tls, large_messages_arrive_whole_over_tls_routes)
     mixed_end();
 }
 
+Test(cluster_tls, lanes_open_in_both_directions_and_keep_the_order)
+{
+    struct cluster_place places[2] = {{.routes = CLUSTER_NONE}, {.routes = CLUSTER_PLACE(0)}};
+    struct numbered *numbered[6];
+    struct cluster *cluster;
+
+    if (node_is_reference())
+        return;
+    for (size_t i = 0; i < 2; i++) {
+        places[i].tls = tls_block("server", "ca.pem");
+        places[i].lines = "shards: 4\n";
+        places[i].cluster_lines = "    lanes: always\n";
+        places[i].tolerates_silence = true;
+    }
+    cluster = mixed_begin(places, 2);
+    for (size_t i = 0; i < 6; i++) {
+        numbered[i] =
+            numbered_start(&(struct numbered_options){.from_url = cluster_url(cluster, i % 2),
+                                                      .to_url = cluster_url(cluster, 1 - i % 2)});
+    }
+    cr_assert(node_logs(cluster_node(cluster, 0), "direction=in"));
+    cr_assert(node_logs(cluster_node(cluster, 1), "direction=in"));
+    for (size_t i = 0; i < 6; i++)
+        cr_assert(numbered_catches_up(numbered[i], MIXED_TIMEOUT_MS));
+    for (size_t i = 0; i < 6; i++) {
+        struct numbered_report report = numbered_stop(numbered[i]);
+
+        cr_expect_eq(report.lost + report.duplicates + report.late, 0);
+    }
+    mixed_end();
+}
+
 Test(cluster_tls, routes_without_tls_or_with_another_ca_are_rejected)
 {
     struct cluster_place places[4] = {

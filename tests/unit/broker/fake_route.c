@@ -1,6 +1,7 @@
 #include "tests/unit/broker/fake_route.h"
 
 #include "lib/base/clock.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/route_session.h"
 #include "node/broker/session/turn.h"
@@ -9,6 +10,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define PORT 6222
 #define DIALS_MAX (DIAL_TARGETS_MAX + 1)
@@ -371,4 +373,94 @@ enum status fake_route_status(const struct fake_route *n)
 bool fake_route_is_cut(const struct fake_route *n)
 {
     return peer_is_closing(&n->route->peer);
+}
+
+/* --- lanes ------------------------------------------------------------------------------------ */
+
+static struct lane_request lane_dial;
+static bool is_stop_asked;
+
+static bool dial_lane(void *arg, const struct route *route, const struct lane_request *request)
+{
+    (void)arg, (void)route;
+    lane_dial = *request;
+    return true;
+}
+
+static void stop_soon(void *arg)
+{
+    (void)arg;
+    is_stop_asked = true;
+}
+
+static uint64_t usable_shards(void *arg)
+{
+    (void)arg;
+    return (UINT64_C(1) << fixture.shard_count) - 1;
+}
+
+static bool move_lane(void *arg, struct peer *p, unsigned shard)
+{
+    (void)arg;
+    return !p->is_suspended && peer_move(p, fixture.shards[shard]);
+}
+
+void cluster_allow_lanes(void)
+{
+    test_cluster.callbacks.lanes = (struct lane_callbacks){.dial = dial_lane,
+                                                           .stop_soon = stop_soon,
+                                                           .usable_shards = usable_shards,
+                                                           .move = move_lane};
+    lane_dial.route_cid = 0;
+    is_stop_asked = false;
+}
+
+struct fake_route *fake_route_with_lanes(const char *name)
+{
+    struct fake_route *n = fake_route_connects(name);
+    const char *line;
+
+    n->version = NATTER_VERSION;
+    n->more = ",\"lanes\":true,\"value_versions\":true";
+    fake_route_introduces_itself(n);
+    line = strstr(fake_route_heard(n), "LANE KEY ");
+    n->key = line == NULL ? "none" : text_of("%.*s", LANE_KEY_LEN, line + strlen("LANE KEY "));
+    return n;
+}
+
+struct fake_route *fake_lane_joins(const struct fake_route *n, const char *words)
+{
+    struct fake_route *lane = fake_route_connects(n->name);
+
+    fake_route_heard(lane);
+    fake_route_sayf(lane, "LANE JOIN %s %s\r\n", n->key, words);
+    return lane;
+}
+
+struct fake_route *fake_lane_is_reached(void)
+{
+    struct route *route = lanes_end_dial(&test_cluster, &lane_dial);
+    struct peer_setup setup = {
+        .cid = fixture_next_cid(), .ip = "10.0.0.2", .now_ns = fixture.now_ns};
+    struct route *link = route == NULL ? NULL : route_session_open_lane(route, &setup, &lane_dial);
+    struct fake_route *lane = link == NULL ? NULL : calloc(1, sizeof *lane);
+
+    lane_dial.route_cid = 0;
+    if (lane == NULL || !fixture_attend(&link->peer)) {
+        free(lane);
+        return NULL;
+    }
+    *lane = (struct fake_route){.next = fake_routes, .route = link};
+    fake_routes = lane;
+    return lane;
+}
+
+void cluster_stop_shards(bool is_forced)
+{
+    while (is_stop_asked || is_forced) {
+        is_stop_asked = is_forced = false;
+        fixture_carry();
+        lanes_while_stopped(&test_cluster);
+        pass(1e-6);
+    }
 }

@@ -38,6 +38,7 @@ struct fake_route {
     const char *cluster;
     const char *connect;  /* further members of its CONNECT: ",\"user\":\"u\"" */
     const char *more;     /* further members of its INFO */
+    const char *key;      /* for its lanes */
     bool refuses_headers; /* supports no headers */
     bool is_impatient;    /* does not wait until the node has rendered all its interest */
 };
@@ -90,6 +91,23 @@ void fake_route_leaves(struct fake_route *n);
 /* Whether the node has closed its route, and the reason. STATUS_OK: it is open. */
 bool fake_route_is_cut(const struct fake_route *n);
 enum status fake_route_status(const struct fake_route *n);
+
+/* --- lanes: a lane is played as a further fake_route --- */
+
+/* Gives the node under test the runtime's part in lanes. Call it after cluster_open(), with several shards. */
+void cluster_allow_lanes(void);
+
+/* The same as natter_dials_in() for a node that knows lanes. Sets its <key>. */
+struct fake_route *fake_route_with_lanes(const char *name);
+
+/* Dials a lane for the route of <n>, and sends JOIN with these words behind the key: "OUT 2". */
+struct fake_route *fake_lane_joins(const struct fake_route *n, const char *words);
+
+/* Answers the node's last dial of a lane. NULL: there is none, or the node does not want it any more. */
+struct fake_route *fake_lane_is_reached(void);
+
+/* Stops all shards if the node has asked for that, or if <is_forced>. Suspended connections may go on afterwards. */
+void cluster_stop_shards(bool is_forced);
 
 /* The lines that it would send. */
 const char *connect_of(const struct fake_route *n);
