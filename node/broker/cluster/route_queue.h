@@ -1,6 +1,6 @@
 /* route_queue: shares the connection to another node fairly between accounts.
  *
- * All messages to another node travel over one connection, with the lines about interest. While its outbox holds less
+ * Messages of all accounts travel over one connection, with the lines about interest. While its outbox holds less
  * than LINK_READY_BYTES, they are appended there. Beyond that they wait in a queue for each account, and the accounts
  * take turns. So an account that sends more than the connection can carry delays its own messages, but hardly those of
  * others.
@@ -20,7 +20,7 @@
  * sent it, this one is lost. So an account that sends little loses nothing, however many others fill the queue.
  *
  * Owns      the waiting messages and interest.
- * Threads   the home shard's.
+ * Threads   those of the connection: the home shard's, or that of a lane (lane.h).
  * Memory    one allocation for each account that has to wait. route_queue_make_room() limits the bytes.
  * Cost      constant for each message. A PING costs a visit to each account that waits, but only if the one before it
  *           has been answered. */
