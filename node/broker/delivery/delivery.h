@@ -167,7 +167,13 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
 static inline struct shard_batch delivery_for_shard(const struct delivery *d, unsigned to,
                                                     enum source_kind kind)
 {
+    /* If a member is left out, gcc clears the whole struct by a slow instruction. */
     struct shard_batch batch = {.to = to,
+                                .links = NULL,
+                                .link_count = 0,
+                                .number = 0,
+                                .next = NULL,
+                                .at = 0,
                                 .source = d->source,
                                 .subject = plan_subject(d->current.plan),
                                 .stamp = d->current.plan->stamp,
@@ -280,7 +286,7 @@ void delivery_note_receivers(struct shard *shard, struct peer *from);
 void delivery_receive(struct shard *shard, unsigned from, struct bytes record);
 
 /* For delivery_receive(). The first function lets the publisher's account pay from now on: see step.h. The second one
- * delivers the current batch, and starts the next one. False when out of memory: the first message is counted as lost. */
+ * delivers the current batch, and starts the next one. False when out of memory: the first message is lost. */
 void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject,
                          bool is_paid_by_links);
 bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,

@@ -137,7 +137,7 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
         route_queue_added(&route->queue, to, outbox, bytes);
 }
 
-/* Whether the other side takes a message with a payload of this size, and <more> bytes in its line than the form has. */
+/* Whether the other side takes a payload of this size, and a line with <more> bytes than the form has. */
 static bool fits(const struct link *link, const struct form *form, uint64_t size, uint64_t more)
 {
     return size <= link->sent_payload_max &&
@@ -425,8 +425,8 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     shard_messages_send(shard, &batch);
 }
 
-/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours on one shard that
- * know the subject by the same name get the same bytes. */
+/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours on one shard
+ * that know the subject by the same name get the same bytes. */
 static uint32_t forward_plain(struct shard *shard)
 {
     struct delivery *d = shard->delivery;

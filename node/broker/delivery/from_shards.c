@@ -136,7 +136,8 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     struct peer *p;
 
     shard_messages_read(bytes, &record);
-    p = shard_find(shard, record.source.client_ref.cid);
+    p = record.kind == SHARD_MESSAGES_MESSAGES ? NULL
+                                               : shard_find(shard, record.source.client_ref.cid);
     shard->step.blocks_others = true;
     shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
     switch (record.kind) {

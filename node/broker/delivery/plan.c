@@ -60,7 +60,7 @@ static size_t plan_bytes(const struct plan *p)
 static void free_all_except(struct plan_cache *cache, const struct plan *kept)
 {
     for (size_t i = 0; i < PLAN_CACHE_SLOTS; i++) {
-        if (cache->is_used[i / PLAN_CACHE_WAYS] && &cache->plans[i] != kept)
+        if (cache->last_used[i / PLAN_CACHE_WAYS] != 0 && &cache->plans[i] != kept)
             plan_free(&cache->plans[i]);
     }
     cache->bytes = kept == NULL ? 0 : plan_bytes(kept);
@@ -874,33 +874,30 @@ bool plan_is_current(const struct plan *p)
     return interest_stamp(&p->account->interest, p->stamp_at) == p->stamp;
 }
 
-static bool plan_is_for(const struct plan *p, const struct account *account, struct bytes subject,
-                        struct bytes left_accounts, uint32_t hash)
+static inline bool plan_is_for(const struct plan *p, const struct account *account,
+                               struct bytes subject, struct bytes left_accounts, uint32_t hash)
 {
     return p->hash == hash && p->account == account && bytes_equal(plan_subject(p), subject) &&
            (bytes_equal(plan_left_accounts(p), left_accounts) || !p->depends_on_left_accounts);
 }
 
-/* Returns the slot for <subject>. Each subject has a pair of slots. A plan in the second slot
- * moves to the first. If there is no plan, the one used less recently is replaced. */
+/* Returns the slot for <subject>. Each subject has a pair of slots. If neither has its plan, the one used less recently
+ * is replaced. */
 static struct plan *find_slot(struct plan_cache *cache, const struct account *account,
                               struct bytes subject, struct bytes left_accounts, uint32_t hash,
                               bool *is_found)
 {
-    uint32_t slot =
+    uint32_t at =
         (hash ^ account->index * ACCOUNT_HASH_FACTOR) % (PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS);
-    struct plan *pair = &cache->plans[slot * PLAN_CACHE_WAYS];
-    struct plan swapped;
+    struct plan *pair = &cache->plans[at * PLAN_CACHE_WAYS];
+    unsigned last = cache->last_used[at] >> 1;
 
     *is_found = true;
-    if (plan_is_for(&pair[0], account, subject, left_accounts, hash))
-        return &pair[0];
-    *is_found = plan_is_for(&pair[1], account, subject, left_accounts, hash);
-    cache->is_used[slot] = true;
-    swapped = pair[0];
-    pair[0] = pair[1];
-    pair[1] = swapped;
-    return &pair[0];
+    if (plan_is_for(&pair[last], account, subject, left_accounts, hash))
+        return &pair[last];
+    cache->last_used[at] = (uint8_t)(2 - last);
+    *is_found = plan_is_for(&pair[1 - last], account, subject, left_accounts, hash);
+    return &pair[1 - last];
 }
 
 /* One change can invalidate thousands of plans, and the publisher decides when they are built again. So an importer

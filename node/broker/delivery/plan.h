@@ -199,8 +199,8 @@ struct plan_match {
 struct plan_cache {
     struct plan *plans;    /* PLAN_CACHE_SLOTS of them; NULL until the first is needed */
     struct plan for_links; /* see plan_for_links() */
-    /* pairs of slots that have ever held a plan */
-    bool is_used[PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS];
+    /* for each pair of slots: 1 or 2 for the one that was used last; 0: neither has ever held a plan */
+    uint8_t last_used[PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS];
     struct plan_match *matches; /* scratch for building */
     unsigned own_shard;
     uint64_t visits; /* for the last plan that was built: see step.h */
@@ -230,8 +230,8 @@ struct plan *plan_find(struct shard *shard, struct account *account, struct byte
 struct plan *plan_find_cheap(struct shard *shard, struct account *account, struct bytes subject,
                              struct bytes left_accounts);
 
-/* Returns a plan without receivers, for messages whose links another shard has chosen. It searches no interest and takes
- * no lock. Valid until the next call. NULL when out of memory. */
+/* Returns a plan without receivers, for messages whose links another shard has chosen. It searches no interest and
+ * takes no lock. Valid until the next call. NULL when out of memory. */
 struct plan *plan_for_links(struct shard *shard, struct account *account, struct bytes subject);
 
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */

@@ -320,8 +320,8 @@ static enum loss find_obstacle(struct shard *shard, struct bytes queue)
     return delivery_reserve_names(shard->delivery) ? LOSS_NONE : LOSS_OUT_OF_MEMORY;
 }
 
-/* Sends message <at> on, or counts it as lost and returns false. The interest may have changed since the plan fitted the
- * message, so the searches use its own subject. */
+/* Sends message <at> on, or counts it as lost and returns false. The interest may have changed since the plan fitted
+ * the message, so the searches use its own subject. */
 static bool reroute_message(struct shard *shard, struct bytes queue, uint16_t at,
                             const struct peer *from, bool was_rerouted)
 {

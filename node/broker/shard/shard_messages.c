@@ -76,6 +76,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
 {
     struct record_head head;
     const char *at = record.data + sizeof head;
+    struct bytes queues, origin, left_accounts;
 
     assert(record.len >= sizeof head);
     memcpy(&head, record.data, sizeof head);
@@ -88,18 +89,25 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     out->subject_max = head.subject_max;
     out->trace = head.trace;
     out->count = head.count;
+    out->links = take_part(&at, head.link_count * sizeof(uint64_t));
+    out->subject = take_part(&at, head.subject_len);
+    queues = take_part(&at, head.queues_len);
+    origin = take_part(&at, head.origin_len);
+    left_accounts = take_part(&at, head.left_accounts_len);
+    /* If a member is left out, gcc clears the whole struct by a slow instruction. */
     out->source = (struct source){.account = head.account,
+                                  .peer = NULL,
                                   .client_ref = head.client_ref,
+                                  .queues = queues,
+                                  .origin = origin,
+                                  .left_accounts = left_accounts,
+                                  .stored_subject = take_part(&at, head.stored_len),
                                   .version = head.version,
                                   .kept = head.kept,
                                   .kind = head.source_kind,
-                                  .reroutes = head.reroutes};
-    out->links = take_part(&at, head.link_count * sizeof(uint64_t));
-    out->subject = take_part(&at, head.subject_len);
-    out->source.queues = take_part(&at, head.queues_len);
-    out->source.origin = take_part(&at, head.origin_len);
-    out->source.left_accounts = take_part(&at, head.left_accounts_len);
-    out->source.stored_subject = take_part(&at, head.stored_len);
+                                  .reroutes = head.reroutes,
+                                  .hops = 0,
+                                  .is_shared = false};
     out->messages = bytes_after(record, padded((size_t)(at - record.data)));
 }
 
