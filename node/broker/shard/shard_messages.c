@@ -8,8 +8,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* A record consists of this head, the links, the subject, the strings of the source, and the messages. The messages
- * begin at a multiple of eight bytes. */
+/* A record consists of this head, the links, the subject, the strings of the source, the heads of the messages, and
+ * their texts. The heads are together, so that the reader need not wait for one cache miss to find the next head. */
 struct record_head {
     struct account *account;
     struct message_trace *trace;
@@ -34,8 +34,8 @@ struct record_head {
     bool is_paid_by_links : 1;
 };
 
-/* The head of a message in a record. Its own subject and its tail follow, unless they are in <block>. */
-struct record_message {
+/* The head of a message in a record. Its text, which is its own subject and its tail, may be in <block> instead. */
+struct __attribute__((packed, may_alias)) record_message {
     struct block *block;
     uint32_t tail_len;
     uint32_t size;
@@ -108,28 +108,25 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
                                   .reroutes = head.reroutes,
                                   .hops = 0,
                                   .is_shared = false};
-    out->messages = bytes_after(record, padded((size_t)(at - record.data)));
+    out->heads = record.data + padded((size_t)(at - record.data));
+    out->texts = out->heads + head.count * sizeof(struct record_message);
 }
 
 struct block *shard_messages_take_message(struct shard_messages_record *record, struct message *m)
 {
-    struct record_message head;
-    struct bytes *rest = &record->messages;
-    size_t before;
+    const struct record_message *head = (const void *)take_part(&record->heads, sizeof *head).data;
+    size_t before = subject_room(head->subject_len);
+    const char *text = head->block != NULL
+                           ? head->block->data
+                           : take_part(&record->texts, before + head->tail_len).data;
 
-    assert(rest->len >= sizeof head);
-    memcpy(&head, rest->data, sizeof head);
-    *rest = bytes_after(*rest, sizeof head);
-    before = subject_room(head.subject_len);
-    *m = (struct message){.tail = (head.block != NULL ? head.block->data : rest->data) + before,
-                          .tail_len = head.tail_len,
-                          .size = head.size,
-                          .header_len = head.header_len,
-                          .reply_len = head.reply_len,
-                          .subject_len = head.subject_len};
-    if (head.block == NULL)
-        *rest = bytes_after(*rest, padded(before + head.tail_len));
-    return head.block;
+    *m = (struct message){.tail = text + before,
+                          .tail_len = head->tail_len,
+                          .size = head->size,
+                          .header_len = head->header_len,
+                          .reply_len = head->reply_len,
+                          .subject_len = head->subject_len};
+    return head->block;
 }
 
 /* Frees the blocks of a record that will not be sent. */
@@ -193,33 +190,34 @@ static bool travels_in_block(const struct message *m)
 static size_t message_room(const struct message *m)
 {
     return sizeof(struct record_message) +
-           (travels_in_block(m) ? 0 : padded(subject_room(m->subject_len) + m->tail_len));
+           (travels_in_block(m) ? 0 : subject_room(m->subject_len) + m->tail_len);
 }
 
-static char *put_message(struct shard *shard, char *at, const struct message *m)
+/* Fills in <head>, and writes the text to <at>. Returns the end of the text. */
+static char *put_message(struct shard *shard, struct record_message *head, char *at,
+                         const struct message *m)
 {
-    struct record_message head = {.tail_len = m->tail_len,
-                                  .size = m->size,
-                                  .header_len = m->header_len,
-                                  .reply_len = m->reply_len,
-                                  .subject_len = m->subject_len};
     const char *text = m->tail - subject_room(m->subject_len);
     size_t len = subject_room(m->subject_len) + m->tail_len;
 
-    if (travels_in_block(m)) {
-        head.block = block_take_loose(len);
-        if (head.block != NULL) {
-            memcpy(head.block->data, text, len);
-            shard->shard_messages.transit_bytes += head.block->capacity;
-        } else { /* out of memory: the other shard counts the loss */
-            head.tail_len = head.subject_len = 0;
-        }
-        memcpy(at, &head, sizeof head);
-        return at + sizeof head;
+    head->tail_len = m->tail_len;
+    head->size = m->size;
+    head->header_len = m->header_len;
+    head->reply_len = m->reply_len;
+    head->subject_len = m->subject_len;
+    head->block = NULL;
+    if (!travels_in_block(m)) {
+        memcpy(at, text, len);
+        return at + len;
     }
-    memcpy(at, &head, sizeof head);
-    memcpy(at + sizeof head, text, len);
-    return at + sizeof head + padded(len);
+    head->block = block_take_loose(len);
+    if (head->block != NULL) {
+        memcpy(head->block->data, text, len);
+        shard->shard_messages.transit_bytes += head->block->capacity;
+    } else { /* out of memory: the other shard counts the loss */
+        head->tail_len = head->subject_len = 0;
+    }
+    return at;
 }
 
 static uint32_t next_message(const struct shard_batch *batch, uint32_t at)
@@ -319,6 +317,7 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         bool waits;
         char *room =
             reserve_record(shard, batch->to, batch->source.account, len, block_bytes, &waits);
+        struct record_message *heads;
         char *to;
 
         if (room == NULL) {
@@ -330,9 +329,10 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         }
         if (shard->trace != NULL)
             message_trace_ref(shard->trace);
-        to = put_names(room, shard, batch, at, count);
+        heads = (void *)put_names(room, shard, batch, at, count);
+        to = (char *)(heads + count);
         for (uint32_t i = 0; i < count; i++, at = next_message(batch, at))
-            to = put_message(shard, to, &batch->messages[at]);
+            to = put_message(shard, &heads[i], to, &batch->messages[at]);
         commit_record(shard, batch->to, len, waits);
         if (waits && batch->source.peer != NULL)
             peer_pause(batch->source.peer);

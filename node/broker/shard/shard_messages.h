@@ -113,7 +113,7 @@ struct shard_messages_record {
     struct bytes subject;        /* SHARD_MESSAGES_NO_RESPONDERS: the reply subject */
     struct bytes links;          /* cids, eight bytes each */
     uint32_t count;              /* number of messages */
-    struct bytes messages;       /* for shard_messages_take_message() */
+    const char *heads, *texts;   /* for shard_messages_take_message() */
 };
 
 /* Reads a complete record from the ring. */
