@@ -9,10 +9,10 @@
 #include <signal.h>
 #include <stdlib.h>
 
-#define ROUNDS_A_PHASE 30
+#define ROUNDS_A_PHASE 16
 #define CONFIRMATIONS_A_PHASE 10 /* before its rounds, which can delay a PONG for too long */
 #define FEW_ROUNDS 4
-#define RELOAD_ONE_IN 8 /* rounds */
+#define LANES_MIN 16 /* of 42: seven shards of each node, to two other nodes */
 #define RECOVERY_NS_MAX (300 * CLOCK_NS_A_SECOND)
 
 /* A lost message counts at most once for each subscriber, and so does its response. */
@@ -39,22 +39,48 @@ static void wait_while(const char *(*lacks)(void))
     require(lack == NULL, "this does not arrive: %s", lack);
 }
 
-/* The moves and reloads come while the messages of this round and of earlier ones are on their way. */
+/* The moves come while the messages of this round and of earlier ones are on their way. */
+static void run_round(void)
+{
+    traffic_send_round();
+    clients_serve(0);
+    for (int i = 0; i < 2; i++)
+        moves += nodes_move_clients(random_below(&chance, NODES), &chance);
+    wait_while(traffic_lacks_room);
+}
+
 static void run_rounds(unsigned count)
 {
-    static const char *const lanes[] = {"always", "always", "always", "auto", "never"};
+    while (count-- > 0)
+        run_round();
+}
 
-    while (count-- > 0) {
-        traffic_send_round();
-        clients_serve(0);
-        for (int i = 0; i < 2; i++)
-            moves += nodes_move_clients(random_below(&chance, NODES), &chance);
-        if (random_below(&chance, RELOAD_ONE_IN) == 0) {
-            unsigned node = random_below(&chance, HUB_NODES);
+/* Lets all nodes open lanes, and goes on until enough of them have carried messages. */
+static void open_lanes(void)
+{
+    uint64_t end_ns = clock_now_ns() + RECOVERY_NS_MAX;
 
-            nodes_set_lanes(node, lanes[random_below(&chance, sizeof lanes / sizeof lanes[0])]);
-        }
-        wait_while(traffic_lacks_room);
+    for (unsigned i = 0; i < HUB_NODES; i++)
+        nodes_set_lanes(i, "always");
+    while (proxy_counts().lanes_open < LANES_MIN) {
+        require(clock_now_ns() < end_ns, "too few lanes carry messages");
+        run_round();
+    }
+}
+
+/* Goes on until a random node has closed a lane, in the middle of the traffic. */
+static void close_lanes(void)
+{
+    uint64_t end_ns = clock_now_ns() + RECOVERY_NS_MAX;
+    unsigned closed = proxy_counts().lanes_closed;
+    unsigned node = random_below(&chance, HUB_NODES);
+
+    nodes_set_lanes(node, "never");
+    for (unsigned rounds = 1; proxy_counts().lanes_closed == closed; rounds++) {
+        require(clock_now_ns() < end_ns, "no lane closes");
+        if (rounds % FEW_ROUNDS == 0) /* perhaps the node had none */
+            nodes_set_lanes(++node % HUB_NODES, "never");
+        run_round();
     }
 }
 
@@ -96,7 +122,10 @@ static void run_reliable_phase(void)
 {
     traffic_confirm(CONFIRMATIONS_A_PHASE);
     wait_while(traffic_lacks_pongs);
+    open_lanes();
     run_rounds(ROUNDS_A_PHASE);
+    close_lanes();
+    run_rounds(FEW_ROUNDS);
     wait_for_messages();
 }
 
@@ -114,6 +143,8 @@ static const char *lacks_closing(void)
 
 static void cut(enum proxy_target target)
 {
+    open_lanes();
+    wait_for_messages();
     traffic_set_reliable(false);
     run_rounds(FEW_ROUNDS);
     proxy_freeze(target);
@@ -192,10 +223,11 @@ int main(void)
     wait_for_cluster();
     lost_at_start = nodes_count_lost().total;
     for (unsigned long long i = 0; i < cycles; i++) {
-        run_reliable_phase();
+        open_lanes();
         traffic_flood();
         run_rounds(FEW_ROUNDS);
         wait_for_messages();
+        run_reliable_phase();
     }
     require(nodes_count_lost().total == lost_at_start, "the nodes count losses without a cut");
     for (unsigned long long i = 0; i < 3 * cycles; i++) {

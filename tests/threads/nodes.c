@@ -11,6 +11,7 @@
 #include "tests/threads/require.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define SHARDS 8
 #define HUB_OF_LEAF 2
@@ -42,6 +43,7 @@ struct test_node {
     pthread_t thread;
     char path[32]; /* of its configuration */
     char *args[3];
+    const char *lanes;
 };
 
 static struct test_node nodes[NODES];
@@ -88,6 +90,7 @@ static void write_config(unsigned index, const char *lanes)
     FILE *file = fopen(nodes[index].path, "w");
 
     require(file != NULL, "cannot write %s", nodes[index].path);
+    nodes[index].lanes = lanes;
     fprintf(file, "server_name: n%u\n%s", index, common_config);
     if (index == LEAF) {
         fprintf(file,
@@ -226,6 +229,8 @@ static void reload(struct node *node, void *arg)
 
 void nodes_set_lanes(unsigned index, const char *lanes)
 {
+    if (strcmp(nodes[index].lanes, lanes) == 0)
+        return;
     write_config(index, lanes);
     call_node(index, (struct call){.act = reload});
     unlink(nodes[index].path);

@@ -27,7 +27,7 @@ uint16_t nodes_client_port(unsigned index);
 /* Moves about a third of a node's clients to random shards, and checks all its shards. Returns how many have moved. */
 unsigned nodes_move_clients(unsigned index, struct random *random);
 
-/* Reloads a node of the cluster with this value of cluster.lanes. */
+/* Reloads a node of the cluster with this value of cluster.lanes, unless it has that value. Keeps the pointer. */
 void nodes_set_lanes(unsigned index, const char *lanes);
 
 /* Returns 0 if a route or the leaf connection is missing. Otherwise returns a number that changes whenever one of them

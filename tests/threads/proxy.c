@@ -91,6 +91,7 @@ static void classify(struct pair *pair, const struct flow *flow)
     if (pair->is_lane && pair->sender == NULL && contains(flow, "RMSG ")) {
         pair->sender = flow;
         proxy.counts.lanes_used++;
+        proxy.counts.lanes_open++;
     }
 }
 
@@ -127,6 +128,7 @@ static void free_pair(unsigned index)
 
     close(pair->flows[0].from);
     close(pair->flows[1].from);
+    proxy.counts.lanes_open -= pair->sender != NULL;
     proxy.counts.lanes_closed += pair->sender != NULL && !pair->is_cut;
     proxy.closing -= pair->is_cut;
     proxy.pairs[index] = proxy.pairs[--proxy.count];

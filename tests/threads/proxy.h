@@ -14,6 +14,7 @@ enum proxy_target { PROXY_ALL, PROXY_ONE_ROUTE, PROXY_ONE_LANE };
 
 struct proxy_counts {
     unsigned lanes_used;   /* lanes that have carried messages */
+    unsigned lanes_open;   /* those among them that are still open */
     unsigned lanes_closed; /* those among them that a node has closed */
     unsigned cuts;         /* connections */
 };
