@@ -20,7 +20,7 @@
 
 unsigned long long test_seed;
 static struct random chance;
-static unsigned moves;
+static struct move_counts moves;
 
 /* Serves the clients until <lacks> returns NULL. Returns its text if nothing has arrived for <silence_ms>. */
 static const char *serve_while(const char *(*lacks)(void), int silence_ms)
@@ -45,7 +45,7 @@ static void run_round(void)
     traffic_send_round();
     clients_serve(0);
     for (int i = 0; i < 2; i++)
-        moves += nodes_move_clients(random_below(&chance, NODES), &chance);
+        nodes_move_connections(random_below(&chance, NODES), &chance, &moves);
     wait_while(traffic_lacks_room);
 }
 
@@ -189,13 +189,15 @@ static void report(void)
     struct proxy_counts proxy = proxy_counts();
 
     fprintf(stderr,
-            "published=%llu received=%llu skipped=%llu confirmed=%llu gaps=%llu moves=%u "
+            "published=%llu received=%llu skipped=%llu confirmed=%llu gaps=%llu "
+            "moved_clients=%u moved_lanes=%u moved_leafs=%u "
             "lanes_used=%u lanes_closed=%u cuts=%u pauses=%llu\n",
             (unsigned long long)traffic.published, (unsigned long long)traffic.received,
             (unsigned long long)traffic.skipped, (unsigned long long)traffic.confirmed,
-            (unsigned long long)traffic.gaps, moves, proxy.lanes_used, proxy.lanes_closed,
-            proxy.cuts, (unsigned long long)nodes_count_pauses());
-    require(moves >= ROUNDS_A_PHASE, "too few clients have moved");
+            (unsigned long long)traffic.gaps, moves.clients, moves.lanes, moves.leafs,
+            proxy.lanes_used, proxy.lanes_closed, proxy.cuts,
+            (unsigned long long)nodes_count_pauses());
+    require(moves.clients > 0 && moves.lanes > 0, "too few connections have moved");
     require(traffic.skipped > 0 && traffic.gaps > 0, "the cuts have lost no message");
 }
 

@@ -2,6 +2,7 @@
 
 #include "lib/settings/settings.h"
 #include "node/broker/client/client.h"
+#include "node/broker/cluster/lane.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 #include "node/runtime/reload.h"
@@ -15,12 +16,16 @@
 
 #define SHARDS 8
 #define HUB_OF_LEAF 2
+#define LEAF_CONNECTIONS 2
 
-/* No timeout may pass on a busy machine. Rare PINGs also keep timers from hiding a missed wake-up. */
+#define PINGING_NODE 1 /* The others send no PINGs, whose timers would hide a missed wake-up. */
+
+/* No timeout may pass on a busy machine. */
 static const char common_config[] =
     "listen: \"127.0.0.1:-1\", shards: 8, write_deadline: 1h, ping_interval: 1h, ping_max: 1000\n"
     "authorization { timeout: 60 }\n";
 
+/* The leaf connection of SHOP stays on the home shard, because of its last values. That of MILL moves. */
 static const char hub_config[] =
     "accounts {\n"
     "  SHOP {\n"
@@ -33,6 +38,7 @@ static const char hub_config[] =
     "    last_value: [ \"t.value.>\", { subject: \"t.kept.>\", keep: 100000 } ]\n"
     "    work_queues: [ { subject: \"t.job.>\", group: workers, max_in_flight: 16, max_work: 1h,\n"
     "                     max_wait: 10m, max_pending: 60mb } ] }\n"
+    "  MILL { users: [ { user: mill, password: mill } ] }\n"
     "  WEB {\n"
     "    users: [ { user: web, password: web } ]\n"
     "    imports: [ { stream: { account: SHOP, subject: \"exported.>\" }, prefix: shop }\n"
@@ -94,16 +100,18 @@ static void write_config(unsigned index, const char *lanes)
     fprintf(file, "server_name: n%u\n%s", index, common_config);
     if (index == LEAF) {
         fprintf(file,
-                "accounts { SHOP { users: [ { user: shop, password: shop } ] } }\n"
+                "accounts { SHOP { users: [ { user: shop, password: shop } ] }\n"
+                "  MILL { users: [ { user: mill, password: mill } ] } }\n"
                 "leafnodes { reconnect: 100ms, dial_timeout: 5m, remotes: [\n"
-                "  { url: \"nats-leaf://shop:shop@127.0.0.1:%u\", account: SHOP } ] }\n",
-                proxy_port(LEAF));
+                "  { url: \"nats-leaf://shop:shop@127.0.0.1:%u\", account: SHOP }\n"
+                "  { url: \"nats-leaf://mill:mill@127.0.0.1:%u\", account: MILL } ] }\n",
+                proxy_port(LEAF), proxy_port(LEAF));
     } else {
         fprintf(file,
                 "%scluster { name: test, listen: \"127.0.0.1:-1\", advertise: \"127.0.0.1:%u\"\n"
-                "  lanes: %s, ping_interval: 1h, ping_max: 1000\n"
+                "  lanes: %s, ping_interval: %s, ping_max: 1000\n"
                 "  authorization { user: node, password: node, timeout: \"10m\" }\n  routes: [\n",
-                hub_config, proxy_port(index), lanes);
+                hub_config, proxy_port(index), lanes, index == PINGING_NODE ? "500ms" : "1h");
         for (unsigned other = 0; other < index; other++)
             fprintf(file, "    \"nats-route://node:node@127.0.0.1:%u\"\n", proxy_port(other));
         fprintf(file, "] }\n");
@@ -189,36 +197,47 @@ uint16_t nodes_client_port(unsigned index)
 
 /* --- changes --------------------------------------------------------------------------------- */
 
-struct moves {
+struct moving {
     struct random *random;
-    unsigned count;
+    struct move_counts *counts;
 };
 
-static void move_clients(struct node *node, void *arg)
+/* Returns the counter for a connection that may move, or NULL. */
+static unsigned *counter_of(const struct connection *conn, struct move_counts *counts)
 {
-    struct moves *moves = arg;
+    struct peer *p = conn->peer;
+
+    if (p == NULL || conn->handshake != NULL || peer_is_closing(p))
+        return NULL;
+    if (lane_of(p) != NULL)
+        return lane_of(p)->is_placed ? &counts->lanes : NULL;
+    return p->type == PEER_CLIENT ? &counts->clients : NULL;
+}
+
+static void move_connections(struct node *node, void *arg)
+{
+    struct moving *moving = arg;
 
     for (unsigned from = 0; from < SHARDS; from++) {
         for (struct connection *conn = node->workers[from].connections, *next; conn != NULL;
              conn = next) {
-            unsigned to = random_below(moves->random, 3 * SHARDS);
+            unsigned to = random_below(moving->random, 3 * SHARDS);
+            unsigned *counter = counter_of(conn, moving->counts);
 
             next = conn->next;
-            if (to < SHARDS && to != from && conn->peer != NULL && conn->handshake == NULL &&
-                conn->peer->type == PEER_CLIENT && !peer_is_closing(conn->peer))
-                moves->count += connection_move(conn, &node->workers[to]);
+            if (to < SHARDS && to != from && counter != NULL)
+                *counter += connection_move(conn, &node->workers[to]);
         }
     }
     for (unsigned i = 0; i < SHARDS; i++)
         shard_check(&node->workers[i].shard);
 }
 
-unsigned nodes_move_clients(unsigned index, struct random *random)
+void nodes_move_connections(unsigned index, struct random *random, struct move_counts *counts)
 {
-    struct moves moves = {.random = random};
+    struct moving moving = {.random = random, .counts = counts};
 
-    call_node(index, (struct call){.act = move_clients, .arg = &moves, .stops_workers = true});
-    return moves.count;
+    call_node(index, (struct call){.act = move_connections, .arg = &moving, .stops_workers = true});
 }
 
 static void reload(struct node *node, void *arg)
@@ -269,7 +288,7 @@ uint64_t nodes_identify_links(void)
 
     for (unsigned i = 0; i < NODES; i++)
         call_node(i, (struct call){.act = add_links, .arg = &links, .stops_workers = true});
-    return links.count == HUB_NODES * (HUB_NODES - 1) + 2 ? links.cids : 0;
+    return links.count == HUB_NODES * (HUB_NODES - 1) + 2 * LEAF_CONNECTIONS ? links.cids : 0;
 }
 
 static void add_pauses(struct node *node, void *sum)

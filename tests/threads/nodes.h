@@ -13,6 +13,12 @@
 #define LEAF HUB_NODES /* the index of the leaf node */
 #define NODES (HUB_NODES + 1)
 
+struct move_counts {
+    unsigned clients;
+    unsigned lanes;
+    unsigned leafs;
+};
+
 struct lost_counts {
     uint64_t by_reason[LOSS_COUNT];
     uint64_t total; /* with those that are perhaps lost */
@@ -24,8 +30,8 @@ void nodes_stop(void);
 
 uint16_t nodes_client_port(unsigned index);
 
-/* Moves about a third of a node's clients to random shards, and checks all its shards. Returns how many have moved. */
-unsigned nodes_move_clients(unsigned index, struct random *random);
+/* Moves about a third of a node's connections to random shards, adds them to <counts>, and checks all shards. */
+void nodes_move_connections(unsigned index, struct random *random, struct move_counts *counts);
 
 /* Reloads a node of the cluster with this value of cluster.lanes, unless it has that value. Keeps the pointer. */
 void nodes_set_lanes(unsigned index, const char *lanes);

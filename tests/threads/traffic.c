@@ -36,6 +36,7 @@ enum kind {
 #define REQUESTS (BIT(CONFIRMED) - BIT(REQUEST))
 #define ALL_KINDS (BIT(KINDS) - 1)
 #define LEAF_KINDS (ALL_KINDS & ~(BIT(VALUE) | BIT(KEPT) | BIT(CONFIRMED)))
+#define MILL_KINDS (BIT(PLAIN) | BIT(WIDE) | BIT(QUEUED) | BIT(REQUEST) | BIT(REQUEST + LEAF))
 #define MIXED (BIT(OPEN) | BIT(SECRET))
 #define UNDER_T (BIT(PLAIN) | MIXED | BIT(VALUE) | BIT(KEPT) | BIT(QUEUED) | BIT(JOB))
 #define COUNTED_ONCE (BIT(QUEUED) | BIT(JOB) | REQUESTS | BIT(CONFIRMED))
@@ -68,6 +69,8 @@ static struct publisher publishers[] = {
     PUBLISHER(2, "shop", ALL_KINDS),     PUBLISHER(2, "shop", ALL_KINDS),
     PUBLISHER(LEAF, "shop", LEAF_KINDS), PUBLISHER(LEAF, "shop", LEAF_KINDS),
     PUBLISHER(0, "web", REQUESTS),       PUBLISHER(2, "web", REQUESTS),
+    PUBLISHER(0, "mill", MILL_KINDS),    PUBLISHER(2, "mill", MILL_KINDS),
+    PUBLISHER(LEAF, "mill", MILL_KINDS),
 };
 
 #define PUBLISHERS COUNT_OF(publishers)
@@ -120,7 +123,21 @@ static const struct role {
     {1, "shop", "ask.1", BIT(REQUEST + 1), ANSWERS},
     {2, "shop", "ask.2", BIT(REQUEST + 2), ANSWERS},
     {LEAF, "shop", "ask.3", BIT(REQUEST + LEAF), ANSWERS},
+    {1, "mill", "t.plain.*", BIT(PLAIN), 0},
+    {LEAF, "mill", "t.plain.*", BIT(PLAIN), 0},
+    {2, "mill", "wide.>", BIT(WIDE), 0},
+    {LEAF, "mill", "wide.>", BIT(WIDE), 0},
+    {1, "mill", "t.queue.* group", BIT(QUEUED), SHARES},
+    {LEAF, "mill", "t.queue.* group", BIT(QUEUED), SHARES | CHANGES},
+    {0, "mill", "ask.0", BIT(REQUEST), ANSWERS},
+    {LEAF, "mill", "ask.3", BIT(REQUEST + LEAF), ANSWERS},
 };
+
+/* The account MILL shares nothing with the others. */
+static bool may_hear(const struct role *role, unsigned from)
+{
+    return (strcmp(role->user, "mill") == 0) == (strcmp(publishers[from].user, "mill") == 0);
+}
 
 struct subscriber {
     struct test_client client; /* first */
@@ -342,6 +359,7 @@ static void on_message(struct test_client *client, const struct received *messag
         return;
     }
     label = read_label(message, s->role->kinds);
+    require(may_hear(s->role, label.from), "%s has reached another account", message->subject);
     if (label.kind == VALUE)
         check_value(s, label, message);
     if ((s->role->flags & SHARES) != 0)
@@ -495,7 +513,7 @@ static const char *lacks_in_order(unsigned from, enum kind kind, unsigned count)
 {
     for (size_t i = 0; i < COUNT_OF(roles); i++) {
         if ((roles[i].flags & (SHARES | CHANGES)) == 0 && (roles[i].kinds & BIT(kind)) != 0 &&
-            subscribers[i].next[from][kind] < count)
+            may_hear(&roles[i], from) && subscribers[i].next[from][kind] < count)
             return describe("a message", &roles[i], from, kind);
     }
     return NULL;
