@@ -1,5 +1,5 @@
 /* Batches must not change what clients receive: see delivery.h. */
-#include "tests/unit/broker/fixture.h"
+#include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 
 /* Several clients send random lines in turn. We compare what they receive when the lines come
  * one by one and when they come together. There are no queue groups, because their members are
- * chosen at random. */
+ * chosen at random. With several shards, another node also receives the messages. */
 
 #define CLIENTS 4
 #define CHUNKS 40
@@ -63,11 +63,13 @@ static const char *random_line(struct random *r)
     case 4:
         return "PING\r\n";
     case 5:
-        return text_of(
-            "CONNECT {\"verbose\":%s,\"echo\":%s,\"headers\":true,"
-            "\"no_responders\":%s,\"pedantic\":%s}\r\n",
-            random_below(r, 8) == 0 ? "true" : "false", random_below(r, 4) == 0 ? "false" : "true",
-            random_below(r, 2) == 0 ? "false" : "true", random_below(r, 8) == 0 ? "true" : "false");
+        return text_of("CONNECT {\"verbose\":%s,\"echo\":%s,\"headers\":true,"
+                       "\"no_responders\":%s,\"pedantic\":%s}\r\n",
+                       random_below(r, 8) == 0 ? "true" : "false",
+                       random_below(r, 4) == 0 ? "false" : "true",
+                       /* the 503 from another shard arrives after the rest of a chunk */
+                       random_below(r, 2) == 0 || fixture.shard_count > 1 ? "false" : "true",
+                       random_below(r, 8) == 0 ? "true" : "false");
     default:
         return random_publish(r);
     }
@@ -121,20 +123,36 @@ static void send_one_by_one(struct client *c, const char *chunk)
 
 enum presentation { IN_CHUNKS, IN_CHUNKS_COPIED, IN_OPERATIONS, PRESENTATIONS };
 
-/* Returns everything that the clients receive; the caller frees it. */
-static char *run_conversation(uint64_t seed, enum presentation presentation)
+/* Leaves out the interest: a chunk sends only its net result. */
+static void print_messages(FILE *out, const char *text)
 {
+    for (const char *end; (end = strchr(text, '\n')) != NULL; text = end + 1) {
+        if (strncmp(text, "RS", 2) != 0)
+            fwrite(text, 1, (size_t)(end + 1 - text), out);
+    }
+}
+
+/* Returns everything that the clients and the other node receive; the caller frees it. */
+static char *run_conversation(uint64_t seed, unsigned shards, enum presentation presentation)
+{
+    struct fake_route *node = NULL;
     struct client *clients[CLIENTS];
     struct random r;
     char *text;
     size_t len;
     FILE *all = open_memstream(&text, &len);
 
-    fixture_open(1);
+    if (shards == 1) {
+        fixture_open(1);
+    } else {
+        cluster_open(shards);
+        node = natter_dials_in("b");
+        fake_route_say(node, seed % 2 == 0 ? "RS+ $G >\r\n" : "RS+ $G *\r\nRS+ $G a.b\r\n");
+    }
     fixture.pieces = presentation == IN_CHUNKS ? WHOLE : WHOLE_COPIED;
     random_init(&r, seed);
     for (int i = 0; i < CLIENTS; i++) {
-        clients[i] = i == 0 ? join_saying(0, "{\"verbose\":false}") : join(0);
+        clients[i] = i == 0 ? join_saying(0, "{\"verbose\":false}") : join((unsigned)i % shards);
         heard(clients[i]);
     }
     for (int i = 0; i < CHUNKS; i++) {
@@ -147,6 +165,8 @@ static char *run_conversation(uint64_t seed, enum presentation presentation)
             say(c, chunk);
         for (int t = 0; t < CLIENTS; t++)
             fprintf(all, "\n%d: %s", t, heard(clients[t]));
+        if (node != NULL)
+            print_messages(all, fake_route_heard(node));
     }
     fclose(all);
     fixture_close();
@@ -155,11 +175,12 @@ static char *run_conversation(uint64_t seed, enum presentation presentation)
 
 Test(batches, do_not_change_what_clients_receive)
 {
-    for (uint64_t seed = 1; seed <= 20; seed++) {
+    for (uint64_t seed = 1; seed <= 36; seed++) {
         char *received[PRESENTATIONS];
 
         for (int presentation = 0; presentation < PRESENTATIONS; presentation++)
-            received[presentation] = run_conversation(seed, (enum presentation)presentation);
+            received[presentation] =
+                run_conversation(seed, seed <= 20 ? 1 : 3, (enum presentation)presentation);
         cr_expect(is_text(received[IN_CHUNKS], received[IN_OPERATIONS]), "seed %llu",
                   (unsigned long long)seed);
         cr_expect(is_text(received[IN_CHUNKS_COPIED], received[IN_OPERATIONS]), "copied, seed %llu",

@@ -272,6 +272,46 @@ Test(many_subjects, each_follow_their_own_rule_for_slow_subscribers_on_another_s
     cr_expect_str_eq(heard(reader), each("MSG", "s.1 s.secret s.333 s.1 s.4", "7 "));
 }
 
+Test(many_subjects, are_stored_only_if_their_own_subject_has_last_values)
+{
+    struct fake_route *b = node_with("b", "");
+    const char *text;
+
+    configure("last_value: [ \"s.333\", \"*.4\" ]");
+    subscribed(join(2), "SUB s.* 7\r\n");
+    say(join(1), each("PUB", "s.1 s.333 s.2", ""));
+    fake_route_say(b, each("RMSG $G", "s.1 s.4 s.2", ""));
+    text = heard(subscribed(join(0), "SUB s.* 7\r\n"));
+    cr_expect_eq(count_of(text, "MSG "), 2);
+    cr_expect_eq(count_of(text, "MSG s.333 ") + count_of(text, "MSG s.4 "), 2);
+}
+
+Test(many_subjects, do_not_overfill_the_line_of_a_route)
+{
+    struct fake_route *b = node_with("b", "RS+ $G s.*\r\n");
+
+    fixture.options.max_control_line = CONTROL_LINE_BYTES_MAX;
+    say(join(1), each("PUB", text_of("s.1 s.%s s.2", large('l', 65500)), ""));
+    cr_expect(is_text(fake_route_heard(b), each("RMSG $G", "s.1 s.2", "")));
+    cr_expect_eq(b->route->link.dropped, 1);
+}
+
+/* The other shard may need a plan for each subject, and cannot interrupt a record. */
+Test(many_subjects, go_in_short_records_to_many_subscribers)
+{
+    struct client *feed = join(1);
+    const char *subjects = "";
+    uint32_t before;
+
+    for (unsigned i = 0; i < 400; i++)
+        subjects = text_of("%s s.%u", subjects, i);
+    for (unsigned i = 0; i < 100; i++)
+        subscribed(join(2), "SUB s.* 7\r\n");
+    before = fixture.records;
+    say(feed, each("PUB", subjects, ""));
+    cr_expect_eq(fixture.records - before, 2);
+}
+
 /* --- interest that changes while the record is on its way --- */
 
 static void publish_without_carrying(struct client *feed, const char *lines)
