@@ -61,7 +61,7 @@ static void collect_cluster(const struct cluster *cluster, struct monitor_facts 
     if (cluster == NULL)
         return;
     facts->admission = cluster->admission.state;
-    facts->of_routes = cluster_traffic(cluster);
+    facts->of_routes = cluster_traffic(cluster, &facts->usage.sum);
     facts->members_unreachable = dial_targets_count_unreachable(&cluster->dial_targets);
     facts->members += facts->routes + facts->members_unreachable;
 }

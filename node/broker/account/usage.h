@@ -31,6 +31,10 @@ struct shard_stats {
     uint64_t leaf_in_bytes;
     uint64_t leaf_out_msgs;
     uint64_t leaf_out_bytes;
+    uint64_t lane_in_msgs; /* the part of lanes */
+    uint64_t lane_in_bytes;
+    uint64_t lane_out_msgs;
+    uint64_t lane_out_bytes;
     uint64_t held; /* messages delayed by a rate limit */
 };
 

@@ -108,7 +108,7 @@ bool cluster_is_flushed(const struct cluster *cluster)
     return true;
 }
 
-struct shard_stats cluster_traffic(const struct cluster *cluster)
+struct shard_stats cluster_traffic(const struct cluster *cluster, const struct shard_stats *shards)
 {
     struct shard_stats sum = cluster->past;
 
@@ -117,7 +117,10 @@ struct shard_stats cluster_traffic(const struct cluster *cluster)
 
         usage_sum(&sum, &traffic);
     }
-    lanes_add_traffic(cluster, &sum);
+    sum.in_msgs += shards->lane_in_msgs;
+    sum.in_bytes += shards->lane_in_bytes;
+    sum.out_msgs += shards->lane_out_msgs;
+    sum.out_bytes += shards->lane_out_bytes;
     return sum;
 }
 

@@ -226,10 +226,14 @@ void lane_closed(struct peer *p)
     struct route *link = route_of(p);
     struct lane *lane = link->lane;
     struct lanes_shared *shared = lane == NULL ? NULL : lane->shared;
+    bool is_silent = p->status == STATUS_STALE || status_fate(p->status) == CLOSES_SLOW;
+    enum status none = STATUS_OK;
 
     if (shared == NULL)
         return;
-    if (carries_messages(lane->stage) && !atomic_exchange(&shared->is_broken, true))
+    if (carries_messages(lane->stage) &&
+        atomic_compare_exchange_strong(&shared->failure, &none,
+                                       is_silent ? p->status : STATUS_LANE_BROKEN))
         wake_home(link);
     lane_set_stage(link, LANE_ENDED);
     lane_unlist(link);

@@ -37,7 +37,8 @@ struct lanes_shared {
     uint64_t route_cid;
     /* By the sending shard. The home shard adds a lane, and the lane removes itself when it closes. */
     _Atomic(struct route *) slots[LANE_WAYS][SHARDS_MAX];
-    _Atomic bool is_broken; /* a lane has closed before its end, so the route must close */
+    _Atomic(enum status)
+        failure; /* why the route must close, or has; STATUS_OK: no lane has broken */
     _Atomic uint32_t active;
 
     _Atomic uint32_t arrived;  /* lanes that wait at a barrier */

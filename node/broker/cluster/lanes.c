@@ -32,6 +32,7 @@ struct lanes {
     } senders[SHARDS_MAX];
 
     /* incoming */
+    uint64_t incoming_cids[SHARDS_MAX];
     uint64_t barrier; /* the number of the one at which the route waits; 0: none */
     unsigned barrier_ticks;
 };
@@ -103,17 +104,8 @@ void lanes_route_opened(struct route *route)
         lane_send(route, "KEY %s", lanes->key);
 }
 
-static void add_traffic(const struct lanes *lanes, struct shard_stats *sum)
+static void free_lanes(struct lanes *lanes)
 {
-    sum->in_msgs += atomic_load(&lanes->shared.counts[LANE_IN_MSGS]);
-    sum->in_bytes += atomic_load(&lanes->shared.counts[LANE_IN_BYTES]);
-    sum->out_msgs += atomic_load(&lanes->shared.counts[LANE_OUT_MSGS]);
-    sum->out_bytes += atomic_load(&lanes->shared.counts[LANE_OUT_BYTES]);
-}
-
-static void free_lanes(struct cluster *cluster, struct lanes *lanes)
-{
-    add_traffic(lanes, &cluster->past);
     LIST_REMOVE(lanes);
     free(lanes->shared.marks);
     free(lanes);
@@ -128,7 +120,7 @@ void lanes_route_closed(struct route *route)
         return;
     route->lanes = NULL;
     lanes->route = NULL;
-    atomic_store(&lanes->shared.is_broken, true);
+    atomic_store(&lanes->shared.failure, STATUS_LANE_ENDED);
     for (struct route *r = cluster_find(cluster, route->info.server_id);
          r != NULL && lanes->has_had_lanes;
          r = cluster_next_route(cluster, ROUTE_BY_ID, route->info.server_id, r))
@@ -137,11 +129,20 @@ void lanes_route_closed(struct route *route)
         stop_soon(cluster);
 }
 
+static bool close_if_broken(struct lanes *lanes)
+{
+    enum status failure = atomic_load(&lanes->shared.failure);
+
+    if (failure != STATUS_OK)
+        peer_close(&lanes->route->peer, failure);
+    return failure != STATUS_OK;
+}
+
 void lanes_fini(struct cluster *cluster)
 {
     for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
         next = lanes->next;
-        free_lanes(cluster, lanes);
+        free_lanes(lanes);
     }
 }
 
@@ -155,10 +156,15 @@ uint64_t lanes_count(const struct route *route, enum lane_count count)
     return route->lanes == NULL ? 0 : atomic_load(&route->lanes->shared.counts[count]);
 }
 
-void lanes_add_traffic(const struct cluster *cluster, struct shard_stats *sum)
+struct route *lanes_find_route(const struct cluster *cluster, uint64_t cid)
 {
-    for (const struct lanes *lanes = cluster->lanes; lanes != NULL; lanes = lanes->next)
-        add_traffic(lanes, sum);
+    for (const struct lanes *lanes = cluster->lanes; lanes != NULL; lanes = lanes->next) {
+        for (unsigned i = 0; i < SHARDS_MAX && lanes->has_had_lanes && cid != 0; i++) {
+            if (lanes->incoming_cids[i] == cid)
+                return lanes->route;
+        }
+    }
+    return NULL;
 }
 
 /* --- opening ---------------------------------------------------------------------------------- */
@@ -255,6 +261,8 @@ static bool add_lane(struct lanes *lanes, struct route *link, enum lane_way way,
     link->lane = lane;
     copy_node(link, lanes->route, name);
     lanes->has_had_lanes = true;
+    if (way == LANE_IN)
+        lanes->incoming_cids[sender] = link->peer.cid;
     atomic_fetch_add(&link->cluster->lane_count, 1);
     atomic_store(&lanes->shared.slots[way][sender], link);
     return true;
@@ -330,10 +338,8 @@ void lanes_note_work(struct route *route, unsigned sender, uint64_t work)
 
     if (lanes == NULL)
         return;
-    if (atomic_load(&lanes->shared.is_broken)) {
-        peer_close(&route->peer, STATUS_LANE_BROKEN);
+    if (close_if_broken(lanes))
         return;
-    }
     atomic_fetch_add(&lanes->shared.work[sender], work);
     if (sender != SHARD_HOME && route->peer.shard->options->cluster_lanes == LANES_ALWAYS &&
         may_send_on_lanes(route)) {
@@ -394,7 +400,7 @@ void lanes_tick(struct cluster *cluster)
             ++lanes->barrier_ticks > LANES_BARRIER_TICKS)
             peer_close(&lanes->route->peer, STATUS_LANE_BROKEN);
         if (lanes->route == NULL && !lanes->has_had_lanes)
-            free_lanes(cluster, lanes);
+            free_lanes(lanes);
     }
 }
 
@@ -682,7 +688,7 @@ static void close_lanes(struct cluster *cluster, struct lanes *lanes)
                 peer_close(&link->peer, cluster->ends_lanes ? STATUS_SHUTDOWN : STATUS_LANE_ENDED);
         }
     }
-    free_lanes(cluster, lanes);
+    free_lanes(lanes);
 }
 
 void lanes_while_stopped(struct cluster *cluster)
@@ -695,8 +701,8 @@ void lanes_while_stopped(struct cluster *cluster)
             cluster); /* each MARK that a lane may wait for precedes the barrier */
     for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
         next = lanes->next;
-        if (lanes->route != NULL && atomic_load(&lanes->shared.is_broken))
-            peer_close(&lanes->route->peer, STATUS_LANE_BROKEN);
+        if (lanes->route != NULL)
+            close_if_broken(lanes);
         if (lanes->route != NULL && lanes->barrier != 0)
             end_barrier_if_reached(lanes);
         if (lanes->route != NULL && lanes->has_had_lanes)

@@ -27,9 +27,9 @@
 #define LANES_BARRIER_TICKS 40 /* the route closes if it waits longer */
 #define LANES_RETRY_TICKS 4    /* between two attempts to open a lane; it doubles six times */
 
-/* lane_work() of a shard for one node in one tick: 50,000 small messages a second open a lane. */
-#define LANES_BUSY_WORK 12500
-#define LANES_IDLE_WORK 1250
+/* lane_work() of a shard for one node in one tick: 20,000 small messages a second open a lane. */
+#define LANES_BUSY_WORK 5000
+#define LANES_IDLE_WORK 500
 
 /* A barrier would take long behind so many pending bytes on one connection, so those that can wait do so. */
 #define LANES_BEHIND_BYTES ((size_t)16 << 20)
@@ -93,7 +93,7 @@ void lanes_register(struct route *link);
 uint32_t lanes_active(const struct route *route);
 uint64_t lanes_count(const struct route *route, enum lane_count count);
 
-/* Adds the traffic of all lanes that is not in cluster->past. */
-void lanes_add_traffic(const struct cluster *cluster, struct shard_stats *sum);
+/* Returns the route of the incoming lane <cid>, on whichever shard that is, or NULL. */
+struct route *lanes_find_route(const struct cluster *cluster, uint64_t cid);
 
 #endif

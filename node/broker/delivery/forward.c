@@ -133,6 +133,10 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
         return;
     }
     deliver_pieces(shard, to, outbox, what);
+    if (route != NULL && route->lane != NULL) {
+        shard->stats.lane_out_msgs += what->count;
+        shard->stats.lane_out_bytes += what->payload_bytes;
+    }
     if (must_wait && !peer_is_closing(to)) /* after running out of memory, its queue is gone */
         route_queue_added(&route->queue, to, outbox, bytes);
 }

@@ -7,7 +7,7 @@
  *     RMSG account subject | workers audit size     also for one member of each of these groups
  *
  * Nodes that get the same bytes share one rendering. All routes belong to one shard, the home; other shards
- * send it the messages and the names.
+ * send it the messages and the names, unless they have a lane to that node (cluster/lane.h).
  *
  * Threads   the shard's.
  * Limits    Messages that do not fit into a link, or are too large for its other side, are dropped: see link/link.h. */

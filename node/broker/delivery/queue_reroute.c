@@ -5,6 +5,7 @@
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
 #include "node/broker/delivery/delivery.h"
@@ -151,12 +152,18 @@ static struct route *choose_next_node(struct shard *shard, struct bytes queue,
     return search.next;
 }
 
-/* Returns the connection that the messages came from, on the home shard. NULL: it has closed. */
+/* Returns the connection that the messages came from, on the home shard; for a lane, its route. NULL: it has closed, or
+ * belongs to another shard. */
 static struct peer *sender_of(struct shard *shard)
 {
     const struct delivery *d = shard->delivery;
+    struct peer *p =
+        d->source.peer != NULL ? d->source.peer : shard_find(shard, d->source.client_ref.cid);
+    struct route *route = p != NULL || shard->broker->cluster == NULL
+                              ? NULL
+                              : lanes_find_route(shard->broker->cluster, d->source.client_ref.cid);
 
-    return d->source.peer != NULL ? d->source.peer : shard_find(shard, d->source.client_ref.cid);
+    return route != NULL ? &route->peer : p;
 }
 
 /* --- leaf nodes and hubs ---------------------------------------------------------------------- */

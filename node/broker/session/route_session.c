@@ -484,8 +484,12 @@ static enum status on_lane_other(struct link *link, const struct route_event *e)
 
 static size_t lane_session_input(struct peer *p, struct bytes in, struct block *holder)
 {
+    uint64_t msgs_before = p->in_msgs;
+    uint64_t bytes_before = p->in_bytes;
     size_t taken = link_session_input(p, in, holder);
 
+    p->shard->stats.lane_in_msgs += p->in_msgs - msgs_before;
+    p->shard->stats.lane_in_bytes += p->in_bytes - bytes_before;
     lane_publish(route_of(p));
     return taken;
 }
@@ -527,7 +531,8 @@ static void lane_session_check(const struct peer *p)
 
 static const struct link_kind lane_kind = {
     .peer = {LINK_PEER_KIND, .input = lane_session_input, .type = PEER_ROUTE, .name = "lane",
-             .need = route_session_need, .options_changed = lane_session_options_changed,
+             .is_lane = true, .need = route_session_need,
+             .options_changed = lane_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .regroup = lane_session_regroup, .refill = lane_session_refill,
              .has_waiting = route_session_has_waiting, .queued_bytes = route_session_queued_bytes,

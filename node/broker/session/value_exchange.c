@@ -849,7 +849,8 @@ void value_exchange_open(struct link *link, const char *server_id)
     const struct leaf *leaf = leaf_of(&link->peer);
 
     all->step.act = on_step;
-    all->missed = value_exchange_missed;
+    if (all->missed == NULL) /* lanes read it on other shards */
+        all->missed = value_exchange_missed;
     values->link = link;
     values->author = value_author(server_id);
     values->opened_ns = link->peer.shard->now_ns;

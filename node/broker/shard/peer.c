@@ -192,7 +192,8 @@ void peer_close(struct peer *p, enum status why)
 {
     if (p->is_closing)
         return;
-    count_close(p, why);
+    if (!p->kind->is_lane)
+        count_close(p, why);
     log_close(p, why);
     peer_refill(p, REFILL_LAST);
     if (status_text(why) != NULL)

@@ -59,6 +59,7 @@ enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_RESTING
 struct peer_kind {
     enum peer_type type;
     const char *name;                /* for the log */
+    bool is_lane;                    /* if it is slow or stale, its route closes and is counted */
     const struct login_rules *login; /* see login/login.h; NULL: it has no user */
     /* Handles all complete operations in <in>, and returns how many bytes they had. The caller
      * passes the rest again, together with the bytes that follow. <holder> is the block that

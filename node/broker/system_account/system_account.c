@@ -3,6 +3,7 @@
 #include "lib/base/log.h"
 #include "lib/nats/server_event.h"
 #include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/lanes.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -40,7 +41,7 @@ struct shard_stats system_client_traffic(const struct broker *broker, const stru
     struct shard_stats others = leafnodes_traffic(broker->leafnodes);
 
     if (broker->cluster != NULL) {
-        struct shard_stats routes = cluster_traffic(broker->cluster);
+        struct shard_stats routes = cluster_traffic(broker->cluster, sum);
 
         usage_sum(&others, &routes);
     }
@@ -71,11 +72,14 @@ static size_t list_routes(const struct cluster *cluster, struct event_route *out
 
         if (!cluster_has_node(r))
             continue;
-        out[count++] = (struct event_route){.rid = p->cid,
-                                            .name = route_name(r),
-                                            .sent = {p->out_msgs, p->out_bytes},
-                                            .received = {p->in_msgs, p->in_bytes},
-                                            .pending = p->outbox.pending};
+        out[count++] =
+            (struct event_route){.rid = p->cid,
+                                 .name = route_name(r),
+                                 .sent = {p->out_msgs + lanes_count(r, LANE_OUT_MSGS),
+                                          p->out_bytes + lanes_count(r, LANE_OUT_BYTES)},
+                                 .received = {p->in_msgs + lanes_count(r, LANE_IN_MSGS),
+                                              p->in_bytes + lanes_count(r, LANE_IN_BYTES)},
+                                 .pending = p->outbox.pending + lanes_count(r, LANE_PENDING)};
     }
     return count;
 }

@@ -469,7 +469,7 @@ Test(endpoints_with_routes, varz_separates_client_and_route_traffic)
     fake_route_say(b, "RMSG $G bar 5\r\nhello\r\n");
     fake_route_leaves(b);
     facts.usage.sum = fixture.shards[0]->stats;
-    facts.of_routes = cluster_traffic(&test_cluster);
+    facts.of_routes = cluster_traffic(&test_cluster, &facts.usage.sum);
     page = get_json("/varz");
     expect_number(page, "in_msgs", 3);
     expect_number(page, "in_client_msgs", 2);

@@ -2,6 +2,7 @@
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/delivery/delivery.h"
 #include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
@@ -80,7 +81,8 @@ Test(lanes, messages_keep_to_the_route_until_the_first_barrier_of_their_lane)
     cr_assert_str_eq(fake_route_heard(lane),
                      "LANE READY\r\nLANE BARRIER 1\r\nRMSG $G out 1\r\n3\r\n");
     cr_assert_eq(lanes_active(b->route), 1);
-    cr_assert_eq(cluster_traffic(&test_cluster).out_msgs, 3);
+    cr_assert_eq(lanes_count(b->route, LANE_OUT_MSGS), 1);
+    cr_assert_eq(cluster_traffic(&test_cluster, &fixture.shards[1]->stats).out_msgs, 3);
 }
 
 Test(lanes, node_that_has_dialled_the_route_dials_its_lanes_with_the_key)
@@ -312,6 +314,22 @@ Test(lanes, last_values_have_their_versions_on_a_lane_and_their_fences_cover_it)
     cr_assert_not_null(strstr(fake_route_heard(lane), " 1\r\nLVSYNC $G AT "));
 }
 
+/* The sending node has its own connection to the hub, whose plain subscribers would get the message twice. */
+Test(lanes, queue_message_without_a_member_does_not_go_on_to_a_hub_that_is_a_nats_server)
+{
+    struct fake_route *lane = open_incoming();
+    struct leaf *hub;
+
+    fake_leafs_begin();
+    hub = fake_hub_accepts("");
+    hub->is_natter = false;
+    fake_leaf_say(hub, "LS+ jobs q 1\r\n");
+    fake_leaf_heard(hub);
+    fake_route_say(lane, "RMSG $G jobs | q 0\r\n\r\n");
+    cr_assert_str_eq(fake_leaf_heard(hub), "");
+    cr_assert_eq(lost(LOSS_NO_QUEUE_MEMBER), 1);
+}
+
 /* --- failures --- */
 
 Test(lanes, broken_lane_closes_its_route_before_later_messages_can_overtake)
@@ -334,6 +352,19 @@ Test(lanes, broken_incoming_lane_closes_the_route_and_the_other_lanes)
     cluster_stop_shards(false);
     cr_assert_eq(fake_route_status(b), STATUS_LANE_BROKEN);
     cr_assert(fake_route_is_cut(outgoing));
+}
+
+Test(lanes, silent_lane_counts_as_one_stale_route)
+{
+    struct fake_route *lane = open_outgoing();
+
+    for (unsigned i = 0; i < 20 && !fake_route_is_cut(lane); i++) {
+        fake_route_say(b, "PONG\r\n");
+        pass(1);
+    }
+    cluster_stop_shards(false);
+    cr_assert_eq(fake_route_status(b), STATUS_STALE);
+    cr_assert_eq(fixture.shards[0]->stats.stale_routes + fixture.shards[1]->stats.stale_routes, 1);
 }
 
 Test(lanes, barrier_that_takes_too_long_closes_the_route)
