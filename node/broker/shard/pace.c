@@ -1,6 +1,7 @@
 #include "node/broker/shard/pace.h"
 
 #include "lib/base/array.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
@@ -22,10 +23,11 @@ enum report_kind {
 
 struct report {
     uint64_t cid;                  /* of the publisher */
-    const struct account *account; /* <ticks> is only for its clients; NULL: for all clients */
+    const struct account *account; /* of a consumer that is a leaf connection; otherwise NULL */
     uint16_t bit;                  /* of the watched consumer; 0: none */
     uint8_t ticks;
     uint8_t kind;
+    bool is_link; /* the consumer */
 };
 
 /* --- publishers ------------------------------------------------------------------------------- */
@@ -43,6 +45,20 @@ static void pause_if_all_behind(struct peer *p)
     peer_pause(p);
 }
 
+/* Returns how much of the pause that a consumer asks for applies to this publisher. */
+static unsigned ticks_for(const struct peer *p, const struct report *report)
+{
+    unsigned max = 1;
+
+    if (p->type == PEER_CLIENT && report->is_link &&
+        (report->account == NULL || report->account == p->kind->account_of(p)))
+        max = PACE_TICKS_MAX;
+    else if (p->kind->parallel_count != NULL &&
+             atomic_load(&p->shard->broker->shared_until_ns) == 0)
+        max = p->kind->parallel_count(p);
+    return report->ticks < max ? report->ticks : max;
+}
+
 static void handle_report(struct shard *shard, unsigned from, const struct report *report)
 {
     struct peer *p = shard_find(shard, report->cid);
@@ -55,13 +71,10 @@ static void handle_report(struct shard *shard, unsigned from, const struct repor
         p->ticks_left = 0;
         shard->pace.has_ended_pauses |= p->is_paused;
     } else if (p != NULL) {
-        bool may_wait_long = p->type == PEER_CLIENT &&
-                             (report->account == NULL || report->account == p->kind->account_of(p));
-
         shard->pace.behind |= report->bit;
         p->awaited_consumers |= report->bit;
         p->shards_behind |= UINT64_C(1) << from;
-        p->pause_ticks = (may_wait_long ? report->ticks : 1u) & 63u;
+        p->pause_ticks = ticks_for(p, report) & 63u;
         pause_if_all_behind(p);
     }
 }
@@ -137,13 +150,13 @@ static bool watch(struct pace *pace, const struct pace_consumer *consumer, bool 
     return true;
 }
 
-static uint8_t ticks_for_link(const struct peer *link, size_t pending)
+static uint8_t ticks_wanted(const struct peer *consumer, size_t pending)
 {
-    const struct shard *shard = link->shard;
-    size_t max = (size_t)(link->type == PEER_ROUTE ? shard->options->cluster_max_pending
-                                                   : shard->options->max_pending);
+    const struct shard *shard = consumer->shard;
+    size_t max = (size_t)(consumer->type == PEER_ROUTE ? shard->options->cluster_max_pending
+                                                       : shard->options->max_pending);
 
-    if (link->blocked_ns != 0 && shard->now_ns >= link->blocked_ns + PACE_STOPPED_NS)
+    if (consumer->blocked_ns != 0 && shard->now_ns >= consumer->blocked_ns + PACE_STOPPED_NS)
         return 1;
     return (uint8_t)(pending >= max ? PACE_TICKS_MAX : 1 + pending * PACE_TICKS_MAX / max);
 }
@@ -152,15 +165,15 @@ static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t
                           const struct pace_consumer *fastest)
 {
     const struct peer *consumer = shard_find(shard, fastest->cid);
-    bool is_link = consumer != NULL && consumer->type != PEER_CLIENT;
-    struct report report = {.kind = REPORT_BEHIND, .cid = cid, .ticks = 1};
+    struct report report = {.kind = REPORT_BEHIND,
+                            .cid = cid,
+                            .ticks = 1,
+                            .is_link = consumer != NULL && consumer->type != PEER_CLIENT};
 
-    if (consumer != NULL && watch(&shard->pace, fastest, is_link, to)) {
+    if (consumer != NULL && watch(&shard->pace, fastest, report.is_link, to)) {
         report.bit = bit_of(fastest);
-        if (is_link) {
-            report.ticks = ticks_for_link(consumer, pending);
-            report.account = consumer->kind->account_of(consumer);
-        }
+        report.ticks = ticks_wanted(consumer, pending);
+        report.account = consumer->type == PEER_LEAF ? consumer->kind->account_of(consumer) : NULL;
     }
     send_report(shard, to, &report);
 }

@@ -8,9 +8,12 @@
  * a stopped consumer does not stop a publisher. The publisher is then read once, and is paused again at once, unless or
  * until a shard says that one of its consumers keeps up. So it gets no further ahead with many shards than with one.
  *
- * A link that accepts data drops what exceeds its limit, and very many clients may publish to it. Their pauses
- * therefore grow with its pending bytes, up to PACE_TICKS_MAX. A link that publishes always waits for one tick only,
- * since it carries the messages of many clients. So does a client that waits for a leaf connection of another account.
+ * While the consumer accepts data, two kinds of pauses grow with its pending bytes:
+ *
+ * - Very many clients may publish to a link, which drops what exceeds its limit. They wait up to PACE_TICKS_MAX, except
+ *   for a leaf connection of another account.
+ * - Each of N lanes from one node waits up to N ticks, so that together they are read as often as one route. That would
+ *   delay the other accounts on these lanes, so it holds only until a second account has been active on the node.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
@@ -32,9 +35,9 @@ struct shard;
 #define PACE_BEHIND_BYTES ((size_t)1 << 20)
 #define PACE_CAUGHT_UP_BYTES (PACE_BEHIND_BYTES / 4)
 
-#define PACE_TICKS_MAX 50 /* for a link that is full */
+#define PACE_TICKS_MAX 50 /* for a consumer that is full */
 
-/* A link that has accepted no data for this long may be dead. Its publishers wait for one tick only. */
+/* A consumer that has accepted no data for this long may be dead. Its publishers wait for one tick only. */
 #define PACE_STOPPED_NS UINT64_C(1000000000)
 
 /* A shard watches no further clients. Their publishers wait for the tick. */

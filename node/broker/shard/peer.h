@@ -91,6 +91,8 @@ struct peer_kind {
     bool (*has_waiting)(const struct peer *p);
     /* For peer_pending(): bytes that wait elsewhere, and set a publisher's pace. NULL: none. */
     size_t (*queued_bytes)(const struct peer *p, const struct account *account);
+    /* How many connections share the messages of its sender, and may therefore wait longer: see pace.h. NULL: one. */
+    unsigned (*parallel_count)(const struct peer *p);
     /* Called when the time of peer_suspend_until() has come, after peer_resume(). May be NULL. */
     void (*resumed)(struct peer *p);
     /* Called when keepalive_watch() finds it silent, and when it answers again. Only for clients. */

@@ -401,3 +401,32 @@ Test(lanes, lane_carries_no_interest_and_no_message_before_its_barrier)
     cr_assert_eq(fake_route_status(wrong), STATUS_PROTOCOL_ORDER);
     cr_assert_str_eq(heard(subscriber), "");
 }
+
+/* --- pauses --- */
+
+Test(lanes, paused_lanes_take_turns_unless_a_barrier_or_another_account_would_wait)
+{
+    struct fake_route *one = fake_lane_joins(b, "OUT 1");
+    struct fake_route *two = fake_lane_joins(b, "OUT 2");
+
+    fixture.options.max_pending = 8 << 20;
+    fake_route_say(one, "LANE BARRIER 1\r\n");
+    fake_route_say(two, "LANE BARRIER 1\r\n");
+    fake_route_say(b, "LANE BARRIER 1 2\r\n");
+    cluster_stop_shards(false);
+    for (int i = 0; i < 3; i++)
+        fake_route_sayf(one, "RMSG $G in 900000\r\n%s\r\n", large('x', 900000));
+    cr_expect_eq(paused_ticks(&one->route->peer), 2);
+    fake_route_say(two, "LANE BARRIER 2\r\n");
+    fake_route_say(one, "RMSG $G in 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&one->route->peer), 1);
+    fake_route_say(one, "LANE BARRIER 2\r\n");
+    fake_route_say(b, "LANE BARRIER 2 2\r\n");
+    cluster_stop_shards(false);
+    fake_route_say(one, "RMSG $G in 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&one->route->peer), 2);
+    client_join(publisher, broker_account(&fixture.broker, bytes_of_str("OTHER")));
+    say(publisher, "PUB foo 0\r\n\r\n");
+    fake_route_say(one, "RMSG $G in 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&one->route->peer), 1);
+}
