@@ -31,7 +31,6 @@ struct monitor_facts {
     uint64_t now_ns; /* by the clock that shards use */
     struct usage usage;
     struct shard_stats of_routes; /* the part of <usage> that routes have carried */
-    struct shard_stats of_leafs;  /* the part of leaf nodes and hubs */
 
     uint64_t connections; /* clients connected now */
     uint64_t total_connections;

@@ -31,9 +31,9 @@ struct leafz {
 };
 
 /* New connections are at the front of the list. */
-static const struct leaf *next_leaf(const struct leafz *leafz, const struct leafnodes *leafnodes)
+static const struct leaf *next_leaf(const struct leafz *leafz, const struct shard *shard)
 {
-    const struct leaf *l = leafnodes == NULL ? NULL : leafnodes->first;
+    const struct leaf *l = shard->leafs;
 
     while (l != NULL &&
            (l->account == NULL || (leafz->done != 0 && l->peer.number >= leafz->done) ||
@@ -88,14 +88,16 @@ static bool put_leafs(struct request *request, const struct shard *shard)
     struct leafz *leafz = request->state;
 
     while (!request_must_pause(request)) {
-        const struct leaf *leaf = next_leaf(leafz, shard->broker->leafnodes);
+        const struct leaf *leaf = next_leaf(leafz, shard);
 
         if (leafz->open != 0 && (leaf == NULL || leaf->peer.number != leafz->open)) {
-            page_cut(&request->page, &leafz->mark); /* it has closed since the last step */
+            page_cut(&request->page, &leafz->mark); /* it has closed or moved since the last step */
             leafz->open = 0;
         }
-        if (leaf == NULL)
+        if (leaf == NULL) {
+            leafz->done = 0; /* for the next shard */
             return true;
+        }
         if (!put_leaf(request, leaf))
             return false;
     }
@@ -123,7 +125,7 @@ static void put_remotes_down(struct request *request, const char *account)
         const struct leaf_remote *remote = &options->leaf_remotes[i];
 
         if ((account[0] != '\0' && strcmp(account, remote->account) != 0) ||
-            leafnodes_find_hub(request->facts.broker->leafnodes, remote) != NULL)
+            leafnodes_find_hub(request->facts.broker->leafnodes, remote, NULL))
             continue;
         page_write_address(remote->urls.items[0].host, remote->urls.items[0].port, address);
         page_open(page, NULL, '{');
@@ -144,5 +146,5 @@ void leafz_write(struct request *request)
     request_begin(request);
     put_remotes_down(request, leafz->account);
     page_open(&request->page, "leafs", '[');
-    request_visit(request, HOME_SHARD, put_leafs, end_leafs);
+    request_visit(request, ALL_SHARDS, put_leafs, end_leafs);
 }

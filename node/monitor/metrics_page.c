@@ -47,13 +47,13 @@ static const struct metric metrics[] = {
     METRIC("route_out_bytes_total", "counter", of_routes.out_bytes,
            "Bytes of messages sent to other nodes and lookup daemons."),
     METRIC("leafnodes", "gauge", leafnodes, "Connected leaf nodes and hubs."),
-    METRIC("leafnode_in_msgs_total", "counter", of_leafs.in_msgs,
+    METRIC("leafnode_in_msgs_total", "counter", usage.sum.leaf_in_msgs,
            "Messages received from leaf nodes and hubs."),
-    METRIC("leafnode_in_bytes_total", "counter", of_leafs.in_bytes,
+    METRIC("leafnode_in_bytes_total", "counter", usage.sum.leaf_in_bytes,
            "Bytes of messages received from leaf nodes and hubs."),
-    METRIC("leafnode_out_msgs_total", "counter", of_leafs.out_msgs,
+    METRIC("leafnode_out_msgs_total", "counter", usage.sum.leaf_out_msgs,
            "Messages sent to leaf nodes and hubs."),
-    METRIC("leafnode_out_bytes_total", "counter", of_leafs.out_bytes,
+    METRIC("leafnode_out_bytes_total", "counter", usage.sum.leaf_out_bytes,
            "Bytes of messages sent to leaf nodes and hubs."),
 };
 
@@ -220,15 +220,16 @@ static void put_remotes(const struct monitor_facts *facts, struct buffer *out)
 
         if (!is_repeated(options, i))
             put_remote(out, "natter_leafnode_up", remote,
-                       leafnodes_find_hub(leafnodes, remote) != NULL);
+                       leafnodes_find_hub(leafnodes, remote, NULL));
     }
     metrics_put_head(out, "natter_leafnode_rtt_seconds", "gauge", "Round trip time to the hub.");
     for (size_t i = 0; i < options->leaf_remote_count; i++) {
         const struct leaf_remote *remote = &options->leaf_remotes[i];
-        const struct leaf *leaf = leafnodes_find_hub(leafnodes, remote);
+        uint64_t rtt_ns = 0;
 
-        if (leaf != NULL && leaf->peer.rtt_ns > 0 && !is_repeated(options, i))
-            put_remote(out, "natter_leafnode_rtt_seconds", remote, (double)leaf->peer.rtt_ns / 1e9);
+        if (leafnodes_find_hub(leafnodes, remote, &rtt_ns) && rtt_ns > 0 &&
+            !is_repeated(options, i))
+            put_remote(out, "natter_leafnode_rtt_seconds", remote, (double)rtt_ns / 1e9);
     }
 }
 

@@ -247,7 +247,7 @@ static void put_leafnodes(struct request *request)
     for (size_t i = 0; i < options->leaf_remote_count; i++) {
         const struct leaf_remote *remote = &options->leaf_remotes[i];
 
-        put_remote(page, remote, leafnodes_find_hub(leafnodes, remote) != NULL);
+        put_remote(page, remote, leafnodes_find_hub(leafnodes, remote, NULL));
     }
     if (options->leaf_remote_count > 0)
         page_close(page, ']');

@@ -4,6 +4,7 @@
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/lanes.h"
+#include "node/broker/leafnode/leaf_shards.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 #include "node/runtime/stop_the_world.h"
@@ -18,25 +19,24 @@
 /* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
 #define MOVE_PENDING_MAX ((size_t)256 << 10)
 
-/* Clients can move after their handshake, and so can incoming lanes. Routes always stay on worker 0. */
+/* Clients and incoming lanes can move after their handshake, and leaf connections after their login. Routes always stay
+ * on worker 0. */
 static bool may_move(const struct connection *conn)
 {
-    const struct lane *lane = conn->peer == NULL ? NULL : lane_of(conn->peer);
+    struct peer *p = conn->peer;
 
-    if (lane != NULL)
-        return lane->is_placed;
-    return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL;
+    if (p == NULL || conn->handshake != NULL || peer_is_closing(p))
+        return false;
+    if (lane_of(p) != NULL)
+        return lane_of(p)->is_placed;
+    if (leaf_of(p) != NULL)
+        return leaf_shards_may_move(leaf_of(p), p->shard->now_ns) &&
+               p->outbox.pending <= MOVE_PENDING_MAX;
+    return client_of(p) != NULL && !client_of(p)->is_finishing &&
+           p->outbox.pending + client_waiting_bytes(client_of(p)) <= MOVE_PENDING_MAX;
 }
 
-static bool is_busy_client(struct peer *p)
-{
-    struct client *c = client_of(p);
-
-    return c != NULL &&
-           (c->is_finishing || p->outbox.pending + client_waiting_bytes(c) > MOVE_PENDING_MAX);
-}
-
-/* The work that a client has caused so far. One message costs about as much as 256 bytes. */
+/* The work that a peer has caused so far. One message costs about as much as 256 bytes. */
 static uint64_t work_of(const struct peer *p)
 {
     return p->in_msgs + p->out_msgs + (p->in_bytes + p->out_bytes) / 256;
@@ -90,7 +90,7 @@ static size_t collect_candidates(struct worker *worker, struct placement_candida
 
     form_groups(worker);
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
-        if (!may_move(conn) || peer_is_closing(conn->peer) || is_busy_client(conn->peer))
+        if (!may_move(conn))
             continue;
         candidates[count++] =
             (struct placement_candidate){.connection = conn,
@@ -119,12 +119,58 @@ static void move_connections(struct node *node, void *arg)
     count = collect_candidates(from, candidates);
     placement_pick(candidates, count, planned.share, now_ns);
     for (size_t i = 0; i < count; i++) {
-        if (candidates[i].goes && connection_move(candidates[i].connection, to))
-            moved++;
+        struct connection *conn = candidates[i].connection;
+
+        if (!candidates[i].goes || !connection_move(conn, to))
+            continue;
+        moved++;
+        if (leaf_of(conn->peer) != NULL) {
+            leaf_of(conn->peer)->is_placed = true;
+            leaf_of(conn->peer)->placed_shard = planned.to;
+        }
     }
     free(candidates);
     log_event(LOG_DEBUG, "balance.moved", "connections=%u from=%u to=%u", moved, planned.from,
               planned.to);
+}
+
+static bool has_to_leave_home(const struct leaf *leaf)
+{
+    return leaf->placed_shard != SHARD_HOME && may_move(leaf->peer.owner);
+}
+
+/* Runs while all workers are stopped. */
+static void move_leafs(struct node *node, void *arg)
+{
+    unsigned moved = 0;
+
+    (void)arg;
+    if (lanes_are_behind(&node->cluster_io.cluster))
+        return;
+    for (struct leaf *leaf = node->workers[SHARD_HOME].shard.leafs, *next;
+         leaf != NULL && moved < PLACEMENT_MOVE_MAX; leaf = next) {
+        next = leaf->next;
+        moved += has_to_leave_home(leaf) &&
+                 connection_move(leaf->peer.owner, &node->workers[leaf->placed_shard]);
+    }
+    log_event(LOG_DEBUG, "balance.leafnodes_placed", "connections=%u", moved);
+}
+
+/* Gives new leaf connections a worker, like new clients. Those that had to come home return to theirs. */
+static void place_leafs(struct balance *balance)
+{
+    bool is_any_leaving = false;
+
+    for (struct leaf *leaf = balance->node->workers[SHARD_HOME].shard.leafs; leaf != NULL;
+         leaf = leaf->next) {
+        if (!leaf->is_placed && may_move(leaf->peer.owner)) {
+            leaf->is_placed = true;
+            leaf->placed_shard = placement_for_new(&balance->placement);
+        }
+        is_any_leaving |= has_to_leave_home(leaf);
+    }
+    if (is_any_leaving)
+        stop_the_world(balance->node, move_leafs, NULL);
 }
 
 static void sample_loads(struct balance *balance, struct placement_load *loads)
@@ -182,6 +228,7 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
         balance->is_planned = true;
         stop_the_world(balance->node, record_work, balance);
     }
+    place_leafs(balance);
 }
 
 bool balance_start(struct balance *balance, struct node *node, enum placement_policy policy)

@@ -90,7 +90,6 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .accounts = broker->accounts.count,
         .routes = broker->cluster == NULL ? 0 : broker->cluster->registered_count,
         .leafnodes = leafnodes_count(broker->leafnodes),
-        .of_leafs = leafnodes_traffic(broker->leafnodes),
         .broker = broker,
         .home = &node->workers[0].shard,
         .options = node_options(node),

@@ -21,7 +21,7 @@
 struct options_command {
     struct command command; /* first */
     const struct options *options;
-    uint32_t excess; /* connections to close */
+    uint32_t excess; /* connections to close; afterwards those that the worker did not have */
 };
 
 /* True if the new options still accept the public key of the other side. Connections in a handshake are closed: it used
@@ -87,7 +87,7 @@ static void apply_options_to_shard(struct worker *worker, struct command *comman
     turn_set_options(&worker->shard, applied->options);
     close_unpinned_peers(worker, before, applied->options);
     excess = close_excess(worker, false, excess);
-    (void)close_excess(worker, true, excess);
+    applied->excess = close_excess(worker, true, excess);
     worker_free_closing(worker);
 }
 
@@ -109,7 +109,7 @@ static void apply_options(struct node *node)
     uint64_t seen = 0;
     uint64_t assigned_excess = 0;
 
-    /* Worker 0 comes last: its routes are in connection_count, too. */
+    /* Links are in connection_count, too. Worker 0 has most of them, so it comes last. */
     for (unsigned i = node->worker_count; i-- > 0;) {
         struct options_command command = {.command.run = apply_options_to_shard,
                                           .options = node_options(node)};
@@ -118,8 +118,8 @@ static void apply_options(struct node *node)
         seen += atomic_load(&node->workers[i].connection_count);
         cumulative_excess = seen >= count ? excess : excess * seen / count;
         command.excess = (uint32_t)(cumulative_excess - assigned_excess);
-        assigned_excess = cumulative_excess;
         worker_call(&node->workers[i], &command.command);
+        assigned_excess = cumulative_excess - command.excess;
     }
 }
 

@@ -108,6 +108,12 @@ static inline uint64_t interest_origin(struct bytes cluster)
     return cluster.len == 0 ? 0 : bytes_digest(cluster, 0) | 1;
 }
 
+/* The shards whose leaf connections may have something to do, one bit each. Any thread. */
+struct leaf_wakeups {
+    _Atomic uint64_t due;
+    _Atomic uint64_t untold; /* those of them that may be asleep */
+};
+
 /* A connection to a leaf node or to a hub, as its account sees it: leafnode/leaf.h. It learns of the account's
  * interest: see leaf_view_learns() and leaf_interest.h. */
 struct leaf_view {
@@ -125,14 +131,21 @@ struct leaf_view {
     bool shares_jetstream; /* default_js_domain is "" for the account */
     uint64_t domain;       /* interest_origin() of the other side's JetStream domain */
     bool has_failed;       /* memory ran out: it must be closed */
-    bool is_withdrawn;     /* it learns of no interest any more */
+    bool is_withdrawn;     /* it learns of no interest any more; set under the lock */
     /* for leaf_interest.c */
     uint32_t slot;                        /* no other view of the account has the same */
     uint32_t told_count;                  /* entries that the other side knows of */
     struct leaf_interest_entry *position; /* the next entry to look at; NULL: none */
     _Atomic bool is_behind;               /* it has entries to look at; needs no lock */
-    _Atomic bool *has_changes;            /* set together with <is_behind> */
+    struct leaf_wakeups *wakeups;         /* set together with <is_behind> */
+    uint64_t shard_bit;                   /* of the connection's shard */
 };
+
+static inline void leaf_view_wake_shard(const struct leaf_view *view)
+{
+    atomic_fetch_or(&view->wakeups->due, view->shard_bit);
+    atomic_fetch_or(&view->wakeups->untold, view->shard_bit);
+}
 
 /* How the folders below work_queue reach an account's work queues. Any shard may call them. */
 struct work_hooks {

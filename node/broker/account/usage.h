@@ -26,8 +26,7 @@ struct shard_stats {
     uint64_t stale_leafs;  /* the connections to leaf nodes and hubs among them */
     uint64_t stalled;      /* times that a publisher was paused for slow consumers */
     uint64_t forwarded;    /* messages passed to other shards */
-    uint64_t
-        leaf_in_msgs; /* only in peer_traffic() and sums of it: the part of leaf nodes and hubs */
+    uint64_t leaf_in_msgs; /* the part of leaf nodes and hubs */
     uint64_t leaf_in_bytes;
     uint64_t leaf_out_msgs;
     uint64_t leaf_out_bytes;

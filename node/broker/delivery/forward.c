@@ -27,9 +27,10 @@
 struct route_targets {
     uint64_t *cids;
     uint32_t count;
-    unsigned shard;       /* that owns them all */
-    struct bytes subject; /* differs from that of the plan for leaf connections that import it */
-    struct bytes queues;  /* names of queue groups to serve, each followed by a blank */
+    unsigned shard;         /* that owns them all */
+    struct bytes subject;   /* differs from that of the plan for leaf connections that import it */
+    struct bytes queues;    /* names of queue groups to serve, each followed by a blank */
+    bool is_for_queue_only; /* see send_for_queue_only() */
 };
 
 /* --- on the shard that owns the links --------------------------------------------------------- */
@@ -136,6 +137,9 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     if (route != NULL && route->lane != NULL) {
         shard->stats.lane_out_msgs += what->count;
         shard->stats.lane_out_bytes += what->payload_bytes;
+    } else if (to->type == PEER_LEAF) {
+        shard->stats.leaf_out_msgs += what->count;
+        shard->stats.leaf_out_bytes += what->payload_bytes;
     }
     if (must_wait && !peer_is_closing(to)) /* after running out of memory, its queue is gone */
         route_queue_added(&route->queue, to, outbox, bytes);
@@ -318,7 +322,7 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct form form = {
         .subject_len = subject.len, .queues = targets->queues, .server_letter = 'L'};
 
-    if (leafnodes_have_changes(shard->broker->leafnodes))
+    if (leafnodes_have_changes(shard->broker->leafnodes, shard->index))
         send_interest_to_leafs(shard, targets, chain);
     if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, no_sid),
                     1)) {
@@ -419,6 +423,8 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     }
     batch = delivery_for_shard(d, targets->shard, SOURCE_SHARD_LINKS);
     batch.source.queues = targets->queues;
+    if (targets->is_for_queue_only && batch.source.reroutes == 0)
+        batch.source.reroutes = 1;
     batch.subject = targets->subject;
     batch.links = targets->cids;
     batch.link_count = targets->count;
@@ -524,12 +530,14 @@ static struct bytes write_queue_names(struct delivery *d, struct queue_set *queu
     return bytes_of(d->scratch.names, len);
 }
 
-/* Sends on a message that is only for a queue group. natter learns that from the repeated name. */
+/* Sends on a message that is only for a queue group. natter learns that from the repeated name, which the link's shard
+ * writes. <name> is at the beginning of d->scratch.names. */
 static void send_for_queue_only(struct shard *shard, struct route_targets *target,
                                 struct bytes name, const struct selection *span)
 {
     struct peer *to = shard_find(shard, target->cids[0]);
 
+    target->is_for_queue_only = true;
     target->queues = to == NULL ? name : queue_reroute_write_mark(shard->delivery, name.len, to);
     if (target->queues.len > 0)
         send_to_routes(shard, target, span);
@@ -689,16 +697,22 @@ uint32_t forward_to_named(struct shard *shard)
             delivery_lose(shard, LOSS_ROUTE_CLOSED, all.count, to);
     }
     targets.cids = d->scratch.targets;
-    append_to_routes(shard, &targets, &all);
+    if (d->source.reroutes == 0) {
+        append_to_routes(shard, &targets, &all);
+        return count;
+    }
+    memcpy(d->scratch.names, targets.queues.data, targets.queues.len);
+    send_for_queue_only(shard, &targets, bytes_of(d->scratch.names, targets.queues.len), &all);
     return count;
 }
 
-void forward_message(struct shard *shard, uint64_t cid, struct bytes subject, struct bytes queues,
-                     uint16_t at)
+void forward_rerouted(struct shard *shard, const struct forward_target *to, struct bytes name,
+                      uint16_t at)
 {
+    uint64_t cid = to->cid;
     struct route_targets targets = {
-        .cids = &cid, .count = 1, .shard = shard->index, .subject = subject, .queues = queues};
+        .cids = &cid, .count = 1, .shard = to->shard, .subject = to->subject};
     struct selection one = {.next = shard->delivery->scratch.next, .at = at, .count = 1};
 
-    append_to_routes(shard, &targets, &one);
+    send_for_queue_only(shard, &targets, name, &one);
 }

@@ -6,8 +6,8 @@
  *     RMSG account subject [reply] size             for plain subscriptions
  *     RMSG account subject | workers audit size     also for one member of each of these groups
  *
- * Nodes that get the same bytes share one rendering. All routes belong to one shard, the home; other shards
- * send it the messages and the names, unless they have a lane to that node (cluster/lane.h).
+ * Nodes that get the same bytes share one rendering. The shard that owns a link renders for it; other shards send it
+ * the messages and the names, unless they have a lane to that node (cluster/lane.h).
  *
  * Threads   the shard's.
  * Limits    Messages that do not fit into a link, or are too large for its other side, are dropped: see link/link.h. */
@@ -26,9 +26,16 @@ uint32_t forward_batch(struct shard *shard);
 /* Sends a batch from another shard to the links that it names (TO_NAMED_LINKS). Returns their number. */
 uint32_t forward_to_named(struct shard *shard);
 
-/* Sends message <at> of the batch to one link as <subject>, for the queue groups named; a blank follows each name.
- * Call it on the home shard. The chain of <at> must end there: d->scratch.next[at] == BATCH_END. */
-void forward_message(struct shard *shard, uint64_t cid, struct bytes subject, struct bytes queues,
-                     uint16_t at);
+/* A link, and the subject as it knows it. */
+struct forward_target {
+    uint64_t cid;
+    unsigned shard;
+    struct bytes subject;
+};
+
+/* Sends message <at> of the batch to one link, only for a queue group: see queue_reroute.h. <name> ends with a blank,
+ * and is at the beginning of d->scratch.names. The chain of <at> must end there: d->scratch.next[at] == BATCH_END. */
+void forward_rerouted(struct shard *shard, const struct forward_target *to, struct bytes name,
+                      uint16_t at);
 
 #endif

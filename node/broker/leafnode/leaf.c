@@ -9,8 +9,10 @@
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/leafnode/leaf_handover.h"
+#include "node/broker/leafnode/leaf_shards.h"
 #include "node/broker/link/link_interest.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
@@ -103,15 +105,19 @@ static bool is_own_subject(const struct leaf *leaf, struct bytes subject)
     return own.count > 0;
 }
 
+/* Removes the prefix of a ring subject or a hub subject. False if it is neither. */
+static bool skip_ring_prefix(struct bytes *subject)
+{
+    return bytes_skip(subject, INTEREST_RING_PREFIX) || bytes_skip(subject, INTEREST_HUB_PREFIX);
+}
+
 static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
 {
     const struct broker *broker = leaf->peer.shard->broker;
     char digits[RING_DIGITS + 1] = "";
     uint64_t number;
 
-    if (!(bytes_skip(&subject, INTEREST_RING_PREFIX) ||
-          bytes_skip(&subject, INTEREST_HUB_PREFIX)) ||
-        subject.len != RING_DIGITS)
+    if (!skip_ring_prefix(&subject) || subject.len != RING_DIGITS)
         return false;
     memcpy(digits, subject.data, subject.len);
     number = strtoull(digits, NULL, 16);
@@ -156,13 +162,12 @@ bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
             has_come_from_another_leaf(leaf, subject));
 }
 
-struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster)
+/* The routes belong to the home shard. And two shards that get the same loop subject at once would both miss it. */
+bool leaf_ring_check_needs_home(const struct leaf *leaf, struct bytes subject)
 {
-    for (struct leaf *l = hub->leafnodes->first; l != NULL; l = l->next) {
-        if (l->account == hub->account && !l->is_hub && strcmp(l->cluster, cluster) == 0)
-            return l;
-    }
-    return NULL;
+    return interest_is_for_loops(subject) &&
+           (!leaf->is_hub || leaf->told.is_restricted ||
+            (leaf->peer.shard->broker->cluster != NULL && skip_ring_prefix(&subject)));
 }
 
 /* --- what the other side learns --------------------------------------------------------------- */
@@ -222,12 +227,14 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
 
         if (what->weight > 0 && !concerns_other_side(leaf, what->pattern))
             what->weight = 0;
-        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->told, &changes[i]))
-            leaf->told.has_failed = true;
-        else if (what->weight != what->told && !leaf->peer.is_closing)
+        if (what->weight != what->told && !leaf->peer.is_closing)
             write_change(&text, what);
     }
     account_write(account);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->told, &changes[i]))
+            leaf->told.has_failed = true;
+    }
     leaf_interest_release(&account->leaf_interest, changes, count);
     account_write_end(account);
     step_count(leaf->peer.shard,
@@ -280,24 +287,43 @@ void leaf_catch_up(struct leaf *leaf)
         peer_mark_ready(&leaf->peer);
 }
 
-void leafnodes_sync(struct leafnodes *leafnodes)
+static void sync_shard(struct leaf_wakeups *wakeups, struct shard *shard)
 {
+    uint64_t own = UINT64_C(1) << shard->index;
     bool is_any_behind = false;
 
-    if (!leafnodes_have_changes(leafnodes) || !atomic_exchange(&leafnodes->has_changes, false))
-        return;
-    for (struct leaf *leaf = leafnodes->first; leaf != NULL; leaf = leaf->next) {
+    atomic_fetch_and(&wakeups->untold, ~own);
+    atomic_fetch_and(&wakeups->due, ~own);
+    for (struct leaf *leaf = shard->leafs; leaf != NULL; leaf = leaf->next) {
+        if (atomic_load(&leaf->needs_probe) && atomic_exchange(&leaf->needs_probe, false) &&
+            !leaf->told.is_withdrawn)
+            keepalive_probe(&leaf->peer);
         if (!leaf_is_behind(leaf))
             continue;
         /* One that has begun already takes turns with the other peers of its account. */
-        if (leaf->backlog_count > 0 || step_is_over(leafnodes->home, 1))
+        if (leaf->backlog_count > 0 || step_is_over(shard, 1))
             peer_mark_ready(&leaf->peer);
         else
             leaf_catch_up(leaf);
         is_any_behind |= leaf_is_behind(leaf);
     }
     if (is_any_behind)
-        atomic_store(&leafnodes->has_changes, true);
+        atomic_fetch_or(&wakeups->due, own);
+}
+
+void leafnodes_sync(struct leafnodes *leafnodes, struct shard *shard)
+{
+    struct leaf_wakeups *wakeups = &leafnodes->wakeups;
+    uint64_t own = UINT64_C(1) << shard->index;
+
+    if (leafnodes_have_changes(leafnodes, shard->index))
+        sync_shard(wakeups, shard);
+    if ((atomic_load_explicit(&wakeups->untold, memory_order_relaxed) & ~own) == 0)
+        return;
+    /* Its own bit stays: another shard may have just set it, and then wakes this one. */
+    for (uint64_t left = atomic_fetch_and(&wakeups->untold, own) & ~own; left != 0;
+         left &= left - 1)
+        shard_messages_send_interest_changed(shard, (unsigned)__builtin_ctzll(left));
 }
 
 bool leaf_send_changes(struct leaf *leaf)
@@ -398,7 +424,8 @@ static void init_view(struct leaf *leaf, struct bytes cluster)
                                                            bytes_of_str(SERVICE_REPLY_PREFIX ">"));
     view->is_in_system_account = leaf->account == &shard->broker->system;
     view->shares_jetstream = shares_jetstream(leaf);
-    view->has_changes = &leaf->leafnodes->has_changes;
+    view->wakeups = &leaf->leafnodes->wakeups;
+    view->shard_bit = UINT64_C(1) << shard->index;
     leaf->has_ring_subject =
         leaf->is_natter && (leaf->account->has_cluster || shard->options->leaf_remote_count > 1);
     leaf->has_hub_subject = leaf_view_is_guarded(view);
@@ -414,6 +441,7 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
                                             .is_hub = leaf->is_hub,
                                             .hub_cid = leaf->is_hub ? leaf->peer.cid : 0});
     atomic_fetch_add(&account->leafnodes, 1);
+    atomic_fetch_add(&leaf->leafnodes->count, 1);
     leaf->peer.shard->has_system_changes = true;
     init_view(leaf, cluster);
     account_write(account);
@@ -427,9 +455,9 @@ static void end_interest(struct leaf *leaf)
 {
     if (leaf->told.is_withdrawn)
         return;
-    leaf->told.is_withdrawn = true;
     leaf->has_learned = true;
     account_write(leaf->account);
+    leaf->told.is_withdrawn = true;
     if (leaf->has_view)
         leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
     account_write_end(leaf->account);
@@ -449,7 +477,7 @@ void leaf_withdraw(struct leaf *leaf)
         write_own_subjects(leaf, &text, 0);
     end_interest(leaf);
     send_text(leaf, &text);
-    leafnodes_sync(leaf->leafnodes);
+    leafnodes_sync(leaf->leafnodes, leaf->peer.shard);
 }
 
 void leaf_unregister(struct leaf *leaf)
@@ -461,7 +489,7 @@ void leaf_unregister(struct leaf *leaf)
         return;
     traffic = peer_traffic(&leaf->peer);
     usage_gather(&account->past, &traffic);
-    usage_sum(&leaf->leafnodes->past, &traffic);
+    atomic_fetch_sub(&leaf->leafnodes->count, 1);
     atomic_fetch_sub(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
     end_interest(leaf);
@@ -558,27 +586,7 @@ struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const 
 
 uint32_t leafnodes_count(const struct leafnodes *leafnodes)
 {
-    uint32_t count = 0;
-
-    for (const struct leaf *l = leafnodes == NULL ? NULL : leafnodes->first; l != NULL; l = l->next)
-        count += l->account != NULL;
-    return count;
-}
-
-struct shard_stats leafnodes_traffic(const struct leafnodes *leafnodes)
-{
-    struct shard_stats sum = {0};
-
-    if (leafnodes == NULL)
-        return sum;
-    sum = leafnodes->past;
-    for (const struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
-        struct shard_stats traffic = peer_traffic(&l->peer);
-
-        if (l->account != NULL)
-            usage_sum(&sum, &traffic);
-    }
-    return sum;
+    return leafnodes == NULL ? 0 : atomic_load(&leafnodes->count);
 }
 
 static bool leads_to(const struct leaf_remote *remote, const struct seed_url *url)
@@ -591,17 +599,33 @@ static bool leads_to(const struct leaf_remote *remote, const struct seed_url *ur
     return false;
 }
 
-const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
-                                      const struct leaf_remote *remote)
-{
-    const struct leaf *l = leafnodes == NULL ? NULL : leafnodes->first;
+struct hub_search {
+    const struct leaf_remote *remote;
+    uint64_t *rtt_ns;
+};
 
-    while (l != NULL &&
-           !(l->account != NULL && l->remote != NULL &&
-             (l->remote == remote || /* <url> may be one that the hub has named */
-              (strcmp(l->remote->account, remote->account) == 0 && leads_to(remote, l->url)))))
-        l = l->next;
-    return l;
+/* <url> may be one that the hub has named. The <remote> of a closed connection may be freed. */
+static bool is_hub_of(struct leaf *leaf, void *arg)
+{
+    const struct hub_search *search = arg;
+
+    if (leaf->told.is_withdrawn || leaf->remote == NULL ||
+        (leaf->remote != search->remote && !leads_to(search->remote, leaf->url)))
+        return false;
+    if (search->rtt_ns != NULL)
+        *search->rtt_ns = atomic_load(&leaf->shown_rtt_ns);
+    return true;
+}
+
+bool leafnodes_find_hub(const struct leafnodes *leafnodes, const struct leaf_remote *remote,
+                        uint64_t *rtt_ns)
+{
+    struct account *account = leafnodes == NULL ? NULL
+                                                : accounts_find(&leafnodes->home->broker->accounts,
+                                                                bytes_of_str(remote->account));
+
+    return account != NULL &&
+           leaf_shards_find(account, is_hub_of, &(struct hub_search){remote, rtt_ns}) != 0;
 }
 
 void leaf_check(const struct peer *p)
@@ -609,6 +633,7 @@ void leaf_check(const struct peer *p)
     const struct leaf *leaf = (const struct leaf *)p;
 
     link_interest_check(p);
-    assert(p->shard == leaf->leafnodes->home);
+    assert(!leaf_is_away(leaf) ||
+           (leaf->move == NULL && leaf->handover == HANDOVER_NONE && leaf->fence == FENCE_NONE));
     assert(leaf->has_view || leaf->told.told_count == 0);
 }

@@ -27,7 +27,7 @@
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
- * Threads    The home shard's. All shards move <told.position>, with the account locked for writing.
+ * Threads    Its shard's: see leaf_shards.h. All shards move <told.position>, with the account locked for writing.
  * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
  *            LINK_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H
@@ -73,7 +73,7 @@ struct leaf {
         struct peer peer; /* short for link.peer */
     };
     struct leafnodes *leafnodes;
-    struct leaf *next; /* in <leafnodes> */
+    struct leaf *next; /* in the list of its shard */
     struct leaf **back;
     struct account *account; /* link.account, but NULL again when it closes */
     struct leaf_view told;   /* what the other side knows of the account's interest */
@@ -114,6 +114,13 @@ struct leaf {
     bool by_websocket;
     bool has_begun_events; /* see system_account/leaf_events.h */
     struct login login;
+    /* see leaf_shards.h */
+    bool awaits_home;
+    bool is_placed;                /* the runtime has chosen <placed_shard> */
+    unsigned placed_shard;         /* where it belongs while it need not be on the home shard */
+    uint64_t stays_until_ns;       /* on the home shard */
+    _Atomic bool needs_probe;      /* see leaf_handover_note_interest() */
+    _Atomic uint64_t shown_rtt_ns; /* peer.rtt_ns, for other shards */
     /* for a leaf node that has connected: see session/leaf_login.h */
     bool is_counted;              /* towards the limits of connections */
     struct leaf_connect *connect; /* until it has logged in */
@@ -125,12 +132,15 @@ struct leaf_end {
     uint64_t pause_ns;   /* at least, before the next attempt */
     bool is_handed_over; /* the next attempt needs no pause */
     const char *reason;  /* why the hub could not be used; NULL: it was connected */
+    bool is_away;        /* on another shard than the home shard; it has only <pause_ns> then */
 };
 
-/* Functions that the runtime provides. */
+typedef void leaf_visit_fn(struct leaf *leaf, void *arg);
+
+/* Functions that the runtime provides. They run on the home shard, unless they say otherwise. */
 struct leaf_callbacks {
     void *arg;
-    /* The connection that leaf->dial has opened is closed, or about to be. Called once for each. */
+    /* The connection that leaf->dial has opened is closed, or about to be. Called once for each, on its shard. */
     void (*closed)(void *arg, void *dial, const struct leaf_end *end);
     /* The hub names addresses where this node can also connect to it. They replace those that it has named before. */
     void (*learned)(void *arg, void *dial, const struct server_urls *urls);
@@ -139,21 +149,26 @@ struct leaf_callbacks {
     /* <peer> is a WebSocket client that has asked for the path of leaf nodes: takes its socket, which becomes a leaf.
      * Any thread. */
     void (*adopt)(void *arg, struct peer *peer);
+    /* Calls act() for each leaf of another shard, on its thread, and waits for that. */
+    void (*visit)(void *arg, unsigned shard, leaf_visit_fn *act, void *act_arg);
+    /* Soon moves the leafs with <awaits_home> to the home shard. Any thread. */
+    void (*fetch)(void *arg);
 };
 
-/* All leaf connections of a node. */
+/* What the leaf connections of a node share. It is the home shard's, except for <callbacks> and the atomics. */
 struct leafnodes {
     struct shard *home;
-    struct leaf *first;
+    uint64_t away_shards; /* the other shards that have had connections, one bit each */
+    bool is_leaving;      /* the node drains or stops, so connections stay on the home shard */
     struct unauthenticated_links unauthenticated;
     struct leaf_callbacks callbacks;
     struct deadline handover; /* see leaf_handover.h */
     struct deadline fences;   /* the same */
-    struct shard_stats past;  /* traffic of closed connections */
     uint16_t port;            /* that leaf nodes connect to; 0: none */
     uint64_t urls_digest;     /* of the addresses that leaf nodes were told last */
     uint32_t cluster_reviews; /* cluster->review_count when they were compared */
-    _Atomic bool has_changes; /* see leafnodes_have_changes() */
+    _Atomic uint32_t count;   /* registered connections */
+    struct leaf_wakeups wakeups;
 };
 
 /* Addresses of this cluster that a leaf node learns. Each change costs a line for every leaf node, so large clusters
@@ -179,11 +194,9 @@ static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
 
 /* Whether the other side's interest in <subject> shows that the connections form a ring: it is a loop subject of this
  * node or its cluster, or one that has come from another cluster of leaf nodes, too. Looks at each node of the
- * cluster. */
+ * cluster. If leaf_ring_check_needs_home(), only the home shard may call it. */
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
-
-/* Returns a server of <cluster> that is a leaf node of this one, in the account of <hub>. NULL: there is none. */
-struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster);
+bool leaf_ring_check_needs_home(const struct leaf *leaf, struct bytes subject);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
  * node's cluster, or else names this connection. Set <rules> before, and from the handshake told.is_isolated,
@@ -217,14 +230,13 @@ bool leaf_has_outdated_rules(const struct leaf *leaf);
 /* Returns the account whose messages the peer sends. NULL: a route, or it has not logged in. */
 struct account *leaf_or_client_account(struct peer *p);
 
-/* Returns how many leaf nodes and hubs are connected, and the traffic of all that ever were. <leafnodes> may be
- * NULL. */
+/* Returns how many leaf nodes and hubs are connected. <leafnodes> may be NULL. Any thread. */
 uint32_t leafnodes_count(const struct leafnodes *leafnodes);
-struct shard_stats leafnodes_traffic(const struct leafnodes *leafnodes);
 
-/* Returns the connection to one of the addresses of <remote>, or NULL: it is down. */
-const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
-                                      const struct leaf_remote *remote);
+/* Home shard: whether the node is connected to one of the addresses of <remote>. If so, sets *rtt_ns, which is 0 until
+ * it is measured. <leafnodes> and <rtt_ns> may be NULL. */
+bool leafnodes_find_hub(const struct leafnodes *leafnodes, const struct leaf_remote *remote,
+                        uint64_t *rtt_ns);
 
 /* Lists where a leaf node at <ip> can connect to this cluster: this node, and those that it has known longest.
  * Nodes that drain are left out, unless this is the last one. The strings are valid until a route changes. */
@@ -242,13 +254,14 @@ static inline bool leaf_is_behind(const struct leaf *leaf)
 /* Does that for one step, and asks for another turn if that is not enough. Call it only if leaf_is_behind(). */
 void leaf_catch_up(struct leaf *leaf);
 
-/* Lets all leafs catch up, or ask for a turn once the step is over. Call it at the end of a turn. */
-void leafnodes_sync(struct leafnodes *leafnodes);
+/* Lets the leafs of <shard> catch up, or ask for a turn once the step is over. Wakes the other shards whose leafs have
+ * fallen behind. Call it at the end of each turn. */
+void leafnodes_sync(struct leafnodes *leafnodes, struct shard *shard);
 
-/* Whether a leaf may be behind. */
-static inline bool leafnodes_have_changes(const struct leafnodes *leafnodes)
+/* Whether a leaf of that shard may be behind. */
+static inline bool leafnodes_have_changes(const struct leafnodes *leafnodes, unsigned shard)
 {
-    return atomic_load_explicit(&leafnodes->has_changes, memory_order_acquire);
+    return (atomic_load_explicit(&leafnodes->wakeups.due, memory_order_acquire) >> shard & 1) != 0;
 }
 
 /* Sends the changes of interest that must precede a message, since an answer may come at once. Returns false if they

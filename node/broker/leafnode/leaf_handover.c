@@ -4,6 +4,7 @@
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/lanes.h"
+#include "node/broker/leafnode/leaf_shards.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -26,7 +27,7 @@ static bool has_other_node(const struct broker *broker)
 
 static struct leaf *find_in_stage(const struct leafnodes *leafnodes, enum handover_stage stage)
 {
-    struct leaf *leaf = leafnodes->first;
+    struct leaf *leaf = leafnodes->home->leafs;
 
     while (leaf != NULL && (leaf->handover != stage || leaf->peer.is_closing))
         leaf = leaf->next;
@@ -45,7 +46,7 @@ static void advance_waiting(struct leafnodes *leafnodes, uint64_t now_ns)
     bool is_flushed = cluster_is_flushed(cluster);
     bool must_flush = false;
 
-    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+    for (struct leaf *l = leafnodes->home->leafs; l != NULL; l = l->next) {
         if ((l->handover == HANDOVER_ASKED && now_ns >= l->move_due_ns) ||
             (l->handover == HANDOVER_FLUSHING && is_flushed)) {
             l->handover = HANDOVER_TO_WITHDRAW;
@@ -91,12 +92,13 @@ static void hand_over_next(struct deadline *deadline, uint64_t now_ns)
 
 void leaf_handover_begin(struct leafnodes *leafnodes)
 {
-    if (leafnodes == NULL || leafnodes->first == NULL || !has_other_node(leafnodes->home->broker))
+    if (leafnodes == NULL || leafnodes->home->leafs == NULL ||
+        !has_other_node(leafnodes->home->broker))
         return;
     leafnodes->handover.act = hand_over_next;
     if (!timers_set(&leafnodes->home->timers, &leafnodes->handover.timer, leafnodes->home->now_ns))
         return;
-    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+    for (struct leaf *l = leafnodes->home->leafs; l != NULL; l = l->next) {
         if (l->handover == HANDOVER_NONE && l->link.is_registered && !l->link.is_dialled &&
             !l->is_hub)
             l->handover = l->moves ? HANDOVER_TO_ASK : HANDOVER_TO_WITHDRAW;
@@ -105,7 +107,7 @@ void leaf_handover_begin(struct leafnodes *leafnodes)
 
 bool leaf_handover_is_done(const struct leafnodes *leafnodes)
 {
-    const struct leaf *l = leafnodes->first;
+    const struct leaf *l = leafnodes->home->leafs;
 
     while (l != NULL && (l->handover == HANDOVER_NONE || l->peer.is_closing))
         l = l->next;
@@ -174,7 +176,7 @@ static void advance_fences(struct deadline *deadline, uint64_t now_ns)
     bool is_asked = false;
 
     if (!is_fence_on_routes(cluster)) {
-        for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+        for (struct leaf *l = leafnodes->home->leafs; l != NULL; l = l->next) {
             if (l->fence == FENCE_ON_ROUTES)
                 peer_send(&l->peer, bytes_of_str(LEAF_FENCE));
             is_asked |= l->fence == FENCE_ASKED;
@@ -203,17 +205,26 @@ void leaf_handover_fence(struct leaf *leaf)
 
 /* --- connections that may be dead ------------------------------------------------------------- */
 
-void leaf_handover_note_interest(const struct link *from, const struct account *account,
+/* Probing may close a connection, so it must wait until the account is unlocked. */
+static bool ask_for_probe(struct leaf *leaf, void *announced)
+{
+    const struct leaf_view *from = announced;
+
+    if (leaf->told.origin != from->origin || leaf->told.cid == from->cid)
+        return false;
+    atomic_store(&leaf->needs_probe, true);
+    leaf_view_wake_shard(&leaf->told);
+    return true;
+}
+
+void leaf_handover_note_interest(const struct link *from, struct account *account,
                                  const struct interest_change *change)
 {
-    const struct leafnodes *leafnodes = from->peer.shard->broker->leafnodes;
     uint64_t origin;
 
-    if (leafnodes == NULL || change->weight == 0 || !interest_is_for_loops(change->pattern))
+    if (change->weight == 0 || !interest_is_for_loops(change->pattern))
         return;
     origin = from->source.is_node ? interest_origin(change->origin) : from->source.origin;
-    for (struct leaf_view *view = account->leaf_interest.views; view != NULL; view = view->next) {
-        if (view->origin == origin && view->cid != from->peer.cid && !view->is_withdrawn)
-            keepalive_probe(shard_find(leafnodes->home, view->cid));
-    }
+    leaf_shards_find(account, ask_for_probe,
+                     &(struct leaf_view){.origin = origin, .cid = from->peer.cid});
 }

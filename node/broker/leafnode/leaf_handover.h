@@ -24,7 +24,7 @@
  * the name of its cluster. They then probe their own connections to that cluster. A leaf node that is alive answers and
  * stays, so nobody can cut it off by using its name.
  *
- * Threads   the home shard's. */
+ * Threads   The home shard's, for handover and fences: see leaf_shards.h. Otherwise the connection's. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_HANDOVER_H
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_HANDOVER_H
 
@@ -38,7 +38,7 @@
 #define LEAF_FENCES_MAX 1000 /* on one connection; a hub ignores further ones */
 
 /* Begins to hand over the leaf nodes that are connected now. They stay if no other node could take them. So do hubs,
- * and leaf nodes that this node has dialled. <leafnodes> may be NULL. */
+ * and leaf nodes that this node has dialled. <leafnodes> may be NULL. Move all connections to the home shard before. */
 void leaf_handover_begin(struct leafnodes *leafnodes);
 
 /* Whether all of them are closed. */
@@ -60,8 +60,8 @@ void leaf_handover_info(struct leaf *leaf);
 void leaf_handover_pong(struct leaf *leaf);
 
 /* Call it when <from> has announced interest. If that shows a new connection from a cluster of leaf nodes, probes the
- * other connections of the account to that cluster: see keepalive_probe(). */
-void leaf_handover_note_interest(const struct link *from, const struct account *account,
+ * other connections of the account to that cluster, at the end of the turn: see keepalive_probe(). */
+void leaf_handover_note_interest(const struct link *from, struct account *account,
                                  const struct interest_change *change);
 
 #endif

@@ -7,9 +7,8 @@
  * message is too large for one side, that message is dropped and counted. Protocol lines are never dropped.
  *
  * Ownership  Owns the other side's interest: see link_interest.h.
- * Threads    Those of the shard that owns it, <peer.shard>, which never changes. Any shard may read <account>, <id> and
- *            <source> while the link has interest in a locked account. Other fields that plans read change only under
- *            link_lock(). */
+ * Threads    Those of the shard that owns it, <peer.shard>. Any shard may read <account>, <id> and <source> while the
+ *            link has interest in a locked account. Other fields that plans read change only under link_lock(). */
 #ifndef NATTER_NODE_BROKER_LINK_LINK_H
 #define NATTER_NODE_BROKER_LINK_LINK_H
 

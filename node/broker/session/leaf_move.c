@@ -334,7 +334,7 @@ void leaf_move_ask(struct leaf *hub)
 
 void leaf_move_begin(struct leaf *hub)
 {
-    struct leaf *from = hub->leafnodes->first;
+    struct leaf *from = hub->peer.shard->leafs;
     struct leaf_move *move;
 
     while (from != NULL && (from->dial != hub->dial || !from->is_replaced || from->peer.is_closing))

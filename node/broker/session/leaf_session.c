@@ -15,6 +15,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/leafnode/leaf_handover.h"
+#include "node/broker/leafnode/leaf_shards.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/leaf_move.h"
@@ -105,6 +106,13 @@ static void send_info(struct leaf *leaf, bool is_accepted)
     free(export);
 }
 
+static void send_urls(struct leaf *leaf, void *arg)
+{
+    (void)arg;
+    if (leaf->account != NULL && leaf->dial == NULL)
+        send_info(leaf, false);
+}
+
 void leaf_session_update_urls(struct leafnodes *leafnodes)
 {
     const char *items[LEAF_URLS_MAX];
@@ -116,10 +124,7 @@ void leaf_session_update_urls(struct leafnodes *leafnodes)
     if (digest == leafnodes->urls_digest)
         return;
     leafnodes->urls_digest = digest;
-    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
-        if (l->account != NULL && l->dial == NULL)
-            send_info(l, false);
-    }
+    leaf_shards_visit(leafnodes, LEAF_ALL_SHARDS, send_urls, NULL);
 }
 
 /* Writes the name of the other side's cluster as other nodes learn it: without blanks, and never empty. */
@@ -171,15 +176,20 @@ static bool may_replace(const struct leaf *leaf, const struct leaf *earlier)
 
 /* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name
  * their account: they may have several connections that look alike. */
-static void close_duplicates(const struct leaf *leaf)
+static bool is_duplicate(struct leaf *l, void *newer)
 {
-    for (struct leaf *l = leaf->leafnodes->first; l != NULL; l = l->next) {
-        if (l != leaf && l->account != NULL && l->account == leaf->account && l->dial == NULL &&
-            (l->told.origin == leaf->told.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
-            strcmp(l->name, leaf->name) == 0 &&
-            strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l))
-            peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
-    }
+    const struct leaf *leaf = newer;
+
+    return l != leaf && l->link.account == leaf->account && l->dial == NULL &&
+           (l->told.origin == leaf->told.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
+           strcmp(l->name, leaf->name) == 0 &&
+           strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l);
+}
+
+static void close_if_duplicate(struct leaf *l, void *newer)
+{
+    if (l->account != NULL && is_duplicate(l, newer))
+        peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
 }
 
 static const char *text_or_empty(const char *text)
@@ -243,7 +253,8 @@ static enum status accept_leaf(struct leaf *leaf)
     st = enter_account(leaf, account, cluster);
     if (st != STATUS_OK)
         return st;
-    close_duplicates(leaf);
+    leaf_shards_visit(leaf->leafnodes, leaf_shards_find(account, is_duplicate, leaf),
+                      close_if_duplicate, leaf);
     st = leaf_login_enter(leaf);
     if (st != STATUS_OK)
         return st;
@@ -431,15 +442,41 @@ static enum status refuse_loop(struct leaf *leaf)
     return STATUS_LEAF_LOOP;
 }
 
+struct ring_search {
+    const struct leaf *hub;
+    const char *cluster;
+    bool is_found;
+};
+
+static bool is_below(struct leaf *leaf, void *arg)
+{
+    const struct ring_search *search = arg;
+
+    return leaf->link.account == search->hub->link.account && !leaf->is_hub &&
+           strcmp(leaf->cluster, search->cluster) == 0;
+}
+
+static void check_below(struct leaf *leaf, void *arg)
+{
+    struct ring_search *search = arg;
+
+    if (search->is_found || leaf->account == NULL || !is_below(leaf, search))
+        return;
+    if (leaf->told.is_restricted)
+        peer_close(&leaf->peer, refuse_loop(leaf));
+    else
+        search->is_found = true;
+}
+
 /* The cluster of a hub must not also be a leaf node of this one. A restricted leaf node gives way: otherwise it could
  * keep out the hub by using its name. */
 static enum status break_ring(struct leaf *hub, const char *cluster)
 {
-    struct leaf *below;
+    struct ring_search search = {.hub = hub, .cluster = cluster};
 
-    while ((below = leaf_find_below(hub, cluster)) != NULL && below->told.is_restricted)
-        peer_close(&below->peer, refuse_loop(below));
-    return below == NULL ? STATUS_OK : refuse_loop(hub);
+    leaf_shards_visit(hub->leafnodes, leaf_shards_find(hub->account, is_below, &search),
+                      check_below, &search);
+    return search.is_found ? refuse_loop(hub) : STATUS_OK;
 }
 
 static enum status enter_remote_account(struct leaf *leaf, const struct server_info *info)
@@ -531,7 +568,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
         .pattern = e->message.subject, .queue = e->message.queue, .weight = weight};
     const struct cluster *cluster = leaf->peer.shard->broker->cluster;
 
-    if (cluster != NULL && interest_is_for_loops(e->message.subject))
+    if (cluster != NULL && !leaf_is_away(leaf) && interest_is_for_loops(e->message.subject))
         step_count(leaf->peer.shard, cluster->route_count);
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
         return refuse_loop(leaf);
@@ -549,6 +586,8 @@ static enum status on_message(struct link *link, const struct route_event *e, st
     enum leaf_crossing crossing = leaf_rules_check(leaf, LEAF_INWARD, e->message.subject);
     enum source_kind kind = leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF;
 
+    leaf->peer.shard->stats.leaf_in_msgs++;
+    leaf->peer.shard->stats.leaf_in_bytes += e->message.payload.len;
     if (leaf->move != NULL && !leaf_move_admits(leaf, e, &kind))
         return STATUS_OK;
     if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing == LEAF_CROSSES &&
@@ -614,11 +653,25 @@ static enum status on_other(struct link *link, const struct route_event *e)
     case ROUTE_ERROR:
         return on_error(leaf, e);
     case ROUTE_PONG:
+        atomic_store(&leaf->shown_rtt_ns, leaf->peer.rtt_ns);
         leaf_handover_pong(leaf);
         return STATUS_OK;
     default:
         return STATUS_OK;
     }
+}
+
+static bool postpone(struct link *link, const struct route_event *e)
+{
+    struct leaf *leaf = (struct leaf *)link;
+    bool needs_home =
+        leaf_is_away(leaf) &&
+        (e->kind == ROUTE_INFO ||
+         (e->kind == ROUTE_INTEREST && leaf_ring_check_needs_home(leaf, e->message.subject)));
+
+    if (needs_home)
+        leaf_shards_come_home(leaf);
+    return needs_home;
 }
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
@@ -655,7 +708,10 @@ static void leaf_session_options_changed(struct peer *p)
         peer_close(p, st);
     else if (!leaf->link.is_dialled && p->limits.payload_max != payload_max)
         send_info(leaf, false); /* the leaf node drops larger messages itself */
-    value_exchange_options_changed(&leaf->link, false);
+    if (!leaf_is_away(leaf))
+        value_exchange_options_changed(&leaf->link, false);
+    else if (!p->is_closing && last_values_option_digest(leaf->account) != 0)
+        leaf_shards_come_home(leaf);
 }
 
 static void leaf_session_refill(struct peer *p, enum refill how)
@@ -680,7 +736,9 @@ static struct ping_rules leaf_session_ping_rules(const struct peer *p)
 static void report_end(struct leaf *leaf)
 {
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
-    struct leaf_end end = {.pause_ns = leaf->pause_ns, .is_handed_over = leaf->is_hub_leaving};
+    struct leaf_end end = {.pause_ns = leaf->pause_ns,
+                           .is_handed_over = leaf->is_hub_leaving,
+                           .is_away = leaf_is_away(leaf)};
 
     if (leaf->account != NULL) {
         end.reason = NULL;
@@ -741,12 +799,14 @@ static const struct link_kind leaf_kind = {
              .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
              .name_of = leaf_session_name, .refill = leaf_session_refill,
              .resumed = leaf_session_resumed, .closed = leaf_session_closed, .shed = leaf_shed,
-             .free = leaf_session_free, .check = leaf_check},
+             .free = leaf_session_free, .regroup = leaf_shards_regroup,
+             .moved = value_exchange_moved, .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,
     .on_interest = set_interest,
     .on_other = on_other,
+    .postpone = postpone,
 };
 
 struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_setup *setup,
@@ -774,7 +834,7 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
         leaf->needs_tls = dialled->remote->needs_tls || dialled->has_used_tls;
         leaf->is_hub = !dialled->remote->is_leaf;
     }
-    LIST_ADD(&leafnodes->first, leaf);
+    LIST_ADD(&leafnodes->home->leafs, leaf);
     leaf->tls = setup->tls;
     leaf->by_websocket = setup->transport == TRANSPORT_WEBSOCKET;
     login_expect_connect(&leaf->peer);

@@ -139,9 +139,14 @@ static bool must_stop(struct link *link)
     return suspend_if_step_is_over(link);
 }
 
-/* False if the operation has to wait for a rate limit. It is then parsed again. */
+/* False if the operation has to wait, such as for a rate limit. It is then parsed again. */
 static bool begin_event(struct peer *p, const struct route_event *e)
 {
+    struct link *link = (struct link *)p;
+
+    if (e->kind != ROUTE_MESSAGE && kind_of(link)->postpone != NULL &&
+        kind_of(link)->postpone(link, e))
+        return false;
     if (p->has_delaying_limit && (e->kind == ROUTE_MESSAGE || e->kind == ROUTE_VALUE) &&
         !login_rate_limit_allows(p, e->message.payload.len))
         return false;

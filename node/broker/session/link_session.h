@@ -24,6 +24,8 @@ struct link_kind {
     enum status (*on_other)(struct link *link, const struct route_event *e);
     /* Answers a PING later, behind messages that wait, and returns true. NULL: nothing ever waits. */
     bool (*delay_pong)(struct link *link);
+    /* Suspends a link with a login if it cannot handle this operation yet, and returns true. Not for messages. */
+    bool (*postpone)(struct link *link, const struct route_event *e);
 };
 
 size_t link_session_input(struct peer *p, struct bytes in, struct block *holder);

@@ -236,7 +236,6 @@ void turn_end(struct shard *shard)
     bool has_new_interest =
         shard->has_new_interest &&
         ((cluster != NULL && accounts_have_changed(&shard->broker->accounts)) ||
-         (leafnodes != NULL && leafnodes_have_changes(leafnodes)) ||
          atomic_load(&shard->broker->work.has_work) ||
          presence_next_due(&shard->broker->accounts.last_values) <= shard->now_ns);
     bool has_system_changes = system_account_turn_end(shard);
@@ -251,6 +250,9 @@ void turn_end(struct shard *shard)
     if (shard->index != SHARD_HOME) {
         if (has_new_interest || has_system_changes)
             shard_messages_send_interest_changed(shard, SHARD_HOME);
+        if (leafnodes != NULL)
+            leafnodes_sync(leafnodes, shard);
+        step_end(shard);
         return;
     }
     work_queues_turn_end(shard);
@@ -263,7 +265,7 @@ void turn_end(struct shard *shard)
         }
     }
     if (leafnodes != NULL)
-        leafnodes_sync(leafnodes);
+        leafnodes_sync(leafnodes, shard);
     step_end(shard);
 }
 

@@ -275,7 +275,7 @@ static void begin_fence(struct shard *home)
     if (home->broker->cluster != NULL)
         interest_sync_changes(home->broker->cluster);
     if (home->broker->leafnodes != NULL)
-        leafnodes_sync(home->broker->leafnodes);
+        leafnodes_sync(home->broker->leafnodes, home);
     for (struct link_values *v = all->upstream; v != NULL; v = v->next) {
         v->is_awaited = v->is_trusted && link_has_answered(v->link, v->fence_ping);
         if (!v->is_awaited) /* a silent hub */
@@ -862,6 +862,22 @@ void value_exchange_open(struct link *link, const char *server_id)
         compare_with_others(link, link->account, true);
 }
 
+void value_exchange_moved(struct peer *p, struct shard *from)
+{
+    struct link *link = link_of(p);
+    struct value_exchanges *all = all_of(link);
+
+    if (from->index == SHARD_HOME) {
+        LIST_REMOVE(&link->values);
+        link->values.is_awaited = false;
+        if (all->oldest != NULL)
+            continue_in(from, 0); /* a fence may have waited for it */
+    } else if (is_at_home(link)) {
+        LIST_ADD(link->values.is_upstream ? &all->upstream : &all->below, &link->values);
+        value_exchange_options_changed(link, false);
+    }
+}
+
 /* The last messages of that server may have reached only this node. The exchanges stay until the link is freed, since a
  * loop over them may have closed it. */
 void value_exchange_close(struct link *link)
@@ -872,7 +888,7 @@ void value_exchange_close(struct link *link)
         end_receiving(x);
         end_holds(x);
     }
-    if (!link->values.is_upstream)
+    if (!link->values.is_upstream || !is_at_home(link))
         return;
     compare_with_others(link, link->account, false);
     value_exchange_pong(link);
@@ -883,7 +899,7 @@ void value_exchange_fini(struct link *link)
     struct value_exchanges *all = all_of(link);
     struct value_exchange *x;
 
-    if (link->values.link == NULL)
+    if (link->values.link == NULL || !is_at_home(link))
         return;
     for (uint32_t at = 0; (x = table_next(&link->values.exchanges, &at)) != NULL;) {
         if (x->is_waiting)

@@ -47,6 +47,10 @@ void value_exchange_missed(struct link *link, const struct account *account, str
 /* A presence_changed_fn, whose argument is the home shard. */
 void value_exchange_holds_changed(void *home, struct account *account, bool lacks_values);
 
+/* For struct peer_kind. A leaf connection takes part only while it is on the home shard. It may leave that shard if its
+ * account has never had last values since the login. */
+void value_exchange_moved(struct peer *p, struct shard *from);
+
 /* Call it for each PONG. */
 void value_exchange_pong(struct link *link);
 

@@ -36,6 +36,7 @@ struct broker;
 struct closed_clients;
 struct delivery;
 struct held_pongs;
+struct leaf;
 struct message_trace;
 struct peer;
 struct route;
@@ -89,6 +90,7 @@ struct shard {
 
     struct peer *peers;  /* all peers, linked by <next>; the newest comes first */
     struct table by_cid; /* the same peers */
+    struct leaf *leafs;  /* the leaf connections among them, in the same order */
     uint32_t peer_count;
     uint64_t peers_added;
     struct flows ready; /* peers that have sent something, or are dirty: see peer_mark_dirty() */

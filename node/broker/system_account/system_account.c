@@ -4,7 +4,6 @@
 #include "lib/nats/server_event.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/lanes.h"
-#include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/client_events.h"
@@ -38,7 +37,10 @@ static uint64_t subtract(uint64_t sum, uint64_t part)
 
 struct shard_stats system_client_traffic(const struct broker *broker, const struct shard_stats *sum)
 {
-    struct shard_stats others = leafnodes_traffic(broker->leafnodes);
+    struct shard_stats others = {.in_msgs = sum->leaf_in_msgs,
+                                 .in_bytes = sum->leaf_in_bytes,
+                                 .out_msgs = sum->leaf_out_msgs,
+                                 .out_bytes = sum->leaf_out_bytes};
 
     if (broker->cluster != NULL) {
         struct shard_stats routes = cluster_traffic(broker->cluster, sum);

@@ -198,8 +198,8 @@ void connection_abort(struct connection *conn)
 
 bool connection_move(struct connection *conn, struct worker *to)
 {
-    /* A suspended peer stays: the verdict on its password is posted to this worker. */
-    if (conn->peer->is_suspended || !input_move(conn, to))
+    /* A suspended client stays: the verdict on its password is posted to this worker. */
+    if ((conn->peer->is_suspended && conn->peer->type != PEER_LEAF) || !input_move(conn, to))
         return false;
     if (!peer_move(conn->peer, &to->shard)) {
         bool is_back = input_move(conn, conn->worker);

@@ -92,8 +92,8 @@ bool connection_has_write_progress(struct peer *peer);
 /* Closes ended connections that still have much to write. Used when memory is short. */
 void connection_drop_unsent(struct worker *worker);
 
-/* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or its peer is
- * suspended. */
+/* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or it is a
+ * suspended client. */
 bool connection_move(struct connection *connection, struct worker *to);
 
 /* Starts watching the socket for input again. */

@@ -50,7 +50,14 @@ static inline void fill_facts(void *arg, struct monitor_facts *out)
     out->connections = atomic_load(&fixture.broker.connections);
     out->subscriptions = system_count_subscriptions(&fixture.broker);
     out->leafnodes = leafnodes_count(fixture.broker.leafnodes);
-    out->of_leafs = leafnodes_traffic(fixture.broker.leafnodes);
+    for (unsigned i = 0; i < fixture.shard_count; i++) {
+        const struct shard_stats *stats = &fixture.shards[i]->stats;
+
+        usage_sum(&out->usage.sum, &(struct shard_stats){.leaf_in_msgs = stats->leaf_in_msgs,
+                                                         .leaf_in_bytes = stats->leaf_in_bytes,
+                                                         .leaf_out_msgs = stats->leaf_out_msgs,
+                                                         .leaf_out_bytes = stats->leaf_out_bytes});
+    }
     out->routes = fixture.broker.cluster == NULL ? 0 : fixture.broker.cluster->registered_count;
 }
 
