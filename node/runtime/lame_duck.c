@@ -63,20 +63,12 @@ static void leave_node(struct lame_duck *duck)
     node_leave(duck->node);
 }
 
-/* Routes are not counted. All of them belong to worker 0. */
-static uint32_t client_count(struct node *node, unsigned worker)
-{
-    uint32_t routes = worker == 0 ? node->cluster_io.cluster.route_count : 0;
-
-    return atomic_load(&node->workers[worker].connection_count) - routes;
-}
-
 static struct worker *fullest_worker(struct node *node)
 {
     unsigned fullest = 0;
 
     for (unsigned i = 1; i < node->worker_count; i++) {
-        if (client_count(node, i) > client_count(node, fullest))
+        if (node->workers[i].shard.client_count > node->workers[fullest].shard.client_count)
             fullest = i;
     }
     return &node->workers[fullest];

@@ -261,6 +261,8 @@ Test(cluster_members, lame_duck_ends_despite_open_routes)
 {
     struct cluster_place places[4] = {{0}};
 
+    for (size_t i = 0; i < 4 && !node_is_reference(); i++)
+        places[i].cluster_lines = "    lanes: always\n"; /* they must not count as clients */
     places[0].lines = "lame_duck_duration: \"30s\"\nlame_duck_grace_period: \"10ms\"\n";
     struct cluster *cluster = mixed_begin(places, 4);
     mixed_client(0);

@@ -248,6 +248,7 @@ static void add_to_shard(struct peer *p)
     LIST_ADD(&p->shard->peers, p);
     p->number = ++p->shard->peers_added;
     p->shard->peer_count++;
+    p->shard->client_count += p->type == PEER_CLIENT;
 }
 
 static void remove_from_shard(struct peer *p)
@@ -255,6 +256,7 @@ static void remove_from_shard(struct peer *p)
     info_broadcast_skip(&p->shard->info_broadcast, p);
     LIST_REMOVE(p);
     p->shard->peer_count--;
+    p->shard->client_count -= p->type == PEER_CLIENT;
     table_remove(&p->shard->by_cid, peer_cid_hash(p->cid), p);
 }
 

@@ -92,6 +92,7 @@ struct shard {
     struct table by_cid; /* the same peers */
     struct leaf *leafs;  /* the leaf connections among them, in the same order */
     uint32_t peer_count;
+    _Atomic uint32_t client_count; /* the clients among them; any thread may read it */
     uint64_t peers_added;
     struct flows ready; /* peers that have sent something, or are dirty: see peer_mark_dirty() */
     /* peers with messages that may wait a little: see peer_mark_unwritten() */
