@@ -642,7 +642,8 @@ static void unregister_route(struct cluster *cluster, struct route *route)
         log_event(LOG_INFO, route->is_lookupd ? "lookupd.left" : "cluster.left",
                   "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",
                   route_name(route), id, route->peer.ip, route->peer.port,
-                  status_reason(route->peer.status), (unsigned long long)route->link.dropped,
+                  status_reason(route->peer.status),
+                  (unsigned long long)(route->link.dropped + lanes_count(route, LANE_DROPPED)),
                   *registered_count(cluster, route));
     }
     if (cluster_find(cluster, id) == NULL) {

@@ -65,6 +65,8 @@ static void drop_for_link(struct shard *shard, struct link *link, enum loss reas
     link->values.has_dropped |=
         reason != LOSS_TOO_LARGE && shard->delivery->source.version.time_ns != 0;
     delivery_lose(shard, reason, count, &link->peer);
+    if (lane_of(&link->peer) != NULL)
+        lane_publish(route_of(&link->peer));
 }
 
 /* Appends "LVER subject-digest time author count", and adds its length to *bytes. False when out of memory. */

@@ -354,6 +354,17 @@ Test(lanes, broken_incoming_lane_closes_the_route_and_the_other_lanes)
     cr_assert(fake_route_is_cut(outgoing));
 }
 
+Test(lanes, full_lane_drops_and_counts_messages_for_its_route)
+{
+    open_outgoing();
+    fixture.options.cluster_max_pending = 300000;
+    for (unsigned i = 0; i < 5; i++)
+        say_large(publisher, "out", 'x', 100000);
+    cr_assert_eq(lost(LOSS_ROUTE_FULL), 3);
+    cr_assert_eq(lanes_count(b->route, LANE_DROPPED), 3);
+    cr_assert_not(fake_route_is_cut(b));
+}
+
 Test(lanes, silent_lane_counts_as_one_stale_route)
 {
     struct fake_route *lane = open_outgoing();
