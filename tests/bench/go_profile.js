@@ -1,7 +1,8 @@
 'use strict';
-// Reads a CPU profile of a Go program, as /debug/pprof/profile serves it: a compressed protocol buffer. The numbers of
+// Takes a CPU profile of a Go program, as /debug/pprof/profile serves it: a compressed protocol buffer. The numbers of
 // the fields are from profile.proto of github.com/google/pprof.
 
+const net = require('node:net');
 const { gunzipSync } = require('node:zlib');
 
 function readVarint(input) {
@@ -42,4 +43,18 @@ function readSamples(compressed) {
     }));
 }
 
-module.exports = { readSamples };
+// Starts a profile of the program with this port. Returns a function that ends it, and returns the samples. Go ends a
+// profile early when the client closes its half of the connection.
+function startProfile(port) {
+    const socket = net.connect(port, '127.0.0.1');
+    const pieces = socket.toArray();
+    pieces.catch(() => {}); // the returned function reports it
+    socket.write('GET /debug/pprof/profile?seconds=600 HTTP/1.0\r\n\r\n');
+    return async () => {
+        socket.end();
+        const response = Buffer.concat(await pieces);
+        return readSamples(response.subarray(response.indexOf('\r\n\r\n') + 4));
+    };
+}
+
+module.exports = { startProfile };
