@@ -673,23 +673,64 @@ static inline bool has_forged_id(const struct event *m)
     return m->reply.len > 0 && m->reply.data[0] == '$' && catch_up_is_subject(m->reply);
 }
 
-/* Describes a message from another server, and begins a batch for it. False if there is nothing left to do for the
- * message. Not inlined, to keep delivery_publish_routed() small. */
+/* Whether the names of queue groups and left accounts in a message are those of the current batch. */
+static inline bool names_the_same(const struct source *source, struct bytes queues)
+{
+    struct bytes left_accounts = take_left_accounts(source->peer, &queues);
+
+    return bytes_equal(source->queues, queues) && bytes_equal(source->left_accounts, left_accounts);
+}
+
+/* Whether a message has the source of the current batch, which comes from the same link. */
+__attribute__((always_inline)) static inline bool has_same_source(const struct source *source,
+                                                                  const struct account *account,
+                                                                  enum source_kind kind,
+                                                                  const struct route_event *event)
+{
+    const struct event *m = &event->message;
+
+    return m->tail.len > 0 && source->account == account && source->kind == kind &&
+           (source->peer->type == PEER_LEAF ? atomic_load(&account->mappings) == NULL
+                                            : bytes_equal(source->origin, event->origin)) &&
+           names_the_same(source, event->queues) && !has_forged_id(m) &&
+           bytes_equal(source->stored_subject, jetstream_stored_subject(m->reply));
+}
+
+/* Whether a message from a link joins the current batch, although it has another subject than the plan. */
+static bool continues_mixed(struct delivery *d, const struct account *account,
+                            enum source_kind kind, const struct route_event *event)
+{
+    const struct event *m = &event->message;
+
+    if (!has_subject_before_tail(m) || !has_same_source(&d->source, account, kind, event) ||
+        d->source.stored_subject.len > 0 || d->shard->step.link_payer != NULL ||
+        is_imported_elsewhere(&d->source, m))
+        return false;
+    return bytes_equal(d->current.subject, m->subject) || continue_batch(d, m);
+}
+
+/* Describes a message from another server, and begins a batch for it, unless the current one fits its subject, too.
+ * False if there is nothing left to do for the message. Not inlined, to keep delivery_publish_routed() small. */
 __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct account *account,
                                                    enum source_kind kind,
                                                    const struct route_event *event,
                                                    struct block *holder)
 {
     const struct event *m = &event->message;
-    struct source from = {.peer = peer,
-                          .account = account,
-                          .kind = (uint8_t)kind,
-                          .queues = event->queues,
-                          .origin = event->origin,
-                          .stored_subject = jetstream_stored_subject(m->reply)};
+    struct delivery *d = peer->shard->delivery;
+    struct source from;
     const struct mappings *mappings = NULL;
     bool is_imported;
 
+    if (d->current.plan != NULL && d->current.plan->is_general &&
+        continues_mixed(d, account, kind, event))
+        return true;
+    from = (struct source){.peer = peer,
+                           .account = account,
+                           .kind = (uint8_t)kind,
+                           .queues = event->queues,
+                           .origin = event->origin,
+                           .stored_subject = jetstream_stored_subject(m->reply)};
     if (has_forged_id(m)) {
         delivery_refuse_routed(peer, account, LOSS_PUBLISH_DENIED, m);
         return false;
@@ -713,50 +754,14 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
            begin_routed_batch(&from, m, holder);
 }
 
-/* Whether the names of queue groups and left accounts in a message are those of the current batch. */
-static inline bool names_the_same(const struct source *source, struct bytes queues)
-{
-    struct bytes left_accounts = take_left_accounts(source->peer, &queues);
-
-    return bytes_equal(source->queues, queues) && bytes_equal(source->left_accounts, left_accounts);
-}
-
-/* Whether a message from a link may join the current batch, although it has another subject than the plan. Not inlined,
- * to keep delivery_publish_routed() small. */
-__attribute__((noinline)) static bool continues_mixed(struct delivery *d, const struct event *m)
-{
-    if (d->source.stored_subject.len > 0 || d->shard->step.link_payer != NULL ||
-        is_imported_elsewhere(&d->source, m))
-        return false;
-    return bytes_equal(d->current.subject, m->subject) ? has_subject_before_tail(m)
-                                                       : continue_batch(d, m);
-}
-
-/* Whether a message belongs to the current batch, which comes from the same link if there is one. */
-static inline bool continues_routed(struct delivery *d, const struct account *account,
-                                    enum source_kind kind, const struct route_event *event)
-{
-    const struct event *m = &event->message;
-    const struct source *source = &d->source;
-    bool has_plan_subject = delivery_has_batch_for(d, m->subject) && d->current.subject_len == 0;
-
-    return m->tail.len > 0 &&
-           (has_plan_subject || (d->current.plan != NULL && d->current.plan->is_general)) &&
-           source->account == account && source->kind == kind &&
-           (source->peer->type == PEER_LEAF ? atomic_load(&account->mappings) == NULL
-                                            : bytes_equal(source->origin, event->origin)) &&
-           names_the_same(source, event->queues) && !has_forged_id(m) &&
-           bytes_equal(source->stored_subject, jetstream_stored_subject(m->reply)) &&
-           (has_plan_subject || continues_mixed(d, m));
-}
-
 void delivery_publish_routed(struct peer *peer, struct account *account, enum source_kind kind,
                              const struct route_event *event, struct block *holder)
 {
     const struct event *m = &event->message;
     struct delivery *d = peer->shard->delivery;
 
-    if (!continues_routed(d, account, kind, event) &&
+    if (!(delivery_has_batch_for(d, m->subject) && d->current.subject_len == 0 &&
+          has_same_source(&d->source, account, kind, event)) &&
         !begin_routed(peer, account, kind, event, holder))
         return;
     if (d->current.plan->is_empty && d->source.queues.len == 0) {
