@@ -845,7 +845,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
     bool fits;
 
     if (!p->is_general || shard->delivery->batch.count >= p->mixed_max ||
-        service_import_matches(account, subject))
+        (atomic_load(&account->imports) != NULL && service_import_matches(account, subject)))
         return false;
     /* Leaf connections hold back some of these subjects, and the node answers others itself. */
     if (subject.data[0] == '$' &&

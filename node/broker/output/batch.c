@@ -169,8 +169,8 @@ static inline size_t unchanged_len(const struct form *form, const struct message
 
 /* Writes the beginning of a stored message: "MSG subject sid reply ", without the stored subject at the end of the
  * reply. */
-static char *put_stored_prefix(char *at, const struct form *form, const struct message *m,
-                               bool has_headers)
+__attribute__((noinline)) static char *put_stored_prefix(char *at, const struct form *form,
+                                                         const struct message *m, bool has_headers)
 {
     at = put_prefix(at, form, m, has_headers);
     if (form->reply_cut == BATCH_WHOLE_REPLY)
@@ -208,18 +208,25 @@ static char *put_routed_prefix(char *at, const struct form *form, const struct m
     return form->queues.len > 0 ? put_bytes(at, form->queues.data, form->queues.len) : at;
 }
 
+/* This and the other functions for rarer forms are not inlined, to keep the loop for clients small. */
+__attribute__((noinline)) static char *put_routed_head(char *at, const struct form *form,
+                                                       const struct message *m, bool has_headers)
+{
+    at = put_routed_prefix(at, form, m, has_headers);
+    return form->has_origin && !has_headers ? put_bytes(at, "0 ", 2) : at;
+}
+
 static inline char *put_head(char *at, const struct form *form, const struct message *m,
                              bool has_headers)
 {
-    if (form->server_letter != '\0') {
-        at = put_routed_prefix(at, form, m, has_headers);
-        return form->has_origin && !has_headers ? put_bytes(at, "0 ", 2) : at;
-    }
+    if (form->server_letter != '\0')
+        return put_routed_head(at, form, m, has_headers);
     return form->reply_cut > 0 ? put_stored_prefix(at, form, m, has_headers)
                                : put_prefix(at, form, m, has_headers);
 }
 
-static inline char *put_stripped_line(char *at, const struct form *form, const struct message *m)
+__attribute__((noinline)) static char *put_stripped_line(char *at, const struct form *form,
+                                                         const struct message *m)
 {
     at = put_head(at, form, m, false);
     if (m->reply_len > 0 && !has_queue_names(form) && form->reply_cut == 0 && !form->has_origin) {
