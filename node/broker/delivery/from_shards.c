@@ -5,6 +5,8 @@
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard_messages.h"
 
+#include <assert.h>
+
 /* An answer to a fence that has no cid is for the exchange of last values. */
 static void note_value_fence_answer(struct shard *shard)
 {
@@ -74,6 +76,7 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
         }
         if (!begin_received(shard, record, m, block))
             return; /* out of memory: the message is lost */
+        assert(d->current.plan != NULL); /* for clang-tidy, which does not see who sets it */
         if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
             receive_across_accounts(shard, from, message_subject(m, record->subject), m, block);
             return;
