@@ -78,9 +78,8 @@ Test(cluster_tls, lanes_open_in_both_directions_and_keep_the_order)
     }
     cluster = mixed_begin(places, 2);
     for (size_t i = 0; i < 6; i++) {
-        numbered[i] =
-            numbered_start(&(struct numbered_options){.from_url = cluster_url(cluster, i % 2),
-                                                      .to_url = cluster_url(cluster, 1 - i % 2)});
+        numbered[i] = numbered_start(&(struct numbered_options){
+            .from_url = cluster_url(cluster, i % 2), .to_url = cluster_url(cluster, 1 - i % 2)});
     }
     cr_assert(node_logs(cluster_node(cluster, 0), "direction=in"));
     cr_assert(node_logs(cluster_node(cluster, 1), "direction=in"));

@@ -138,7 +138,7 @@ void cluster_end_outage(struct cluster *cluster, const struct route *route);
 void cluster_flush(struct cluster *cluster);
 bool cluster_is_flushed(const struct cluster *cluster);
 
-/* Returns the traffic of all routes, closed ones included. That of lanes is taken from <shards>, the sum of all shards. */
+/* Returns the traffic of all routes, closed ones included. That of lanes is in <shards>, the sum of all shards. */
 struct shard_stats cluster_traffic(const struct cluster *cluster, const struct shard_stats *shards);
 
 void cluster_check(const struct cluster *cluster);

@@ -247,6 +247,9 @@ void lane_closed(struct peer *p)
         atomic_compare_exchange_strong(&shared->failure, &none,
                                        is_silent ? p->status : STATUS_LANE_BROKEN))
         wake_home(link);
+    if (lane->stage == LANE_OPENING)
+        log_ratelimited(LOG_INFO, "lane.failed", "peer=\"%s\" ip=%s port=%u reason=\"%s\"",
+                        route_name(link), p->ip, p->port, status_reason(p->status));
     lane_set_stage(link, LANE_ENDED);
     lane_unlist(link);
     stop_waiting(link);

@@ -129,15 +129,6 @@ void lanes_route_closed(struct route *route)
         stop_soon(cluster);
 }
 
-static bool close_if_broken(struct lanes *lanes)
-{
-    enum status failure = atomic_load(&lanes->shared.failure);
-
-    if (failure != STATUS_OK)
-        peer_close(&lanes->route->peer, failure);
-    return failure != STATUS_OK;
-}
-
 void lanes_fini(struct cluster *cluster)
 {
     for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
@@ -332,20 +323,21 @@ static bool may_send_on_lanes(const struct route *route)
            route->queue.lines_pending <= LANES_INTEREST_BYTES;
 }
 
-void lanes_note_work(struct route *route, unsigned sender, uint64_t work)
+bool lanes_note_work(struct route *route, unsigned sender, uint64_t work)
 {
     struct lanes *lanes = route->lanes;
 
     if (lanes == NULL)
-        return;
-    if (close_if_broken(lanes))
-        return;
+        return true;
+    if (atomic_load(&lanes->shared.failure) != STATUS_OK)
+        return false;
     atomic_fetch_add(&lanes->shared.work[sender], work);
     if (sender != SHARD_HOME && route->peer.shard->options->cluster_lanes == LANES_ALWAYS &&
         may_send_on_lanes(route)) {
         lanes->wanted |= bit_of(sender);
         ask_for_lane(lanes, sender);
     }
+    return true;
 }
 
 static void follow_load(struct lanes *lanes, unsigned sender)
@@ -701,8 +693,8 @@ void lanes_while_stopped(struct cluster *cluster)
             cluster); /* each MARK that a lane may wait for precedes the barrier */
     for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
         next = lanes->next;
-        if (lanes->route != NULL)
-            close_if_broken(lanes);
+        if (lanes->route != NULL && atomic_load(&lanes->shared.failure) != STATUS_OK)
+            peer_close(&lanes->route->peer, atomic_load(&lanes->shared.failure));
         if (lanes->route != NULL && lanes->barrier != 0)
             end_barrier_if_reached(lanes);
         if (lanes->route != NULL && lanes->has_had_lanes)

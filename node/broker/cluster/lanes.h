@@ -48,9 +48,9 @@ void lanes_route_opened(struct route *route);
 void lanes_route_closed(struct route *route);
 void lanes_fini(struct cluster *cluster); /* after all routes and lanes have been freed */
 
-/* Counts lane_work() that the shard <sender> has passed to the home shard for this route. Call it before the
- * messages are sent: it closes the route if a lane has broken, since they would overtake those of that lane. */
-void lanes_note_work(struct route *route, unsigned sender, uint64_t work);
+/* Counts lane_work() that the shard <sender> has passed to the home shard for this route. False if a lane has
+ * broken: drop the messages, since they would overtake those of that lane. The route closes soon. */
+bool lanes_note_work(struct route *route, unsigned sender, uint64_t work);
 
 /* Opens and ends lanes by their load. Call it every LANES_TICK_SECONDS. */
 void lanes_tick(struct cluster *cluster);

@@ -692,9 +692,12 @@ uint32_t forward_to_named(struct shard *shard)
     for (uint32_t i = 0; i < count; i++) {
         struct peer *to = shard_find(shard, d->scratch.targets[i]);
 
-        if (to != NULL && to->type == PEER_ROUTE && d->source.account != &shard->broker->system)
-            lanes_note_work(route_of(to), d->current.from_shard,
-                            lane_work(all.count, d->batch.payload_bytes));
+        if (to != NULL && to->type == PEER_ROUTE && d->source.account != &shard->broker->system &&
+            !lanes_note_work(route_of(to), d->current.from_shard,
+                             lane_work(all.count, d->batch.payload_bytes))) {
+            d->scratch.targets[i] = 0;
+            to = NULL;
+        }
         if (to == NULL || to->is_closing) /* since the other shard chose it */
             delivery_lose(shard, LOSS_ROUTE_CLOSED, all.count, to);
     }

@@ -332,13 +332,14 @@ Test(lanes, queue_message_without_a_member_does_not_go_on_to_a_hub_that_is_a_nat
 
 /* --- failures --- */
 
-Test(lanes, broken_lane_closes_its_route_before_later_messages_can_overtake)
+Test(lanes, later_messages_do_not_overtake_those_of_a_broken_lane)
 {
     struct fake_route *lane = open_outgoing();
 
     say(publisher, "PUB out 1\r\n1\r\n");
     fake_route_leaves(lane);
     say(publisher, "PUB out 1\r\n2\r\n");
+    cluster_stop_shards(false);
     cr_assert_eq(fake_route_status(b), STATUS_LANE_BROKEN);
     cr_assert_str_eq(fake_route_heard(b), "");
     cr_assert_eq(lost(LOSS_ROUTE_CLOSED), 2);
