@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <string.h>
 
+#define WALKS_MAX 3 /* through all shards, if connections move meanwhile */
+
 #define PEER(field) offsetof(struct peer, field)
 
 static const struct page_field fields[] = {
@@ -28,6 +30,9 @@ struct leafz {
     struct page_mark mark; /* where it begins */
     struct subscription_list list;
     uint64_t count;
+    struct page_mark first; /* where the list begins */
+    uint32_t moves;         /* count_moves() when the walk began */
+    unsigned walks;
 };
 
 /* New connections are at the front of the list. */
@@ -104,10 +109,26 @@ static bool put_leafs(struct request *request, const struct shard *shard)
     return false;
 }
 
-static void end_leafs(struct request *request)
+static uint32_t count_moves(const struct request *request)
 {
-    const struct leafz *leafz = request->state;
+    const struct leafnodes *leafnodes = request->facts.broker->leafnodes;
 
+    return leafnodes == NULL ? 0 : leafnodes->moves;
+}
+
+/* Begins a walk, and follows it. A connection that has moved meanwhile may be missing, or listed twice. */
+static void walk_shards(struct request *request)
+{
+    struct leafz *leafz = request->state;
+
+    if (leafz->walks == 0 || (leafz->moves != count_moves(request) && leafz->walks < WALKS_MAX)) {
+        page_cut(&request->page, &leafz->first);
+        leafz->count = 0;
+        leafz->moves = count_moves(request);
+        leafz->walks++;
+        request_visit(request, ALL_SHARDS, put_leafs, walk_shards);
+        return;
+    }
     page_close(&request->page, ']');
     page_number(&request->page, "leafnodes", leafz->count);
     request_end(request);
@@ -146,5 +167,6 @@ void leafz_write(struct request *request)
     request_begin(request);
     put_remotes_down(request, leafz->account);
     page_open(&request->page, "leafs", '[');
-    request_visit(request, ALL_SHARDS, put_leafs, end_leafs);
+    leafz->first = page_mark(&request->page);
+    walk_shards(request);
 }

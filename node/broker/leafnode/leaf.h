@@ -159,6 +159,7 @@ struct leaf_callbacks {
 struct leafnodes {
     struct shard *home;
     uint64_t away_shards; /* the other shards that have had connections, one bit each */
+    uint32_t moves;       /* of connections between shards, so far */
     bool is_leaving;      /* the node drains or stops, so connections stay on the home shard */
     struct unauthenticated_links unauthenticated;
     struct leaf_callbacks callbacks;

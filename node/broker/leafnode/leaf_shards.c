@@ -53,6 +53,7 @@ void leaf_shards_regroup(struct peer *p)
 {
     struct leaf *leaf = leaf_of(p);
 
+    leaf->leafnodes->moves++;
     LIST_REMOVE(leaf);
     LIST_ADD(&p->shard->leafs, leaf);
     link_lock(&leaf->link);

@@ -187,6 +187,29 @@ Test(endpoints, leafz_writes_many_subscriptions_in_steps)
     expect_text(item(page, "leafs", 0, 1), "name", "north-1");
 }
 
+static struct leaf *leaf_that_moves;
+
+static void move_leaf_after_the_first_shard(void)
+{
+    if (steps == 1)
+        fake_leaf_moves(leaf_that_moves, 1 - leaf_that_moves->peer.shard->index);
+}
+
+Test(endpoints, leafz_lists_a_connection_once_while_it_moves_between_shards)
+{
+    fake_leafs_begin();
+    leaf_that_moves = fake_leaf_joins("west");
+    fake_leaf_moves(fake_leaf_joins("north"), 1);
+    between_steps = move_leaf_after_the_first_shard;
+    for (int way = 0; way < 2; way++) {
+        const json_t *page = get_json("/leafz");
+
+        expect_number(page, "leafnodes", 2);
+        item(page, "leafs", 0, 2);
+    }
+    between_steps = NULL;
+}
+
 static const json_t *traffic_of_leafs(const json_t *account, const char *direction)
 {
     return json_object_get(json_object_get(account, direction), "leafs");
