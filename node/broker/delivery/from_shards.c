@@ -75,7 +75,7 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
             return;
         }
         if (!begin_received(shard, record, m, block))
-            return; /* out of memory: the message is lost */
+            return;                      /* out of memory: the message is lost */
         assert(d->current.plan != NULL); /* for clang-tidy, which does not see who sets it */
         if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
             receive_across_accounts(shard, from, message_subject(m, record->subject), m, block);
