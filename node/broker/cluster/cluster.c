@@ -3,7 +3,6 @@
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
@@ -91,18 +90,15 @@ void cluster_flush(struct cluster *cluster)
 {
     interest_sync_changes(cluster);
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (!cluster_has_node(r))
-            continue;
-        peer_refill(&r->peer, REFILL_ALL); /* the barrier must follow the last RS- */
-        lanes_ask_for_barrier(r);
-        keepalive_flush(&r->peer);
+        if (cluster_has_node(r))
+            lanes_flush(r);
     }
 }
 
 bool cluster_is_flushed(const struct cluster *cluster)
 {
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (!keepalive_is_flushed(&r->peer) || lanes_are_sending(r))
+        if (!lanes_are_flushed(r))
             return false;
     }
     return true;

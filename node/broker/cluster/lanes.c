@@ -25,6 +25,7 @@ struct lanes {
     uint64_t sending;
     uint64_t sent_barrier;
     bool is_barrier_asked;
+    bool is_flush_asked; /* its PING follows that barrier */
     struct {
         int retry_ticks; /* until the next attempt */
         int doublings;
@@ -380,6 +381,15 @@ static void pass_on_drops(struct route *route)
     }
 }
 
+/* The other node gets no PONG meanwhile. If it stops, it would take the route for silent after two seconds. */
+static void wait_at_barrier(struct lanes *lanes)
+{
+    if (++lanes->barrier_ticks > LANES_BARRIER_TICKS)
+        peer_close(&lanes->route->peer, STATUS_LANE_BROKEN);
+    else if (lanes->barrier_ticks > 1)
+        keepalive_ping(&lanes->route->peer);
+}
+
 void lanes_tick(struct cluster *cluster)
 {
     for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
@@ -388,9 +398,8 @@ void lanes_tick(struct cluster *cluster)
             follow_load(lanes, i);
         if (lanes->route != NULL)
             pass_on_drops(lanes->route);
-        if (lanes->route != NULL && lanes->barrier != 0 &&
-            ++lanes->barrier_ticks > LANES_BARRIER_TICKS)
-            peer_close(&lanes->route->peer, STATUS_LANE_BROKEN);
+        if (lanes->route != NULL && lanes->barrier != 0)
+            wait_at_barrier(lanes);
         if (lanes->route == NULL && !lanes->has_had_lanes)
             free_lanes(lanes);
     }
@@ -399,15 +408,6 @@ void lanes_tick(struct cluster *cluster)
 void lanes_leave(struct cluster *cluster)
 {
     cluster->ends_lanes = true;
-}
-
-bool lanes_are_sending(const struct route *route)
-{
-    for (unsigned i = 0; i < SHARDS_MAX && route->lanes != NULL; i++) {
-        if (lane_at(route->lanes, LANE_OUT, i) != NULL)
-            return true;
-    }
-    return false;
 }
 
 /* --- lines on the route ----------------------------------------------------------------------- */
@@ -439,6 +439,34 @@ void lanes_ask_for_barrier(struct route *route)
 {
     if (route != NULL && route->lanes != NULL)
         lane_send(route, "FENCE");
+}
+
+static void send_flush(struct route *route)
+{
+    peer_refill(&route->peer, REFILL_ALL); /* the other node's barrier must follow the last RS- */
+    lanes_ask_for_barrier(route);
+    keepalive_flush(&route->peer);
+}
+
+void lanes_flush(struct route *route)
+{
+    if (route->lanes == NULL || route->lanes->sending == 0) {
+        send_flush(route);
+        return;
+    }
+    route->lanes->is_flush_asked = route->lanes->is_barrier_asked = true;
+    stop_soon(route->cluster);
+}
+
+bool lanes_are_flushed(const struct route *route)
+{
+    const struct lanes *lanes = route->lanes;
+
+    for (unsigned i = 0; i < SHARDS_MAX && lanes != NULL && route->cluster->ends_lanes; i++) {
+        if (lane_at(lanes, LANE_OUT, i) != NULL)
+            return false;
+    }
+    return (lanes == NULL || !lanes->is_flush_asked) && keepalive_is_flushed(&route->peer);
 }
 
 static enum status on_mark(struct lanes *lanes, struct bytes args)
@@ -667,7 +695,9 @@ static void update_sending(struct lanes *lanes, bool has_moved)
         lanes->sending = change_lanes(lanes);
     if (lanes->sending != before || (before != 0 && (has_moved || lanes->is_barrier_asked)))
         send_barrier(lanes, before | lanes->sending);
-    lanes->is_barrier_asked = false;
+    if (lanes->is_flush_asked && lanes->route != NULL)
+        send_flush(lanes->route);
+    lanes->is_barrier_asked = lanes->is_flush_asked = false;
 }
 
 static void close_lanes(struct cluster *cluster, struct lanes *lanes)

@@ -64,7 +64,11 @@ bool lanes_are_behind(const struct cluster *cluster);
 
 /* The node stops: its outgoing lanes end in the next lanes_while_stopped(), and no others begin. */
 void lanes_leave(struct cluster *cluster);
-bool lanes_are_sending(const struct route *route); /* one of them has not closed yet */
+
+/* The same as keepalive_flush() and keepalive_is_flushed(), for a route together with its lanes in both directions.
+ * After lanes_leave(), the outgoing ones must also have closed. */
+void lanes_flush(struct route *route);
+bool lanes_are_flushed(const struct route *route);
 
 /* Call it behind the lines about an account's interest, with its <interest_count>. False when out of memory. Never
  * closes the route. */

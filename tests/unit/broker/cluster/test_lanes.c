@@ -289,6 +289,21 @@ Test(lanes, pong_behind_a_fence_follows_a_barrier)
     cr_assert_str_eq(fake_route_heard(lane), "LANE BARRIER 2\r\n");
 }
 
+/* A hub needs this before a leaf node may send by another node. */
+Test(lanes, flush_follows_the_messages_on_lanes_which_stay_open)
+{
+    struct fake_route *lane = open_outgoing();
+
+    cluster_flush(&test_cluster);
+    cr_assert_not(cluster_is_flushed(&test_cluster));
+    cluster_stop_shards(false);
+    cr_assert_str_eq(fake_route_heard(lane), "LANE BARRIER 2\r\n");
+    cr_assert_str_eq(fake_route_heard(b), "LANE BARRIER 2 1\r\nLANE FENCE\r\nPING\r\n");
+    cr_assert_not(cluster_is_flushed(&test_cluster));
+    fake_route_say(b, "PONG\r\n");
+    cr_assert(cluster_is_flushed(&test_cluster));
+}
+
 Test(lanes, node_that_stops_ends_its_lanes_and_waits_for_those_of_others)
 {
     struct fake_route *lane = open_outgoing();
@@ -383,7 +398,9 @@ Test(lanes, barrier_that_takes_too_long_closes_the_route)
 {
     open_incoming();
     fake_route_say(b, "LANE BARRIER 2 1\r\n");
-    tick(LANES_BARRIER_TICKS);
+    tick(2);
+    cr_assert_str_eq(fake_route_heard(b), "PING\r\n", "it shows that it is alive");
+    tick(LANES_BARRIER_TICKS - 2);
     cr_assert_not(fake_route_is_cut(b));
     tick(1);
     cr_assert_eq(fake_route_status(b), STATUS_LANE_BROKEN);
