@@ -7,6 +7,7 @@
 #include "tests/unit/support/tls_keys.h"
 
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { MIB = 1024 * 1024 };
@@ -70,9 +71,9 @@ Test(cluster_tls, lanes_open_in_both_directions_and_keep_the_order)
 
     if (node_is_reference())
         return;
+    setenv("NATTER_SHARDS", "8", 1); /* so many that not all publishers are on the home shard */
     for (size_t i = 0; i < 2; i++) {
         places[i].tls = tls_block("server", "ca.pem");
-        places[i].lines = "shards: 4\n";
         places[i].cluster_lines = "    lanes: always\n";
         places[i].tolerates_silence = true;
     }
