@@ -149,21 +149,34 @@ static void move_leafs(struct node *node, void *arg)
         return;
     for (struct leaf *leaf = node->workers[SHARD_HOME].shard.leafs, *next;
          leaf != NULL && moved < PLACEMENT_MOVE_MAX; leaf = next) {
+        struct connection *conn = leaf->peer.owner;
+
         next = leaf->next;
-        moved += has_to_leave_home(leaf) &&
-                 connection_move(leaf->peer.owner, &node->workers[leaf->placed_shard]);
+        if (has_to_leave_home(leaf) && connection_move(conn, &node->workers[leaf->placed_shard])) {
+            conn->moved_at_ns = 0; /* like a new client, it may move on if that worker is busy */
+            moved++;
+        }
     }
     log_event(LOG_DEBUG, "balance.leafnodes_placed", "connections=%u", moved);
+}
+
+static bool is_to_place(const struct leaf *leaf)
+{
+    return !leaf->is_placed && may_move(leaf->peer.owner);
 }
 
 /* Gives new leaf connections a worker, like new clients. Those that had to come home return to theirs. */
 static void place_leafs(struct balance *balance)
 {
+    struct leaf *first = balance->node->workers[SHARD_HOME].shard.leafs;
+    uint32_t *at_home = &balance->placement.shards[SHARD_HOME].last.connections;
     bool is_any_leaving = false;
 
-    for (struct leaf *leaf = balance->node->workers[SHARD_HOME].shard.leafs; leaf != NULL;
-         leaf = leaf->next) {
-        if (!leaf->is_placed && may_move(leaf->peer.owner)) {
+    /* They do not count for worker 0 yet. But it has more to do than others, so it never counts as empty. */
+    for (const struct leaf *leaf = first; leaf != NULL; leaf = leaf->next)
+        *at_home -= *at_home > 1 && is_to_place(leaf);
+    for (struct leaf *leaf = first; leaf != NULL; leaf = leaf->next) {
+        if (is_to_place(leaf)) {
             leaf->is_placed = true;
             leaf->placed_shard = placement_for_new(&balance->placement);
         }
