@@ -634,6 +634,7 @@ void leaf_check(const struct peer *p)
 
     link_interest_check(p);
     assert(!leaf_is_away(leaf) ||
-           (leaf->move == NULL && leaf->handover == HANDOVER_NONE && leaf->fence == FENCE_NONE));
+           (leaf->move == NULL && (leaf->handover == HANDOVER_NONE || leaf->awaits_home) &&
+            leaf->fence == FENCE_NONE));
     assert(leaf->has_view || leaf->told.told_count == 0);
 }

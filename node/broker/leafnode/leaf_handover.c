@@ -90,19 +90,23 @@ static void hand_over_next(struct deadline *deadline, uint64_t now_ns)
     timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
 }
 
+static void begin_for(struct leaf *l, void *arg)
+{
+    (void)arg;
+    if (l->handover != HANDOVER_NONE || !l->link.is_registered || l->link.is_dialled || l->is_hub)
+        return;
+    l->handover = l->moves ? HANDOVER_TO_ASK : HANDOVER_TO_WITHDRAW;
+    if (leaf_is_away(l))
+        leaf_shards_come_home(l); /* its arrival sets the timer again */
+}
+
 void leaf_handover_begin(struct leafnodes *leafnodes)
 {
-    if (leafnodes == NULL || leafnodes->home->leafs == NULL ||
-        !has_other_node(leafnodes->home->broker))
+    if (leafnodes_count(leafnodes) == 0 || !has_other_node(leafnodes->home->broker))
         return;
     leafnodes->handover.act = hand_over_next;
-    if (!timers_set(&leafnodes->home->timers, &leafnodes->handover.timer, leafnodes->home->now_ns))
-        return;
-    for (struct leaf *l = leafnodes->home->leafs; l != NULL; l = l->next) {
-        if (l->handover == HANDOVER_NONE && l->link.is_registered && !l->link.is_dialled &&
-            !l->is_hub)
-            l->handover = l->moves ? HANDOVER_TO_ASK : HANDOVER_TO_WITHDRAW;
-    }
+    if (timers_set(&leafnodes->home->timers, &leafnodes->handover.timer, leafnodes->home->now_ns))
+        leaf_shards_visit(leafnodes, LEAF_ALL_SHARDS, begin_for, NULL);
 }
 
 bool leaf_handover_is_done(const struct leafnodes *leafnodes)

@@ -38,10 +38,10 @@
 #define LEAF_FENCES_MAX 1000 /* on one connection; a hub ignores further ones */
 
 /* Begins to hand over the leaf nodes that are connected now. They stay if no other node could take them. So do hubs,
- * and leaf nodes that this node has dialled. <leafnodes> may be NULL. Move all connections to the home shard before. */
+ * and leaf nodes that this node has dialled. <leafnodes> may be NULL. */
 void leaf_handover_begin(struct leafnodes *leafnodes);
 
-/* Whether all of them are closed. */
+/* Whether all of them are closed, except those that have yet to come to the home shard. */
 bool leaf_handover_is_done(const struct leafnodes *leafnodes);
 
 /* For a leaf node that stops, or no longer has this hub: sends INFO with "ldm", so that the hub does not report it as

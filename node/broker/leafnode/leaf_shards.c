@@ -44,8 +44,8 @@ bool leaf_shards_may_move(const struct leaf *leaf, uint64_t now_ns)
 {
     return leaf->account != NULL && !peer_is_ending(&leaf->peer) && !leaf->awaits_home &&
            now_ns >= leaf->stays_until_ns && !leaf->leafnodes->is_leaving &&
-           leaf->fence == FENCE_NONE && leaf->move == NULL && !leaf->is_hub_leaving &&
-           last_values_option_digest(leaf->account) == 0 &&
+           leaf->handover == HANDOVER_NONE && leaf->fence == FENCE_NONE && leaf->move == NULL &&
+           !leaf->is_hub_leaving && last_values_option_digest(leaf->account) == 0 &&
            table_count(&leaf->link.values.exchanges) == 0;
 }
 
@@ -66,5 +66,7 @@ void leaf_shards_regroup(struct peer *p)
         leaf->awaits_home = false;
         leaf->stays_until_ns = p->shard->now_ns + LEAF_HOME_STAY_NS;
         peer_resume(p);
+        if (leaf->handover != HANDOVER_NONE)
+            timers_set(&p->shard->timers, &leaf->leafnodes->handover.timer, p->shard->now_ns);
     }
 }

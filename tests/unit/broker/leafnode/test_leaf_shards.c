@@ -246,6 +246,24 @@ Test(leaf_shards, connection_stays_home_until_its_fence_has_returned)
     cr_expect(may_move(west));
 }
 
+Test(leaf_shards, drained_node_hands_over_the_leaf_nodes_of_all_shards)
+{
+    struct fake_route *n = fake_route_connects("c");
+    struct leaf *west = natter_joins("west", 1);
+
+    n->more = ",\"leafnode_urls\":[\"10.0.0.3:7422\"]";
+    fake_route_introduces_itself(n);
+    fake_leaf_heard(west);
+    leaf_handover_begin(fixture.broker.leafnodes);
+    pass(0.01);
+    cr_expect_eq(fake_leafs_fetch(), 1);
+    pass(1.1);
+    cr_expect(!may_move(west));
+    cr_expect_eq(count_of(fake_leaf_heard(west), "INFO {\"ldm\":true}\r\nPING\r\n"), 1);
+    fake_leaf_say(west, "PONG\r\n");
+    cr_expect_eq(west->peer.status, STATUS_SHUTDOWN);
+}
+
 Test(leaf_shards, both_connections_of_a_move_to_another_hub_node_stay_home)
 {
     struct leaf *old_hub = fake_leaf_moves(fake_hub_accepts(""), 1);
