@@ -282,13 +282,14 @@ static void on_lane_dialled(void *arg, const struct dialler_result *result)
     struct attempt *attempt = arg;
     struct route *route = lanes_end_dial(&attempt->cluster_io->cluster, &attempt->lane);
 
-    if (result->fd < 0)
+    if (result->fd < 0) {
         log_ratelimited(LOG_INFO, "lane.unreachable", "ip=%s port=%u reason=\"%s\"",
                         result->peer.ip, result->peer.port, result->error.text);
-    else if (route == NULL)
+    } else if (route == NULL) {
         close(result->fd);
-    else
+    } else {
         open_lane(attempt, route, result);
+    }
     end_attempt(attempt);
 }
 

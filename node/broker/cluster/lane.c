@@ -185,10 +185,11 @@ void lane_publish(struct route *link)
 
     if (shared == NULL)
         return;
-    if (p->out_msgs != lane->counts[LANE_OUT_MSGS])
+    if (p->out_msgs != lane->counts[LANE_OUT_MSGS]) {
         atomic_fetch_add(&shared->work[lane->sender],
                          lane_work(p->out_msgs - lane->counts[LANE_OUT_MSGS],
                                    p->out_bytes - lane->counts[LANE_OUT_BYTES]));
+    }
     for (int i = 0; i < LANE_COUNTS; i++) {
         if (counts[i] != lane->counts[i])
             atomic_fetch_add(&shared->counts[i], counts[i] - lane->counts[i]);
