@@ -322,6 +322,21 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
 
 /* --- single values ---------------------------------------------------------------------------- */
 
+bool last_values_have_later(struct account *account, struct bytes subject, uint64_t number)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    const struct stored_value *v;
+    bool is_later;
+
+    if (store == NULL)
+        return false;
+    stored_read(store, 0);
+    v = stored_find(store, subject);
+    is_later = v != NULL && v->put_number > number;
+    stored_read_end(store);
+    return is_later;
+}
+
 bool last_values_get(struct account *account, struct bytes subject, uint64_t now_ns,
                      last_value_fn *take, void *arg)
 {

@@ -137,6 +137,9 @@ uint64_t last_values_number(const struct account *account);
 /* <value> is only valid during the call. */
 typedef bool last_value_fn(void *arg, const struct last_value *value);
 
+/* Whether subscribers get a value or a deletion of this literal subject that was stored after the change <number>. */
+bool last_values_have_later(struct account *account, struct bytes subject, uint64_t number);
+
 /* Calls take() with the value of a literal subject. False if there is none. */
 bool last_values_get(struct account *account, struct bytes subject, uint64_t now_ns,
                      last_value_fn *take, void *arg);

@@ -831,7 +831,7 @@ void delivery_publish_stored(struct shard *shard, struct account *account,
 
     if (atomic_load(&shard->broker->connections) == 0)
         return; /* a node that joins needs no plan for each value */
-    if (storable_notice_is_outdated(shard, &from, value->subject))
+    if (why != NULL && storable_is_outdated(shard, &from, value->subject, number))
         return;
     if (!begin_batch(shard, &from, value->subject, NULL) ||
         (d->current.plan->group_count == 0 && d->current.plan->plain_shards == 0)) {

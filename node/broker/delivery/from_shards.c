@@ -57,9 +57,9 @@ static bool begin_received(struct shard *shard, struct shard_messages_record *re
     return delivery_begin_batch(shard, &record->source, message_subject(m, record->subject), block);
 }
 
-/* Adds one message to the batch. <block> contains its tail; NULL: the record does. */
+/* Adds message <index> of the record to the batch. <block> contains its tail; NULL: the record does. */
 static void receive_message(struct shard *shard, struct shard_messages_record *record,
-                            struct message *m, struct block *block)
+                            uint32_t index, struct message *m, struct block *block)
 {
     const struct source *from = &record->source;
     struct delivery *d = shard->delivery;
@@ -82,6 +82,8 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
             return;
         }
         d->current.links = record->links;
+        if (from->version.time_ns != 0)
+            d->source.version.time_ns += index;
     }
     if (record->stamp == 0)
         m->subject_len = 0; /* it has the subject of the plan */
@@ -90,23 +92,39 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
         delivery_flush(shard);
 }
 
+/* Returns the block that contains the next message, which is this shard's from now on; or NULL. */
+static inline struct block *take_message(struct shard *shard, struct shard_messages_record *record,
+                                         struct message *m)
+{
+    struct block *block = shard_messages_take_message(record, m);
+
+    if (block != NULL) {
+        block_adopt(block, &shard->blocks);
+        shard->shard_messages.transit_bytes -= block->capacity;
+    }
+    return block;
+}
+
 static void receive_messages(struct shard *shard, struct shard_messages_record *record)
 {
-    if (record->number != 0 && storable_notice_is_outdated(shard, &record->source, record->subject))
-        return; /* it is too short for a block of its own */
+    if (record->number != 0 &&
+        storable_is_outdated(shard, &record->source, record->subject, record->number)) {
+        struct message only;
+        struct block *block = take_message(shard, record, &only);
+
+        if (block != NULL)
+            block_unref(block);
+        return;
+    }
     delivery_begin_work(shard, &record->source, record->subject, record->is_paid_by_links);
     shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
     shard->delivery->current.number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {
         struct message m;
-        struct block *block = shard_messages_take_message(record, &m);
+        struct block *block = take_message(shard, record, &m);
 
-        if (block != NULL) {
-            block_adopt(block, &shard->blocks);
-            shard->shard_messages.transit_bytes -= block->capacity;
-        }
         if (m.tail_len > 0) {
-            receive_message(shard, record, &m, block);
+            receive_message(shard, record, i, &m, block);
         } else {
             lost_count(shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
                                              .count = 1,

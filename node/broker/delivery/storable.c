@@ -291,9 +291,12 @@ static bool ignore_value(void *arg, const struct last_value *value)
     return true;
 }
 
-bool storable_notice_is_outdated(struct shard *shard, const struct source *from,
-                                 struct bytes subject)
+bool storable_is_outdated(struct shard *shard, const struct source *from, struct bytes subject,
+                          uint64_t number)
 {
-    return from->version.time_ns == 0 && from->version.author == STORABLE_NOTICE &&
-           last_values_get(from->account, subject, shard->now_ns, ignore_value, NULL);
+    if (from->version.time_ns != 0)
+        return false; /* a live message */
+    if (from->version.author == STORABLE_NOTICE)
+        return last_values_get(from->account, subject, shard->now_ns, ignore_value, NULL);
+    return last_values_have_later(from->account, subject, number & ~LAST_VALUE_BEFORE_RELOAD);
 }

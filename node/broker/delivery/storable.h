@@ -67,9 +67,9 @@ bool storable_store_batch(struct shard *shard);
 /* A notice (presence.h) has this author in a version without a time. */
 #define STORABLE_NOTICE UINT64_MAX
 
-/* Whether the message is a notice, and its subject has a value again. Each shard asks just before it delivers one, so a
- * notice never follows the message of a later value. */
-bool storable_notice_is_outdated(struct shard *shard, const struct source *from,
-                                 struct bytes subject);
+/* Whether the message is a notice or a value from an exchange, and its subject has a later value. <number> is that of
+ * its change. Each shard asks just before it delivers one, so it never follows the message of a later value. */
+bool storable_is_outdated(struct shard *shard, const struct source *from, struct bytes subject,
+                          uint64_t number);
 
 #endif
