@@ -106,6 +106,7 @@ static void wait_for_cluster(void)
         if (links != before)
             traffic_set_reliable(false);
         traffic_send_probes();
+        traffic_send_values(); /* these race with the exchange of values */
         wait_while(traffic_lacks_pongs);
         lack = serve_while(traffic_lacks_probes, 100);
     }
@@ -124,8 +125,27 @@ static void run_reliable_phase(void)
     wait_while(traffic_lacks_pongs);
     open_lanes();
     run_rounds(ROUNDS_A_PHASE);
+    /* Here no later message repairs a value that a subscriber has missed. */
+    for (unsigned i = 0; i < FEW_ROUNDS; i++) {
+        traffic_send_values();
+        clients_serve(0);
+        nodes_move_connections(random_below(&chance, HUB_NODES), &chance, &moves);
+        wait_for_messages();
+    }
     close_lanes();
     run_rounds(FEW_ROUNDS);
+    wait_for_messages();
+}
+
+/* A leaf connection stays on the home shard for a second after its login, so a fast run may not have moved one. */
+static void move_leaf_connection(void)
+{
+    uint64_t end_ns = clock_now_ns() + RECOVERY_NS_MAX;
+
+    while (moves.leafs == 0) {
+        require(clock_now_ns() < end_ns, "no leaf connection moves");
+        run_round();
+    }
     wait_for_messages();
 }
 
@@ -157,6 +177,8 @@ static void cut(enum proxy_target target)
     /* Without moves, since their barriers would keep later messages from overtaking those of a broken lane. */
     for (int i = 0; i < 2 * FEW_ROUNDS; i++) {
         traffic_send_round();
+        if (i == FEW_ROUNDS)
+            traffic_send_values();
         clients_serve(0);
         if (i == FEW_ROUNDS)
             proxy_cut();
@@ -235,8 +257,10 @@ int main(void)
     for (unsigned long long i = 0; i < 3 * cycles; i++) {
         cut((const enum proxy_target[]){PROXY_ONE_LANE, PROXY_ONE_ROUTE, PROXY_ALL}[i % 3]);
         wait_for_cluster();
+        wait_for_messages(); /* the last values */
         run_reliable_phase();
     }
+    move_leaf_connection();
     check_losses();
     report();
 

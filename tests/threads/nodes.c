@@ -3,6 +3,7 @@
 #include "lib/settings/settings.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/lane.h"
+#include "node/broker/leafnode/leaf_shards.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 #include "node/runtime/reload.h"
@@ -211,6 +212,8 @@ static unsigned *counter_of(const struct connection *conn, struct move_counts *c
         return NULL;
     if (lane_of(p) != NULL)
         return lane_of(p)->is_placed ? &counts->lanes : NULL;
+    if (leaf_of(p) != NULL)
+        return leaf_shards_may_move(leaf_of(p), p->shard->now_ns) ? &counts->leafs : NULL;
     return p->type == PEER_CLIENT ? &counts->clients : NULL;
 }
 

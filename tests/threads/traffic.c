@@ -461,6 +461,20 @@ void traffic_send_round(void)
     }
 }
 
+void traffic_send_values(void)
+{
+    for (unsigned from = 0; from < PUBLISHERS; from++) {
+        for (unsigned key = 1; key < VALUE_KEYS; key++) {
+            while ((publishers[from].kinds & BIT(VALUE)) != 0 && random_below(chance, 2) == 0)
+                publish(from, VALUE, key, is_reliable);
+        }
+    }
+    for (size_t i = 0; i < COUNT_OF(roles); i++) {
+        if (roles[i].kinds == BIT(VALUE) && (roles[i].flags & CHANGES) != 0)
+            change_subscription(&subscribers[i]);
+    }
+}
+
 void traffic_set_reliable(bool is_on)
 {
     for (size_t i = 0; is_reliable && !is_on && i < COUNT_OF(roles); i++)
@@ -546,12 +560,21 @@ const char *traffic_lacks_probes(void)
 
 static const char *lacks_stored(const struct subscriber *s)
 {
+    static char text[128];
+
     if ((s->role->flags & READS) != 0 && s->has_skipped && !s->knows_of_gap)
         return "the notice of a gap, for a reader that has missed kept messages";
     for (unsigned from = 0; (s->role->kinds & BIT(VALUE)) != 0 && from < PUBLISHERS; from++) {
-        if (s->heard_sid != s->sid ||
-            memcmp(s->values[from], publishers[from].values, sizeof s->values[from]) != 0)
-            return describe("a last value", s->role, from, VALUE);
+        for (unsigned key = 0; key < VALUE_KEYS; key++) {
+            unsigned known = s->heard_sid == s->sid ? s->values[from][key] : 0;
+
+            if (known == publishers[from].values[key])
+                continue;
+            snprintf(text, sizeof text, "serial %u of t.value.%u.%u (sid %u has %u, of %u)",
+                     publishers[from].values[key], from, key, s->sid, known,
+                     publishers[from].serial);
+            return describe(text, s->role, from, VALUE);
+        }
     }
     return NULL;
 }

@@ -26,6 +26,9 @@ void traffic_free(void);
 /* Lets each publisher send some messages and a PING, and changes some subscriptions. */
 void traffic_send_round(void);
 
+/* Changes many last values, while their subscribers subscribe again. */
+void traffic_send_values(void);
+
 /* Lets one publisher send megabytes, so that rings and outboxes fill up. */
 void traffic_flood(void);
 
