@@ -643,7 +643,7 @@ static void unregister_route(struct cluster *cluster, struct route *route)
                   "peer=\"%s\" id=%s ip=%s port=%u reason=\"%s\" dropped=%llu routes=%u",
                   route_name(route), id, route->peer.ip, route->peer.port,
                   status_reason(route->peer.status),
-                  (unsigned long long)(route->link.dropped + lanes_count(route, LANE_DROPPED)),
+                  (unsigned long long)route->link.dropped + lanes_count(route, LANE_DROPPED),
                   *registered_count(cluster, route));
     }
     if (cluster_find(cluster, id) == NULL) {
