@@ -185,15 +185,13 @@ Test(value_exchange, only_messages_to_stored_subjects_have_versions_also_from_ot
 
 Test(value_exchange, long_message_from_another_shard_has_a_higher_version_than_the_one_before)
 {
-    static char body[SHARD_MESSAGES_BLOCK_BYTES + 1];
     struct fake_route *b;
     const char *text;
 
     begin(2, PRICES);
     b = met_node("b");
     fake_route_say(b, "RS+ $G >\r\n");
-    memset(body, 'x', sizeof body - 1);
-    say(join(1), text_of("PUB p.a 1\r\n1\r\nPUB p.a %zu\r\n%s\r\n", strlen(body), body));
+    say(join(1), text_of("PUB p.a 1\r\n1\r\nPUB p.a 20000\r\n%020000d\r\n", 0));
     text = fake_route_heard(b);
     cr_expect_eq(count_of(text, lver("p.a", in(1), author_of("m"), 1)), 1);
     cr_expect_eq(count_of(text, lver("p.a", in(2), author_of("m"), 1)), 1);
@@ -589,17 +587,15 @@ Test(value_exchange, node_asks_once_after_it_has_dropped_values_of_a_throttled_a
 
 Test(value_exchange, value_from_the_home_shard_does_not_follow_a_later_message)
 {
-    static char body[SHARD_MESSAGES_BLOCK_BYTES + 1];
     struct fake_route *b;
     struct client *c;
 
     begin(2, PRICES);
     c = subscriber(1, "SUB p.* 1\r\n");
     b = offering_node("b");
-    memset(body, 'x', sizeof body - 1);
     fixture.is_still = true;
     fake_route_say(b, lval("p.a", in(-SECOND), DEAD, "1"));
-    fake_route_say(b, lval("p.b", in(-SECOND), DEAD, body));
+    fake_route_say(b, lval("p.b", in(-SECOND), DEAD, text_of("%020000d", 0)));
     say(c, "PUB p.a 1\r\n2\r\nPUB p.b 0\r\n\r\n");
     fixture.is_still = false;
     settle();
