@@ -28,7 +28,7 @@ struct flow {
     uint64_t due_ns; /* <data> waits until then */
     size_t len;
     size_t written;
-    char data[32768];
+    char data[RECEIVE_BYTES];
 };
 
 struct pair {
