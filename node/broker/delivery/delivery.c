@@ -262,6 +262,13 @@ static inline uint64_t origin_id_of(const struct source *from)
     return interest_origin(from->origin);
 }
 
+bool delivery_comes_from_twin(const struct delivery *d, uint64_t cid)
+{
+    struct peer *from = d->source.peer;
+
+    return from != NULL && from->type == PEER_LEAF && leaf_of(from)->twin_cid == cid;
+}
+
 /* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: that of the last source.
  * <has_links>: another shard has chosen the receivers. False when out of memory: the first message is lost. Inlined:
  * clients with many subjects begin one for each message. */

@@ -143,6 +143,9 @@ static inline bool delivery_may_reach(const struct delivery *d, const struct sub
            (d->source.stored_subject.len == 0 || client_may_receive(sub, d->source.stored_subject));
 }
 
+/* Whether the current batch comes from a hub, and <cid> is the other connection of a move: see session/leaf_move.h. */
+bool delivery_comes_from_twin(const struct delivery *d, uint64_t cid);
+
 /* Whether the current batch would return to where it came from, if it went to the link <cid> for the sake of the
  * cluster <origin> (interest_origin(), or 0). <place> is the link's TO_ flag. <is_imported>: the link's account imports
  * the subject as a stream. A route carries all accounts, so a message may return there in another one.
@@ -152,7 +155,8 @@ static inline bool delivery_may_reach(const struct delivery *d, const struct sub
 static inline bool delivery_would_return(const struct delivery *d, unsigned place, uint64_t cid,
                                          uint64_t origin, bool is_imported)
 {
-    if (place != TO_NODES && cid == d->source.client_ref.cid)
+    if (place != TO_NODES &&
+        (cid == d->source.client_ref.cid || (place == TO_HUBS && delivery_comes_from_twin(d, cid))))
         return true;
     if (origin == 0 || origin != d->current.origin_id)
         return false;

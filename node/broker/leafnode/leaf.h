@@ -93,6 +93,7 @@ struct leaf {
     uint64_t move_due_ns;   /* for HANDOVER_ASKED */
     struct leaf_move *move; /* see session/leaf_move.h; NULL: this node does not move */
     uint64_t first_cid;     /* its own cid, or that of the first connection that it has replaced */
+    uint64_t twin_cid;      /* the other connection of its last move; 0: none */
     /* if this node has connected to a hub; otherwise NULL */
     const struct leaf_remote *remote;
     const struct seed_url *url;

@@ -352,6 +352,8 @@ void leaf_move_begin(struct leaf *hub)
     move->seed = random_next(&hub->peer.shard->random);
     from->move = hub->move = move;
     hub->first_cid = from->first_cid;
+    hub->twin_cid = from->peer.cid;
+    from->twin_cid = hub->peer.cid;
     hub->link.is_gone = true;
     continue_after(move, MOVE_SENDING_INTEREST, CHECK_NS);
 }

@@ -276,6 +276,15 @@ Test(leaf_handover, messages_for_the_hub_take_one_connection_at_any_time)
     cr_expect_eq(lost_hubs.count, 1);
 }
 
+Test(leaf_handover, messages_of_the_hub_do_not_return_to_it_on_the_other_connection)
+{
+    begin_moving();
+    switch_hubs();
+    fake_leaf_say(old_hub, "LMSG up 1\r\na\r\n");
+    peer_close(&old_hub->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(count_of(fake_leaf_heard(new_hub), "LMSG"), 0);
+}
+
 Test(leaf_handover, messages_on_both_connections_are_delivered_once_and_in_order)
 {
     struct client *client = begin_moving();
