@@ -113,7 +113,7 @@ struct shard {
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */
     struct traffic *traffic;        /* see traffic.h; NULL until the first message */
-    uint64_t busy_ns;               /* time that turn_serve() has spent on peers */
+    uint64_t busy_ns;               /* time spent on peers, and on records from other shards */
     uint64_t now_ns;                /* current time, set by the runtime */
     uint64_t resumed_ns;            /* see keepalive_was_stopped() */
 

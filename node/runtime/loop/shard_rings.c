@@ -160,6 +160,8 @@ bool shard_rings_receive(struct shard_rings_end *end)
     begun_ns = active == 0 ? 0 : clock_now_ns();
     for (; active != 0; active &= active - 1)
         any = receive_from(end, (unsigned)__builtin_ctzll(active), begun_ns + RECEIVE_NS) || any;
+    if (any)
+        end->shard->busy_ns += clock_now_ns() - begun_ns;
     shard_messages_retry(end->shard);
     return any;
 }

@@ -83,6 +83,18 @@ Test(shard_rings, shard_stops_looking_at_a_ring_that_is_empty)
     cr_expect_eq(ring_bell_active(&ends[READER]->bell), 0);
 }
 
+/* Idle time pays for the samples of traffic.h. */
+Test(shard_rings, time_spent_on_records_is_not_idle_time)
+{
+    receive_all(READER);
+    cr_expect_eq(shards[READER].busy_ns, 0);
+    while (!shard_messages_is_congested(&shards[WRITER].shard_messages))
+        send_one();
+    shard_rings_publish(ends[WRITER]);
+    receive_all(READER);
+    cr_expect_gt(shards[READER].busy_ns, 0);
+}
+
 /* Nothing else would retry these messages, so the reader must wake the sender. */
 Test(shard_rings, sleeping_sender_is_woken_when_a_full_ring_has_room)
 {
