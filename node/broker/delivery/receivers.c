@@ -44,10 +44,10 @@ void deliver_pieces(struct shard *shard, struct peer *to, struct outbox *outbox,
     }
     to->out_msgs += what->count;
     to->out_bytes += what->payload_bytes;
-    to->active_ns = shard->now_ns;
     shard->stats.out_msgs += what->count;
     shard->stats.out_bytes += what->payload_bytes;
     peer_mark_unwritten(to);
+    to->active_ns = shard->now_ns;
 }
 
 /* The end of each reply that clients do not receive. */

@@ -109,11 +109,10 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
 #define SLICE_SHARE 4 /* a slice takes at most a quarter of the time since the last one */
 #define SLICE_NS_MIN (CLOCK_NS_A_MS / 10) /* also if there was nothing */
 #define SLICE_NS_MAX CLOCK_NS_A_MS
-#define LARGE_WRITE_BYTES 8192 /* worth a system call at any time */
 
 static bool is_large_write(const struct peer *p)
 {
-    return p->outbox.pending >= LARGE_WRITE_BYTES && !peer_is_closing(p);
+    return p->outbox.pending >= PEER_LARGE_WRITE_BYTES && !peer_is_closing(p);
 }
 
 static void write_slice(struct shard *shard, const struct turn_callbacks *callbacks)
@@ -200,6 +199,8 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
     struct timer *due;
 
     shard->now_ns = now_ns;
+    if (shard->gathered_ns <= now_ns)
+        peer_end_gathering(shard);
     while ((due = timers_take_due(&shard->timers, now_ns)) != NULL) {
         struct deadline *deadline = (struct deadline *)due;
 
@@ -224,6 +225,8 @@ uint64_t turn_next_due(const struct shard *shard)
         values_ns = presence_due(shard);
     if (work_queues_next_due(shard) < values_ns)
         values_ns = work_queues_next_due(shard);
+    if (shard->gathering.oldest != NULL && shard->gathered_ns < values_ns)
+        values_ns = shard->gathered_ns;
     if (values_ns < shard->now_ns)
         values_ns = shard->now_ns;
     return timers_ns < values_ns ? timers_ns : values_ns;

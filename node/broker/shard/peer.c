@@ -38,13 +38,41 @@ void peer_mark_dirty(struct peer *p)
     peer_mark_ready(p);
 }
 
+static void join_queue(struct peer *p, struct peer_queue *queue)
+{
+    leave_queue(p);
+    QUEUE_ADD(queue, p);
+    p->queue = queue;
+}
+
+/* A requester or a responder has sent something lately, and a first message follows a silence. */
+static bool only_listens(const struct peer *p)
+{
+    uint64_t now_ns = p->shard->now_ns;
+
+    return p->type == PEER_CLIENT && now_ns < p->active_ns + PEER_LISTEN_NS &&
+           now_ns >= p->heard_ns + PEER_LISTEN_NS;
+}
+
+void peer_end_gathering(struct shard *shard)
+{
+    while (shard->gathering.oldest != NULL)
+        join_queue(shard->gathering.oldest, &shard->unwritten);
+}
+
 void peer_mark_unwritten(struct peer *p)
 {
-    if (!p->shard->is_bulk || p->outbox.pending >= PEER_BULK_BYTES) {
+    struct shard *shard = p->shard;
+    bool is_small = p->outbox.pending < PEER_LARGE_WRITE_BYTES;
+
+    if (!shard->is_bulk || p->outbox.pending >= PEER_BULK_BYTES) {
         peer_mark_dirty(p);
-    } else if (p->queue == NULL) {
-        QUEUE_ADD(&p->shard->unwritten, p);
-        p->queue = &p->shard->unwritten;
+    } else if (p->queue == NULL && is_small && only_listens(p)) {
+        if (shard->gathering.oldest == NULL)
+            shard->gathered_ns = shard->now_ns + PEER_GATHER_NS;
+        join_queue(p, &shard->gathering);
+    } else if (p->queue == NULL || (p->queue == &shard->gathering && !is_small)) {
+        join_queue(p, &shard->unwritten);
     } else {
         p->is_dirty = true; /* it may be waiting only because its socket is ready */
     }

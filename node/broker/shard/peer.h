@@ -314,9 +314,19 @@ void peer_mark_dirty(struct peer *p);
 void peer_mark_ready(struct peer *p);
 
 /* The same for a peer that only has new messages to write. If these come from a publisher that sends very much
- * (shard->is_bulk), the runtime may gather more of them first, up to PEER_BULK_BYTES. */
+ * (shard->is_bulk), the runtime may gather more of them first, up to PEER_BULK_BYTES.
+ *
+ * A shard with time to spare writes them at once, unless the peer is a client that only listens: within PEER_LISTEN_NS
+ * it has received an earlier message, and sent nothing. Its messages gather for PEER_GATHER_NS at most, or until they
+ * make a large write. So call this before you update p->active_ns. */
 #define PEER_BULK_BYTES ((size_t)64 << 10)
+#define PEER_LARGE_WRITE_BYTES 8192 /* worth a system call at any time */
+#define PEER_LISTEN_NS UINT64_C(100000000)
+#define PEER_GATHER_NS UINT64_C(4000000)
 void peer_mark_unwritten(struct peer *p);
+
+/* Lets the shard write all messages that gather. Call it at shard->gathered_ns. */
+void peer_end_gathering(struct shard *shard);
 
 /* Takes all this back. */
 void peer_unmark(struct peer *p);

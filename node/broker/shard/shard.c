@@ -96,5 +96,6 @@ void shard_check(const struct shard *shard)
     assert(count == table_count(&shard->by_cid));
     flows_check(&shard->ready);
     check_unwritten(&shard->unwritten);
+    check_unwritten(&shard->gathering);
     timers_check(&shard->timers);
 }

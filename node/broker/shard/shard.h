@@ -97,7 +97,9 @@ struct shard {
     struct flows ready; /* peers that have sent something, or are dirty: see peer_mark_dirty() */
     /* peers with messages that may wait a little: see peer_mark_unwritten() */
     struct peer_queue unwritten;
-    uint64_t written_ns;     /* when some of these were last written */
+    uint64_t written_ns;         /* when some of these were last written */
+    struct peer_queue gathering; /* peers that join <unwritten> at <gathered_ns> */
+    uint64_t gathered_ns;
     bool is_bulk;            /* the current input comes from a publisher that sends very much */
     struct outbox discarded; /* see shard_discard() */
     struct closed_clients *closed_clients; /* part of struct delivery */

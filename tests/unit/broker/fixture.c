@@ -468,6 +468,7 @@ void fixture_serve(void)
                                                     .now_ns = stopped_clock};
 
     for (unsigned i = 0; i < fixture.shard_count; i++) {
+        peer_end_gathering(fixture.shards[i]); /* the clock stands still */
         do {
             turn_serve(fixture.shards[i], &callbacks, false);
         } while (turn_goes_on(fixture.shards[i]));

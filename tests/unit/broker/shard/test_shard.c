@@ -2,6 +2,7 @@
 #include "tests/unit/broker/fixture.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 
 static void begin(void)
 {
@@ -56,6 +57,69 @@ Test(shard, only_little_output_waits)
     peer_mark_unwritten(&a->peer);
     cr_expect_eq(a->peer.flow->peers.newest, &a->peer);
     shard->is_bulk = false;
+}
+
+/* Publishes one message to foo, in an input that is otherwise only for a subject without subscribers. */
+static void publish_in_bulk(struct client *from, int size)
+{
+    static char text[3 * TURN_BULK_BYTES];
+    int len = snprintf(text, sizeof text, "PUB foo %d\r\n%*s\r\nPUB other %d\r\n%*s\r\n", size,
+                       size, "", (int)TURN_BULK_BYTES, (int)TURN_BULK_BYTES, "");
+
+    turn_input(&from->peer, bytes_of(text, (size_t)len), NULL, fixture.now_ns);
+}
+
+/* Returns a subscriber that has just received its first message, and has sent nothing for a while. */
+static struct client *join_listener(struct client *publisher)
+{
+    struct client *c = join(0);
+
+    say(c, "SUB foo 1\r\n");
+    heard(c);
+    fixture.now_ns += PEER_LISTEN_NS;
+    publish_in_bulk(publisher, 1);
+    cr_expect_eq(c->peer.queue, &c->peer.shard->unwritten, "a first message does not gather");
+    heard(c);
+    return c;
+}
+
+Test(shard, bulk_messages_for_a_listener_gather_until_a_timer_ends_that)
+{
+    struct shard *shard = fixture.shards[0];
+    struct client *publisher = join(0);
+    struct client *c = join_listener(publisher);
+    uint64_t due_ns = fixture.now_ns + PEER_GATHER_NS;
+
+    publish_in_bulk(publisher, 1);
+    fixture.now_ns = due_ns - 1;
+    publish_in_bulk(publisher, 1);
+    turn_tick(shard, fixture.now_ns);
+    cr_expect_eq(c->peer.queue, &shard->gathering);
+    cr_expect_eq(turn_next_due(shard), due_ns);
+    turn_tick(shard, ++fixture.now_ns);
+    cr_expect_eq(c->peer.queue, &shard->unwritten);
+    cr_expect_gt(turn_next_due(shard), due_ns);
+}
+
+Test(shard, large_writes_light_traffic_and_clients_that_talk_do_not_gather)
+{
+    struct shard *shard = fixture.shards[0];
+    struct client *publisher = join(0);
+    struct client *c = join_listener(publisher);
+
+    publish_in_bulk(publisher, 1);
+    publish_in_bulk(publisher, PEER_LARGE_WRITE_BYTES);
+    cr_expect_eq(c->peer.queue, &shard->unwritten);
+    heard(c);
+
+    publish_in_bulk(publisher, 1);
+    turn_input(&publisher->peer, bytes_of_str("PUB foo 0\r\n\r\n"), NULL, fixture.now_ns);
+    cr_expect_eq(c->peer.queue, &c->peer.flow->peers);
+    heard(c);
+
+    say(c, "PUB reply 0\r\n\r\n");
+    publish_in_bulk(publisher, 1);
+    cr_expect_eq(c->peer.queue, &shard->unwritten);
 }
 
 /* Otherwise nobody would write its messages. */
