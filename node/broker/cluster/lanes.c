@@ -519,7 +519,9 @@ enum status lanes_on_line(struct route *route, struct bytes args)
         return on_mark(lanes, args);
     if (bytes_equal_str(verb, "BARRIER"))
         return on_barrier(lanes, args);
-    if (bytes_equal_str(verb, "FENCE") && lanes->sending != 0) {
+    if (bytes_equal_str(verb, "HURRY")) {
+        atomic_store(&lanes->shared.is_hurried, true);
+    } else if (bytes_equal_str(verb, "FENCE") && lanes->sending != 0) {
         lanes->is_barrier_asked = true;
         hold(route);
         stop_soon(route->cluster);
@@ -533,6 +535,15 @@ enum status lanes_on_line(struct route *route, struct bytes args)
         dial(lanes, LANE_IN, (unsigned)sender);
     }
     return STATUS_OK;
+}
+
+bool lanes_are_hurried(const struct peer *p)
+{
+    const struct route *link = (const struct route *)p;
+
+    if (link->lane != NULL)
+        return link->lane->shared != NULL && atomic_load(&link->lane->shared->is_hurried);
+    return link->lanes != NULL && atomic_load(&link->lanes->shared.is_hurried);
 }
 
 /* --- while all shards are stopped: receiving -------------------------------------------------- */
@@ -595,24 +606,25 @@ static void end_barrier_if_reached(struct lanes *lanes)
         return;
     lanes->barrier = 0;
     atomic_store(&lanes->shared.expected, 0);
+    atomic_store(&lanes->shared.is_hurried, false);
     for (uint32_t i = 0; i < count; i++)
         pass_barrier(arrived[i]);
 }
 
 /* --- while all shards are stopped: sending ---------------------------------------------------- */
 
-static bool is_link_behind(const struct route *link)
+static size_t pending_on(const struct route *link)
 {
-    return link != NULL && link->peer.outbox.pending + link->queue.pending > LANES_BEHIND_BYTES;
+    return link == NULL ? 0 : link->peer.outbox.pending + link->queue.pending;
 }
 
 static bool is_behind(const struct lanes *lanes)
 {
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
-        if (is_link_behind(lane_at(lanes, LANE_OUT, i)))
+        if (pending_on(lane_at(lanes, LANE_OUT, i)) > LANES_BEHIND_BYTES)
             return true;
     }
-    return is_link_behind(lanes->route);
+    return pending_on(lanes->route) > LANES_BEHIND_BYTES;
 }
 
 bool lanes_are_behind(const struct cluster *cluster)
@@ -667,11 +679,25 @@ static uint64_t change_lanes(struct lanes *lanes)
     return sending;
 }
 
-static void send_barrier(struct lanes *lanes, uint64_t senders)
+/* Whether a barrier would keep other accounts waiting for long, if slow subscribers set the pace until then. */
+static bool delays_others(const struct lanes *lanes)
+{
+    const struct cluster *cluster = lanes->route->cluster;
+    size_t pending = pending_on(lanes->route);
+
+    for (unsigned i = 0; i < SHARDS_MAX; i++)
+        pending += pending_on(lane_at(lanes, LANE_OUT, i));
+    return pending > LANES_BEHIND_BYTES && !cluster->ends_lanes &&
+           atomic_load(&cluster->home->broker->shared_until_ns) != 0;
+}
+
+static void send_barrier(struct lanes *lanes, uint64_t senders, bool is_forced)
 {
     unsigned long long number = ++lanes->sent_barrier;
     struct route *route = lanes->route;
 
+    if (is_forced && delays_others(lanes))
+        lane_send(route, "HURRY"); /* it passes the queues of the accounts */
     peer_refill(&route->peer, REFILL_ALL);
     lane_send(route, "BARRIER %llu %d", number, __builtin_popcountll(senders));
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
@@ -694,7 +720,7 @@ static void update_sending(struct lanes *lanes, bool has_moved)
     if (must_end || !is_behind(lanes))
         lanes->sending = change_lanes(lanes);
     if (lanes->sending != before || (before != 0 && (has_moved || lanes->is_barrier_asked)))
-        send_barrier(lanes, before | lanes->sending);
+        send_barrier(lanes, before | lanes->sending, must_end || lanes->is_barrier_asked);
     if (lanes->is_flush_asked && lanes->route != NULL)
         send_flush(lanes->route);
     lanes->is_barrier_asked = lanes->is_flush_asked = false;

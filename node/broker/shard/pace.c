@@ -41,6 +41,8 @@ static void pause_if_all_behind(struct peer *p)
 {
     if (p->receiver_shards == 0 || (p->receiver_shards & ~p->shards_behind) != 0)
         return;
+    if (p->kind->is_hurried != NULL && p->kind->is_hurried(p))
+        return;
     p->ticks_left = p->pause_ticks;
     peer_pause(p);
 }

@@ -15,6 +15,8 @@
  * - Each of N lanes from one node waits up to N ticks, so that together they are read as often as one route. That would
  *   delay the other accounts on these lanes, so it holds only until a second account has been active on the node.
  *
+ * A route and its lanes are not paused while all accounts wait for a barrier that the other node has called urgent.
+ *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
 #ifndef NATTER_NODE_BROKER_SHARD_PACE_H

@@ -93,6 +93,8 @@ struct peer_kind {
     size_t (*queued_bytes)(const struct peer *p, const struct account *account);
     /* How many connections share the messages of its sender, and may therefore wait longer: see pace.h. NULL: one. */
     unsigned (*parallel_count)(const struct peer *p);
+    /* Whether it must be read on although its consumers are behind: see pace.h. NULL: never. */
+    bool (*is_hurried)(const struct peer *p);
     /* Called when the time of peer_suspend_until() has come, after peer_resume(). May be NULL. */
     void (*resumed)(struct peer *p);
     /* Called when keepalive_watch() finds it silent, and when it answers again. Only for clients. */

@@ -6,6 +6,7 @@
 #include "lib/net/tls/stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/cluster/route.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -23,6 +24,10 @@
 
 /* The kernel's part of the output of a route. The rest waits in a queue for each account. */
 #define ROUTE_UNSENT_BYTES (128u << 10)
+
+/* See limit_unread(). The first is the most that Linux usually allows. Together they permit about 500 MB/s. */
+#define LANE_UNREAD_BYTES (208u << 10)
+#define LANE_ROUND_TRIP_US 500
 
 /* The same holds for struct client. */
 static_assert(sizeof(struct connection) <= 200, "keep idle connections small");
@@ -259,9 +264,23 @@ void connection_resume(struct connection *conn)
     update_watch(conn);
 }
 
+/* A route and its lanes share the pace of a slow subscriber, but each has megabytes in the kernel, where accounts do
+ * not take turns. With a small buffer, the backlog stays in the queues of the sending node. */
+static void limit_unread(struct connection *conn)
+{
+    const struct route *link = route_of(conn->peer);
+
+    if (link != NULL && (link->lane != NULL || link->lanes != NULL) && !conn->limits_unread &&
+        atomic_load(&conn->worker->shard.broker->shared_until_ns) != 0)
+        conn->limits_unread =
+            tcp_socket_limit_unread_if_full(conn->stream.fd, LANE_UNREAD_BYTES, LANE_ROUND_TRIP_US);
+}
+
 /* Tries to read at once, which is cheaper than asking the kernel first. */
 void connection_end_pause(struct connection *conn)
 {
+    if (conn->peer->awaited_consumers != 0)
+        limit_unread(conn);
     pace_resume(conn->peer);
     note_events(conn, EV_READ);
 }
