@@ -212,12 +212,14 @@ void lane_set_stage(struct route *link, enum lane_stage stage)
     bool is_open = carries_messages(stage);
 
     if (is_open != carries_messages(lane->stage)) {
+        enum status why = link->peer.status == STATUS_OK ? STATUS_LANE_ENDED : link->peer.status;
+
         atomic_fetch_add(&lane->shared->active, is_open ? 1 : UINT32_MAX);
         log_event(LOG_INFO, is_open ? "lane.opened" : "lane.closed",
                   "peer=\"%s\" cid=%llu direction=%s sending_shard=%u reason=\"%s\"",
                   route_name(link), (unsigned long long)link->peer.cid,
                   lane->way == LANE_OUT ? "out" : "in", lane->sender,
-                  status_reason(link->peer.status));
+                  is_open ? "Lane Needed" : status_reason(why));
     }
     lane->stage = stage;
 }
