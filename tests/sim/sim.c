@@ -84,6 +84,16 @@ static bool is_under_way(const struct sim_end *end)
            (end->owner != NULL && end->host->program->has_output(end));
 }
 
+/* Whether messages wait for another shard, or for more of them to the same client. */
+static bool holds_messages(const struct sim_node *node)
+{
+    for (unsigned i = 0; i < node->shard_count; i++) {
+        if (node->shards[i]->gathering.oldest != NULL)
+            return true;
+    }
+    return node->ways.waiting > 0;
+}
+
 bool sim_is_quiet(struct sim *sim)
 {
     for (struct sim_wire *wire = sim->network.wires; wire != NULL; wire = wire->next) {
@@ -91,7 +101,7 @@ bool sim_is_quiet(struct sim *sim)
             return false;
     }
     for (unsigned i = 0; i < sim->node_count; i++) {
-        if (sim_node_runs(&sim->nodes[i]) && sim->nodes[i].ways.waiting > 0)
+        if (sim_node_runs(&sim->nodes[i]) && holds_messages(&sim->nodes[i]))
             return false;
     }
     for (unsigned i = 0; i < sim->client_count; i++) {

@@ -127,7 +127,7 @@ void sim_run_seconds(struct sim *sim, double seconds);
 /* Lets time pass until <is_true>, for at most <seconds>. Returns the seconds it took; negative: it did not happen. */
 double sim_run_until(struct sim *sim, bool (*is_true)(struct sim *sim), double seconds);
 
-/* No bytes are in flight between nodes, between shards or from clients. */
+/* No bytes are in flight between nodes, between shards or from clients, and no messages gather for a client. */
 bool sim_is_quiet(struct sim *sim);
 
 /* --- test vocabulary ------------------------------------------------------------------------------ */
