@@ -234,6 +234,11 @@ int64_t node_resident_kib(const struct node *node)
     return process_resident_kib(node->process);
 }
 
+int64_t node_anonymous_kib(const struct node *node)
+{
+    return process_anonymous_kib(node->process);
+}
+
 int64_t node_peak_kib(const struct node *node)
 {
     return process_peak_kib(node->process);

@@ -99,6 +99,9 @@ int64_t node_resident_kib(const struct node *node);
 int64_t node_peak_kib(const struct node *node);
 int node_open_files(const struct node *node);
 
+/* Resident memory without the pages of programs and libraries, whose number differs from one start to the next. */
+int64_t node_anonymous_kib(const struct node *node);
+
 /* Waits until the node no longer accepts clients. False: it still does after the deadline. */
 bool node_stops_listening(const struct node *node);
 

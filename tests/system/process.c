@@ -547,6 +547,11 @@ int64_t process_resident_kib(const struct process *process)
     return read_status_kib(process, "VmRSS:");
 }
 
+int64_t process_anonymous_kib(const struct process *process)
+{
+    return read_status_kib(process, "RssAnon:");
+}
+
 int64_t process_peak_kib(const struct process *process)
 {
     return read_status_kib(process, "VmHWM:");

@@ -71,6 +71,7 @@ void process_print_log(struct process *process);
 /* Resident memory, and number of open files. */
 int64_t process_peak_kib(const struct process *process); /* the highest resident memory so far */
 int64_t process_resident_kib(const struct process *process);
+int64_t process_anonymous_kib(const struct process *process); /* without pages of files */
 int process_open_files(const struct process *process);
 
 /* Runs a program with <args> until it ends by itself. Returns its exit status, or PROCESS_STILL_RUNNING if it had

@@ -14,9 +14,9 @@
 enum { MIB = 1024 * 1024, NUMBERED = 50000, CROWD = 20 };
 
 #ifdef NATTER_COVERAGE
-#define IDLE_KIB_MAX 6000 /* with the counters */
+#define IDLE_KIB_MAX 2500 /* with the counters */
 #else
-#define IDLE_KIB_MAX 4500
+#define IDLE_KIB_MAX 1000 /* a node with two shards has 650 */
 #endif
 
 TestSuite(tls, .fini = tls_node_stop, .timeout = 300);
@@ -455,8 +455,8 @@ Test(tls, libcrypto_is_loaded_with_the_first_certificate)
         return;
     node = node_start("");
     cr_expect_not(uses_libcrypto());
-    cr_expect(!node_has_steady_memory() || node_resident_kib(node) < IDLE_KIB_MAX, "%lld KiB",
-              (long long)node_resident_kib(node));
+    cr_expect(!node_has_steady_memory() || node_anonymous_kib(node) < IDLE_KIB_MAX, "%lld KiB",
+              (long long)node_anonymous_kib(node));
     reload_tls("", "");
     cr_expect(uses_libcrypto());
 }
