@@ -34,8 +34,9 @@ struct lanes {
 
     /* incoming */
     uint64_t incoming_cids[SHARDS_MAX];
-    uint64_t barrier; /* the number of the one at which the route waits; 0: none */
-    unsigned barrier_ticks;
+    uint64_t barrier;       /* the number of the one at which the route waits; 0: none */
+    unsigned barrier_ticks; /* since it began to wait, or its lanes last brought a message */
+    uint64_t barrier_msgs;  /* that they had brought then */
 };
 
 static uint64_t bit_of(unsigned shard)
@@ -384,6 +385,11 @@ static void pass_on_drops(struct route *route)
 /* The other node gets no PONG meanwhile. If it stops, it would take the route for silent after two seconds. */
 static void wait_at_barrier(struct lanes *lanes)
 {
+    uint64_t msgs = atomic_load(&lanes->shared.counts[LANE_IN_MSGS]);
+
+    if (msgs != lanes->barrier_msgs && lanes->barrier_ticks > 0)
+        lanes->barrier_ticks = 1; /* the line is slow, but works */
+    lanes->barrier_msgs = msgs;
     if (++lanes->barrier_ticks > LANES_BARRIER_TICKS)
         peer_close(&lanes->route->peer, STATUS_LANE_BROKEN);
     else if (lanes->barrier_ticks > 1)

@@ -24,7 +24,7 @@
 /* Times are in calls of lanes_tick(), so a process that was stopped misses no deadline. */
 #define LANES_TICK_SECONDS 0.25
 #define LANES_IDLE_TICKS 40    /* an idle lane ends after so many */
-#define LANES_BARRIER_TICKS 40 /* the route closes if it waits longer */
+#define LANES_BARRIER_TICKS 40 /* the route closes if its lanes bring nothing for longer */
 #define LANES_RETRY_TICKS 4    /* between two attempts to open a lane; it doubles six times */
 
 /* lane_work() of a shard for one node in one tick: 20,000 small messages a second open a lane. */

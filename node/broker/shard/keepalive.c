@@ -85,6 +85,13 @@ static bool needs_confirmation(const struct peer *p)
     return p->type != PEER_CLIENT && p->pongs_due == 0 && p->out_msgs != p->confirmed_msgs;
 }
 
+/* A lane that waits for its route answers no PINGs, however long a slow line takes. So it sends its own. */
+static bool waits_for_other_link(const struct peer *p)
+{
+    return p->type == PEER_ROUTE && p->is_suspended && p->resume_due_ns == 0 &&
+           p->admit_due_ns == 0 && !p->is_in_handshake;
+}
+
 /* Whether a PING is due. Not while the peer is sending, and not while it could not answer. */
 static bool needs_ping(const struct peer *p, uint64_t now_ns)
 {
@@ -108,7 +115,7 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
         bool is_quiet = now_ns - p->heard_ns >= ping_interval_ns(p);
 
         p->ping_due_ns = (is_quiet ? now_ns : p->heard_ns) + ping_interval_ns(p);
-        if (needs_confirmation(p))
+        if (needs_confirmation(p) || waits_for_other_link(p))
             keepalive_ping(p); /* not one of <pings_out>: it must not close a silent peer earlier */
         return;
     }

@@ -303,7 +303,8 @@ static void enlarge_send_buffers(size_t at)
     cr_assert_eq(fclose(setting), 0);
 }
 
-/* The sender receives nothing for many ping intervals, because PONGs wait behind the messages. */
+/* The sender receives nothing for many ping intervals, because PONGs wait behind the messages. With two shards, one of
+ * the publishers opens a lane, which has to wait as long at its barrier. */
 Test(network, burst_over_slow_line_keeps_the_route)
 {
     enum { BYTES_PER_SECOND = 700000, SIZE = 50000, COUNT = 70, BURST_MS = 30000 };
@@ -328,12 +329,13 @@ Test(network, burst_over_slow_line_keeps_the_route)
     network_start_with(0, text);
     snprintf(text, sizeof text, config, 1, 2, "\"nats-route://10.99.0.254:6222\"");
     network_start_with(1, text);
-    natsConnection *publisher = network_client(0), *subscriber = network_client(1);
+    natsConnection *publishers[] = {network_client(0), network_client(0)};
+    natsConnection *subscriber = network_client(1);
     natsSubscription *sub = mixed_subscribe(subscriber, "burst");
-    mixed_settle(subscriber, publisher);
+    mixed_settle(subscriber, publishers[0]);
     int left = network_logged(0, "cluster.left") + network_logged(1, "cluster.left");
     for (int i = 0; i < COUNT; i++)
-        OK(natsConnection_Publish(publisher, "burst", payload, sizeof payload));
+        OK(natsConnection_Publish(publishers[i % 2], "burst", payload, sizeof payload));
     for (int i = 0; i < COUNT; i++) {
         natsMsg *msg;
         cr_assert_eq(natsSubscription_NextMsg(&msg, sub, BURST_MS), NATS_OK, "%d came", i);

@@ -406,6 +406,34 @@ Test(lanes, barrier_that_takes_too_long_closes_the_route)
     cr_assert_eq(fake_route_status(b), STATUS_LANE_BROKEN);
 }
 
+Test(lanes, route_waits_at_a_barrier_for_as_long_as_a_slow_lane_brings_messages)
+{
+    struct fake_route *lane = open_incoming();
+
+    fake_route_say(b, "LANE BARRIER 2 1\r\n");
+    for (int i = 0; i < 4; i++) {
+        tick(LANES_BARRIER_TICKS / 2);
+        fake_route_say(lane, "RMSG $G in 0\r\n\r\n");
+    }
+    cr_assert_not(fake_route_is_cut(b));
+    tick(LANES_BARRIER_TICKS + 1);
+    cr_assert_eq(fake_route_status(b), STATUS_LANE_BROKEN);
+}
+
+Test(lanes, lane_that_waits_at_a_barrier_shows_that_it_is_alive)
+{
+    struct fake_route *lane = open_incoming();
+
+    fake_route_say(lane, "LANE BARRIER 2\r\n");
+    for (int i = 0; i < 40; i++) {
+        fake_route_say(b, "PONG\r\n");
+        pass((double)fixture.options.cluster_ping_interval_ns / 4e9);
+        if (i % 8 == 7)
+            cr_assert_not_null(strstr(fake_route_heard(lane), "PING\r\n"));
+    }
+    cr_assert_not(fake_route_is_cut(lane));
+}
+
 Test(lanes, new_route_delivers_nothing_before_the_lanes_of_the_old_one_have_closed)
 {
     struct fake_route *lane = open_incoming();
