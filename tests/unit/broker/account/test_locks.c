@@ -76,7 +76,14 @@ static void open_node(void)
     *callbacks = (struct lock_callbacks){note_read, checking.read_end, note_write, note_write_end};
 }
 
-TestSuite(locks, .init = open_node, .fini = fixture_close);
+/* letter_of() must not walk the accounts while they are freed. */
+static void close_node(void)
+{
+    *(struct lock_callbacks *)(uintptr_t)fixture.broker.lock.callbacks = checking;
+    fixture_close();
+}
+
+TestSuite(locks, .init = open_node, .fini = close_node);
 
 Test(locks, subscriptions_plans_and_last_values_lock_only_their_own_account)
 {
