@@ -32,7 +32,7 @@ function stalledSubscriber(port) {
         socket.on('error', () => {})
         socket.write('CONNECT {"name":"stalled"}\r\nSUB flood 1\r\nPING\r\n')
         socket.on('data', (data) => {
-            if (!/PONG/.test(data)) return
+            if (!/PONG\r/.test(data)) return
             socket.pause()
             resolve(socket)
         })

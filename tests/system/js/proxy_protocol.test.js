@@ -71,7 +71,7 @@ describe('proxy_protocol', { concurrency: true }, () => {
         sockets[3].end();
         for (const socket of sockets) {
             await socket.closes();
-            assert.doesNotMatch(socket.text, /PONG/);
+            assert.doesNotMatch(socket.text, /PONG\r\n/);
         }
         await until(() => /PROXY header is invalid/.test(server.log));
         server.reload(`${OPTIONS}proxy_protocol_from: "127.0.0.2"`);

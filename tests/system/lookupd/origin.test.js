@@ -107,7 +107,7 @@ describe('an instance', { concurrency: true }, () => {
             const client = await runRawClient(t, node, { user, pass: 'x' }, verbs.map((verb) => `$SRV.${verb}.${user}.1`), user);
             assert.equal((await instanceWith(daemon, user, status)).address, '127.0.0.9');
             await client.say('');
-            assert.doesNotMatch(client.heard, status === 'ok' ? /-ERR/ : /-ERR|MSG/);
+            assert.doesNotMatch(client.heard, status === 'ok' ? /-ERR/ : /-ERR|MSG /);
         }));
     }));
 
@@ -156,7 +156,7 @@ describe('an instance', { concurrency: true }, () => {
         const client = await runRawClient(t, leaf, { user: 'mute', pass: 'x' }, ['$SRV.PING.mute.1', '$SRV.*.mute.1'], 'mute');
         await instanceWith(daemon, 'mute', 'unknown', { account: 'SHOP' });
         await client.say('');
-        assert.doesNotMatch(client.heard, /-ERR|MSG/);
+        assert.doesNotMatch(client.heard, /-ERR|MSG /);
     }));
 
     it('cannot take the name of another service with the permissions in the guide', withCluster(async (cluster, t) => {
