@@ -156,7 +156,7 @@ struct leaf_callbacks {
     void (*fetch)(void *arg);
 };
 
-/* What the leaf connections of a node share. It is the home shard's, except for <callbacks> and the atomics. */
+/* The state that a node's leaf connections share. It is the home shard's, except for <callbacks> and the atomics. */
 struct leafnodes {
     struct shard *home;
     uint64_t away_shards; /* the other shards that have had connections, one bit each */
