@@ -224,6 +224,7 @@ struct account {
     _Atomic(const struct work_hooks *) work_hooks;
     struct table unannounced; /* subscriptions: see account_set_announced() */
 
+    _Atomic uint32_t holds; /* see account_hold() */
     _Atomic(struct account *) next;
     struct account *next_in_bucket;
     struct account_changes *changes; /* NULL: changes are not listed */

@@ -46,6 +46,11 @@ struct accounts {
     struct account_changes changes;
     struct last_values last_values;
     bool has_new_options; /* the home shard has yet to apply <work_queues> of the accounts */
+    /* Optional: called just before an unused account is freed, on the home shard while all other shards are stopped.
+     * The account still has its name, and no longer points into what account_configure() gave it. The function may
+     * free that, and release other accounts. accounts_fini() does not call it. */
+    void (*on_free)(void *arg, struct account *account);
+    void *on_free_arg;
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
 };
 
@@ -61,6 +66,20 @@ struct account *accounts_find(const struct accounts *accounts, struct bytes name
 /* Returns the account, and creates it if needed. Returns NULL if there are ACCOUNTS_MAX, if memory
  * runs out, or if the name is invalid (account_name_is_good()). */
 struct account *accounts_take(struct accounts *accounts, struct bytes name);
+
+/* An account that has been unused for the option account_idle_time is freed, unless it is in the configuration. That
+ * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until
+ * the caller's turn ends, or as long as a connection of the account exists. To keep it longer, hold the account, and
+ * release it later. Holds are counted. Hold on a shard; release on any thread. */
+static inline void account_hold(struct account *account)
+{
+    atomic_fetch_add(&account->holds, 1);
+}
+
+static inline void account_release(struct account *account)
+{
+    atomic_fetch_sub(&account->holds, 1);
+}
 
 /* Whether the name has 1 to ACCOUNT_NAME_MAX bytes, without spaces and control characters. */
 bool account_name_is_good(struct bytes name);
