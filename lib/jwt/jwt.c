@@ -1,6 +1,7 @@
 #include "lib/jwt/jwt.h"
 
 #include <sodium.h>
+#include <stdlib.h>
 
 const char *jwt_result_text(enum jwt_result result)
 {
@@ -45,13 +46,16 @@ bool jwt_is_token(struct bytes text)
 
 static enum jwt_result parse_object(struct bytes text, json_t **out)
 {
-    uint8_t decoded[JWT_BYTES_MAX / 4 * 3];
+    uint8_t *decoded = malloc(text.len + 1);
     json_error_t error;
     size_t len;
 
-    if (!jwt_decode(text, decoded, sizeof decoded, &len))
-        return JWT_MALFORMED;
+    if (decoded == NULL)
+        return JWT_NO_MEMORY;
+    if (!jwt_decode(text, decoded, text.len, &len))
+        len = 0; /* which is no JSON */
     *out = json_loadb((const char *)decoded, len, JSON_REJECT_DUPLICATES, &error);
+    free(decoded);
     if (*out != NULL)
         return json_is_object(*out) ? JWT_OK : JWT_MALFORMED;
     if (error.text[0] == '\0' || json_error_code(&error) == json_error_out_of_memory)
@@ -60,14 +64,14 @@ static enum jwt_result parse_object(struct bytes text, json_t **out)
                                                                : JWT_MALFORMED;
 }
 
-enum jwt_result jwt_parse(struct jwt *jwt, struct bytes text)
+enum jwt_result jwt_parse_up_to(struct jwt *jwt, struct bytes text, size_t bytes_max)
 {
     struct bytes header;
     struct bytes claims;
     enum jwt_result result;
 
     *jwt = (struct jwt){.signature = text};
-    if (text.len > JWT_BYTES_MAX)
+    if (text.len > bytes_max)
         return JWT_TOO_LARGE;
     if (!jwt_is_token(text))
         return JWT_MALFORMED;

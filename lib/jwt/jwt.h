@@ -54,8 +54,13 @@ bool jwt_is_token(struct bytes text);
 
 /* Splits and decodes <text>, which must outlive *jwt. Checks neither signature nor claims. Call jwt_fini() in any case.
  *   JWT_TOO_LARGE, JWT_MALFORMED, JWT_DUPLICATE_MEMBER, JWT_NO_MEMORY */
-enum jwt_result jwt_parse(struct jwt *jwt, struct bytes text);
+enum jwt_result jwt_parse_up_to(struct jwt *jwt, struct bytes text, size_t bytes_max);
 void jwt_fini(struct jwt *jwt);
+
+static inline enum jwt_result jwt_parse(struct jwt *jwt, struct bytes text)
+{
+    return jwt_parse_up_to(jwt, text, JWT_BYTES_MAX);
+}
 
 /* Whether "iss" is <issuer>, and whether "aud" is or lists <audience>. NULL accepts everything. */
 bool jwt_has_issuer(const struct jwt *jwt, const char *issuer);

@@ -10,8 +10,8 @@ _Static_assert(RAW_LEN * 8 == NKEY_TEXT_LEN * 5, "whole letters, no padding");
 
 /* A seed has one more prefix byte: 5 bits for "S", 8 for the kind, 3 unused. Its last letter has 2 unused bits. */
 #define SEED_RAW_LEN (RAW_LEN + 1)
-#define SEED_PREFIX_1 (0x90 | NKEY_USER >> 5)
-#define SEED_PREFIX_2 ((NKEY_USER & 31) << 3)
+#define SEED_PREFIX_1(kind) ((uint8_t)(0x90 | (kind) >> 5))
+#define SEED_PREFIX_2(kind) ((uint8_t)(((kind) & 31) << 3))
 
 static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
@@ -65,9 +65,10 @@ void nkey_encode(enum nkey_kind kind, const uint8_t key[NKEY_BYTES], char out[NK
     encode_base32(raw, CRC_AT, out);
 }
 
-void nkey_encode_user_seed(const uint8_t seed[NKEY_BYTES], char out[NKEY_SEED_TEXT_LEN + 1])
+void nkey_encode_seed(enum nkey_kind kind, const uint8_t seed[NKEY_BYTES],
+                      char out[NKEY_SEED_TEXT_LEN + 1])
 {
-    uint8_t raw[SEED_RAW_LEN] = {SEED_PREFIX_1, SEED_PREFIX_2};
+    uint8_t raw[SEED_RAW_LEN] = {SEED_PREFIX_1(kind), SEED_PREFIX_2(kind)};
 
     memcpy(raw + 2, seed, NKEY_BYTES);
     encode_base32(raw, CRC_AT + 1, out);
@@ -115,12 +116,12 @@ bool nkey_decode(enum nkey_kind kind, struct bytes text, uint8_t key[NKEY_BYTES]
     return true;
 }
 
-bool nkey_decode_user_seed(struct bytes text, uint8_t seed[NKEY_BYTES])
+bool nkey_decode_seed(enum nkey_kind kind, struct bytes text, uint8_t seed[NKEY_BYTES])
 {
     uint8_t raw[SEED_RAW_LEN];
 
-    if (!decode_base32(text, NKEY_SEED_TEXT_LEN, raw) || raw[0] != SEED_PREFIX_1 ||
-        raw[1] != SEED_PREFIX_2 || !has_valid_checksum(raw, CRC_AT + 1))
+    if (!decode_base32(text, NKEY_SEED_TEXT_LEN, raw) || raw[0] != SEED_PREFIX_1(kind) ||
+        raw[1] != SEED_PREFIX_2(kind) || !has_valid_checksum(raw, CRC_AT + 1))
         return false;
     memcpy(seed, raw + 2, NKEY_BYTES);
     return true;

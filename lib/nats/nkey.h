@@ -19,7 +19,8 @@ enum nkey_kind {
     NKEY_CLUSTER = 0x10,  /* C */
     NKEY_SERVER = 0x68,   /* N */
     NKEY_OPERATOR = 0x70, /* O */
-    NKEY_USER = 0xa0      /* U */
+    NKEY_USER = 0xa0,     /* U */
+    NKEY_CURVE = 0xb8     /* X: for encryption, not for signatures */
 };
 
 /* Writes NKEY_TEXT_LEN characters and a NUL. */
@@ -29,11 +30,19 @@ void nkey_encode(enum nkey_kind kind, const uint8_t key[NKEY_BYTES], char out[NK
  * checksum or the kind is wrong. Lower case is rejected. */
 bool nkey_decode(enum nkey_kind kind, struct bytes text, uint8_t key[NKEY_BYTES]);
 
-/* Reads a user's seed ("SU..."), the secret from which Ed25519 derives both keys. Returns false
+static inline bool nkey_is_valid(enum nkey_kind kind, const char *text)
+{
+    uint8_t key[NKEY_BYTES];
+
+    return text != NULL && nkey_decode(kind, bytes_of_str(text), key);
+}
+
+/* Reads a seed ("SU..." for a user), the secret from which Ed25519 derives both keys. Returns false
  * and leaves <seed> unchanged on failure. */
-bool nkey_decode_user_seed(struct bytes text, uint8_t seed[NKEY_BYTES]);
+bool nkey_decode_seed(enum nkey_kind kind, struct bytes text, uint8_t seed[NKEY_BYTES]);
 
 /* Writes NKEY_SEED_TEXT_LEN characters and a NUL. */
-void nkey_encode_user_seed(const uint8_t seed[NKEY_BYTES], char out[NKEY_SEED_TEXT_LEN + 1]);
+void nkey_encode_seed(enum nkey_kind kind, const uint8_t seed[NKEY_BYTES],
+                      char out[NKEY_SEED_TEXT_LEN + 1]);
 
 #endif

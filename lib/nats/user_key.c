@@ -30,7 +30,7 @@ static bool read_seed(struct user_key *key, struct bytes text)
     bool is_found = false;
 
     while (!is_found && text.len > 0)
-        is_found = nkey_decode_user_seed(take_line(&text), seed);
+        is_found = nkey_decode_seed(NKEY_USER, take_line(&text), seed);
     if (is_found) {
         crypto_sign_seed_keypair(public_key, key->secret_key, seed);
         nkey_encode(NKEY_USER, public_key, key->public_key);

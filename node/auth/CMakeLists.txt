@@ -3,5 +3,5 @@
 file(GLOB sources CONFIGURE_DEPENDS *.c)
 add_library(natter_auth STATIC ${sources})
 target_link_libraries(natter_auth
-    PUBLIC natter_flags natter_nats natter_jwt natter_login natter_base
+    PUBLIC natter_flags natter_nats natter_jwt natter_nats_jwt natter_login natter_base
     PRIVATE natter::sodium natter::mbedx509)

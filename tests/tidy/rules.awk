@@ -98,6 +98,7 @@ BEGIN {
     nats = layer("lib/json", base)
     layer("lib/jwt", nats)
     nats = layer("lib/nats", nats)
+    layer("lib/nats_jwt", nats " lib/jwt")
     net = layer("lib/net", base)
     net = layer("lib/net/tls", net)
     net = layer("lib/net/channel", net)
@@ -107,7 +108,7 @@ BEGIN {
     settings = layer("lib/process", net " lib/json")
     settings = layer("lib/settings", settings)
 
-    broker = layer("node/auth", nats " lib/jwt lib/login")
+    broker = layer("node/auth", nats " lib/jwt lib/nats_jwt lib/login")
     broker = layer("node/broker", broker) # options.h
     broker = layer("node/broker/output", broker)
     broker = layer("node/broker/account", broker)

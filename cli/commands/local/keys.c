@@ -154,7 +154,7 @@ static enum command_status run_gen(const void *options)
         report_error("cannot get random bytes: %s", strerror(errno));
         return COMMAND_FAILED;
     }
-    nkey_encode_user_seed(seed, line);
+    nkey_encode_seed(NKEY_USER, seed, line);
     line[NKEY_SEED_TEXT_LEN] = '\n';
     if (user_key_read(&key, bytes_of(line, sizeof line), false) == NULL &&
         write_seed(o->file, bytes_of(line, sizeof line))) {

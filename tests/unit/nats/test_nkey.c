@@ -102,11 +102,11 @@ Test(nkey, only_user_seeds_are_read)
     static const char of_account[] = "SAAHN6U43RLPSQKQHEMOEI3WCW67RH4KEAHYABCDDBIB63IN3SCVNSUZ74";
     uint8_t key[NKEY_BYTES] = {7};
 
-    cr_expect_not(nkey_decode_user_seed(bytes_of_str(of_account), key));
-    cr_expect_not(nkey_decode_user_seed(bytes_of_str(user), key));
-    cr_expect_not(nkey_decode_user_seed(bytes_of(seed, sizeof seed - 2), key));
+    cr_expect_not(nkey_decode_seed(NKEY_USER, bytes_of_str(of_account), key));
+    cr_expect_not(nkey_decode_seed(NKEY_USER, bytes_of_str(user), key));
+    cr_expect_not(nkey_decode_seed(NKEY_USER, bytes_of(seed, sizeof seed - 2), key));
     cr_expect_eq(key[0], 7);
-    cr_expect(nkey_decode_user_seed(bytes_of_str(seed), key));
+    cr_expect(nkey_decode_seed(NKEY_USER, bytes_of_str(seed), key));
     cr_expect_eq(key[0], 0x29);
 }
 
@@ -116,7 +116,7 @@ Test(nkey, a_seed_is_written_as_other_programs_do)
     uint8_t key[NKEY_BYTES];
     char text[NKEY_SEED_TEXT_LEN + 1];
 
-    cr_assert(nkey_decode_user_seed(bytes_of_str(seed), key));
-    nkey_encode_user_seed(key, text);
+    cr_assert(nkey_decode_seed(NKEY_USER, bytes_of_str(seed), key));
+    nkey_encode_seed(NKEY_USER, key, text);
     cr_expect_str_eq(text, seed);
 }
