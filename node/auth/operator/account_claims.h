@@ -1,0 +1,75 @@
+/* account_claims: the content of an account's token, in operator mode.
+ *
+ * The rules are those of the library nats-io/jwt 2.8: absent numbers are 0, and -1 means no limit.
+ *
+ * Ownership  Counted references. All strings and JSON values belong to the claims.
+ * Threads    Constant once read. Any thread may read them, and take or drop a reference.
+ * Limits     ACCOUNT_CLAIMS_ENTRIES_MAX, ACCOUNT_CLAIMS_TOKENS_MAX. A token beyond them is invalid. */
+#ifndef NATTER_NODE_AUTH_OPERATOR_ACCOUNT_CLAIMS_H
+#define NATTER_NODE_AUTH_OPERATOR_ACCOUNT_CLAIMS_H
+
+#include "node/auth/auth.h"
+
+#include <jansson.h>
+
+/* Exports of an account. The same goes for its imports, and for its mappings. */
+#define ACCOUNT_CLAIMS_ENTRIES_MAX 1024
+
+/* Tokens in all subjects of these three together. Checks compare each subject with each other. */
+#define ACCOUNT_CLAIMS_TOKENS_MAX 32768
+
+struct claimed_import;
+struct export;
+
+struct account_claims {
+    _Atomic unsigned references;
+    const char *token;  /* the text, as it was received */
+    const char *key;    /* "sub": the account's public key, which is also its name in the node */
+    const char *issuer; /* "iss": the caller decides whether it trusts this key */
+    const char *name;   /* only for display and templates; may be "" */
+    const char *id;     /* "jti"; may be "" */
+    int64_t issued_s;   /* "iat"; all three are seconds since 1970, and 0 if absent */
+    int64_t expires_s;  /* "exp" */
+    int64_t not_before_s;
+    bool disallows_bearer;
+
+    /* Limits, mappings and <uses_jetstream>. It has no <imports>, because these depend on other accounts. */
+    struct auth_account account;
+
+    /* Members of "nats", or NULL if absent. Their JSON type is right. */
+    const json_t *tags;                /* array of strings */
+    const json_t *signing_keys;        /* array */
+    const json_t *revocations;         /* object */
+    const json_t *default_permissions; /* object */
+    const json_t *authorization;       /* object */
+
+    struct export *exports;
+    size_t export_count;
+    struct claimed_import *imports;
+    size_t import_count;
+    json_t *json; /* all claims */
+};
+
+/* Why a token was refused. The text quotes no token. */
+struct account_claims_error {
+    /* True: it is a well-signed account token that breaks a rule. False: it is no such token, or memory ran out. */
+    bool is_invalid;
+    char key[57]; /* with <is_invalid>: the account; otherwise "" */
+    char text[400];
+};
+
+/* Decodes an account's token, verifies its signature, and validates it. Looks neither at the clock nor at who has
+ * signed it. Returns one reference, or NULL and fills *error. Slow: 60 us for the token, and for each activation token
+ * in it. */
+struct account_claims *account_claims_read(struct bytes token, struct account_claims_error *error);
+
+struct account_claims *account_claims_ref(struct account_claims *claims); /* returns <claims> */
+void account_claims_unref(struct account_claims *claims);                 /* accepts NULL */
+
+/* Whether the token is valid at this time: "exp" and "nbf". */
+static inline bool account_claims_are_current(const struct account_claims *claims, int64_t now_s)
+{
+    return (claims->expires_s <= 0 || now_s <= claims->expires_s) && now_s >= claims->not_before_s;
+}
+
+#endif
