@@ -56,6 +56,7 @@ struct auth_account {
 };
 
 struct auth_string;
+struct operator_trust;
 
 struct auth {
     struct user_owner owner; /* first; counts the references to all its users */
@@ -66,6 +67,7 @@ struct auth {
     struct user *users; /* AUTH_USERS */
     size_t user_count;
     struct token_issuer *issuers; /* authorization.tokens, linked by <next> */
+    struct operator_trust *trust; /* AUTH_OPERATOR (operator/operator.h); otherwise NULL */
     struct auth_account *accounts;
     size_t account_count;
     /* NULL: none. If every user is in this account, other clients may still connect without credentials. */
@@ -96,6 +98,12 @@ struct auth_sources {
     const struct conf_value *jetstream;
     const struct conf_value *default_js_domain;
     const struct conf_value *slow_subscribers; /* for all accounts but the system account */
+    const struct conf_value *operators;        /* this and the next five: see operator/operator.h */
+    const struct conf_value *trusted_keys;
+    const struct conf_value *resolver;
+    const struct conf_value *resolver_preload;
+    const struct conf_value *resolver_pinned_accounts;
+    const struct conf_value *default_sentinel;
     bool is_in_cluster;
     const char *no_auth_user;
     struct conf_place no_auth_user_place;
@@ -140,6 +148,11 @@ void auth_free(struct auth *auth);
 static inline bool auth_asks(const struct auth *auth)
 {
     return auth->kind != AUTH_OPEN;
+}
+
+static inline bool auth_is_system_account(const struct auth *auth, const char *name)
+{
+    return auth->system_account != NULL && strcmp(name, auth->system_account) == 0;
 }
 
 static inline bool auth_has_nkeys(const struct auth *auth)

@@ -162,6 +162,8 @@ static enum credentials_verdict check_by_kind(const struct auth *auth, const str
     case AUTH_USERS:
     case AUTH_JWT:
         return check_users(auth, c, out);
+    case AUTH_OPERATOR: /* see user_claims.h */
+        break;
     }
     return CREDENTIALS_WRONG;
 }

@@ -28,11 +28,12 @@ enum connection_type {
 };
 
 enum auth_kind {
-    AUTH_OPEN,  /* anyone may connect */
-    AUTH_TOKEN, /* one token for everyone */
-    AUTH_USER,  /* one user name and password for everyone */
-    AUTH_USERS, /* a list of users */
-    AUTH_JWT    /* only of a user: it comes from a token (tokens.h) */
+    AUTH_OPEN,    /* anyone may connect */
+    AUTH_TOKEN,   /* one token for everyone */
+    AUTH_USER,    /* one user name and password for everyone */
+    AUTH_USERS,   /* a list of users */
+    AUTH_JWT,     /* only of a user: it comes from a token (tokens.h) */
+    AUTH_OPERATOR /* tokens that accounts have signed (operator/user_claims.h) */
 };
 
 /* The option confirm_subscriptions. A user without its own gets that of its account. */
@@ -49,8 +50,10 @@ struct user {
     enum auth_kind kind;      /* how it logs in */
     bool is_issued;           /* it was made at login, so no configuration lists it */
     bool is_mapped;           /* verify_and_map applies to it */
-    uint8_t confirms;         /* enum confirms */
-    const char *name;         /* empty for nkey users, and if no user name is required */
+    bool
+        has_limits; /* <max_subscriptions> and <max_payload> apply, beside those of node and account */
+    uint8_t confirms;     /* enum confirms */
+    const char *name;     /* empty for nkey users, and if no user name is required */
     const char *password; /* or the token; plain text or a bcrypt hash; empty if none is required */
     const char *nkey;     /* public key as text; empty for other users */
     uint8_t key[NKEY_BYTES];
@@ -60,6 +63,8 @@ struct user {
     struct slow_rules slow_rules;
     uint64_t expires_wall_ns;  /* its connections end then; 0: never */
     unsigned connection_types; /* 0: any */
+    int32_t max_subscriptions; /* see <has_limits>; -1: no limit */
+    int32_t max_payload;       /* the same; bytes */
     struct conf_place place;   /* for error messages while the configuration is read */
 };
 

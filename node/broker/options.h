@@ -154,8 +154,15 @@ struct options {
     const struct conf_value *slow_subscribers;
     const struct conf_value *jetstream;
     const struct conf_value *default_js_domain;
-    char *no_auth_user;   /* user of clients without credentials; empty: none */
-    char *system_account; /* empty: "$SYS" */
+    const struct conf_value *operators;
+    const struct conf_value *trusted_keys;
+    const struct conf_value *resolver;
+    const struct conf_value *resolver_preload;
+    const struct conf_value *resolver_pinned_accounts;
+    const struct conf_value *default_sentinel;
+    struct tls_settings resolver_tls; /* for a resolver with an https URL */
+    char *no_auth_user;               /* user of clients without credentials; empty: none */
+    char *system_account;             /* empty: "$SYS" */
     bool no_system_account;
     char *auth_user; /* this and the next two: from the command line; may be empty */
     char *auth_password;
