@@ -23,6 +23,7 @@
 #include <stdint.h>
 
 struct account;
+struct account_claims;
 struct client;
 struct event;
 struct import_change;
@@ -205,6 +206,9 @@ struct account {
     _Atomic(const struct key_rules *) key_rules; /* of its queue groups */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
+    /* In operator mode, from its token. NULL: it is not loaded, has expired or was deleted. Any shard may use the claims
+     * until its turn ends, or take a reference. Other threads must not read the pointer. */
+    _Atomic(struct account_claims *) claims;
     /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards
      * get the new options. */
     bool has_new_streams;

@@ -122,6 +122,7 @@ static enum status accept_client(struct peer *p, const struct user *user)
 {
     enum status st = apply_user(client_of(p), user, false);
 
+    connect_forget_secrets(&client_of(p)->connect);
     if (st == STATUS_OK)
         client_send_ok(client_of(p));
     return st;

@@ -5,6 +5,7 @@
 #include "node/auth/certificate.h"
 #include "node/auth/credentials.h"
 #include "node/broker/login/login_rate_limit.h"
+#include "node/broker/login/task.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -180,6 +181,15 @@ static enum status start_verification(struct peer *p, const struct credentials_r
     return STATUS_OK;
 }
 
+void login_wait(struct peer *p, struct task *task)
+{
+    login_of(p)->task = task;
+    login_of(p)->has_task = true;
+    task->network = p->network;
+    peer_suspend(p);
+    keepalive_expect(p, 0);
+}
+
 static enum status check_token(struct peer *p, struct token_issuer *issuer, const char *text)
 {
     struct token_login token = {.issuer = issuer,
@@ -273,6 +283,7 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     if (login == NULL || login->verification == NULL)
         return;
     login->verification = NULL;
+    login->has_task = false;
     peer_resume(p);
     st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
     if (st != STATUS_OK)
@@ -375,7 +386,9 @@ void login_end(struct peer *p)
 {
     struct login *login = login_of(p);
 
-    if (login->verification != NULL)
+    if (login->has_task)
+        login->task->is_abandoned = true;
+    else if (login->verification != NULL)
         p->shard->password_verifier.abandon(login->verification);
     free_certificate(login);
     login_rate_limit_end(p);

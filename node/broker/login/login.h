@@ -28,13 +28,17 @@ struct auth;
 struct certificate;
 struct connect_options;
 struct paid_message;
+struct task;
 struct verification;
 
 struct login {
     const struct user *user;               /* NULL: it has not logged in */
     const struct permissions *permissions; /* of <user>; NULL: no restrictions */
     struct paid_message *paid;             /* see login_rate_limit.h; NULL until a message waits */
-    struct verification *verification;     /* a check in progress; or NULL */
+    union {
+        struct verification *verification; /* a check in progress; or NULL */
+        struct task *task;                 /* with <has_task> */
+    };
     struct certificate *certificate; /* from the TLS handshake, until it has logged in; or NULL */
     char nonce[16];                  /* sent in INFO, for nkeys to sign; or empty */
     uint8_t type;                    /* enum connection_type */
@@ -43,6 +47,7 @@ struct login {
     bool has_credentials;            /* it has sent some, needed or not */
     bool has_failed;                 /* it was refused */
     bool is_counted_by_address;      /* see login_enter_node() */
+    bool has_task;                   /* see login_wait() */
     bool is_turned_away;             /* see client_session_turn_away() */
 };
 
@@ -108,6 +113,11 @@ bool login_find_default_user(struct peer *p, const struct user **user);
  *                                connections (tokens.h)
  *   STATUS_VERIFIER_FULL         too many checks are running */
 enum status login_check(struct peer *p);
+
+/* Suspends the peer and stops its timeout, until login_answer() on its shard. The peer stays on that shard, and keeps
+ * the secrets of its CONNECT. If it leaves first, the <task> (task.h) gets <is_abandoned>; the caller must keep the
+ * task until one of the two has happened. A second call replaces the task. */
+void login_wait(struct peer *p, struct task *task);
 
 /* Ends the check of the peer <cid>, and accepts or closes the peer. Ignored if the peer is gone.
  *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.

@@ -396,7 +396,8 @@ static enum status on_connect(struct client *c, const struct event *e, struct bl
     if (c->peer.shard->step.payer != NULL) /* it was admitted before, perhaps to another account */
         step_set_payer(c->peer.shard, c->account);
     keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
-    connect_forget_secrets(&c->connect);
+    if (!c->login.has_task)
+        connect_forget_secrets(&c->connect);
     c->info_is_due |= !c->is_logged_in;
     c->has_new_login = true;
     return st;

@@ -54,6 +54,7 @@ struct shard_callbacks {
 };
 
 struct credentials_result;
+struct task;
 struct verification; /* a check of credentials in progress; belongs to the runtime */
 
 /* Runs the checks that take much too long for a shard, such as those of password hashes. Provided by the runtime, which
@@ -66,6 +67,8 @@ struct verify_callbacks {
                                   const struct credentials_result *claim);
     /* Cancels a check. There will be no result. */
     void (*abandon)(struct verification *verification);
+    /* See task_send() in login/task.h. */
+    void (*send)(void *arg, struct shard *from, struct task *task, unsigned to);
 };
 
 struct shard {

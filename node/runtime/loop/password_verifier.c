@@ -6,11 +6,13 @@
 #include "node/auth/credentials.h"
 #include "node/auth/token_keys.h"
 #include "node/broker/login/login.h"
+#include "node/broker/login/task.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/worker.h"
 
+#include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
 
@@ -201,16 +203,91 @@ static void abandon_verification(struct verification *v)
         v->is_abandoned = true; /* report_verdict() frees it */
 }
 
+/* --- tasks ------------------------------------------------------------------------------------ */
+
+/* The runtime's part of a task. */
+struct carrier {
+    struct password_check check; /* first */
+    struct command command;
+    struct password_verifier *verifier;
+    struct worker *to;
+    struct task *task;
+};
+
+static_assert(sizeof(struct carrier) <= TASK_RUNTIME_WORDS * sizeof(uint64_t), "it fits a task");
+
+static struct carrier *carrier_of(struct command *command)
+{
+    return (struct carrier *)((char *)command - offsetof(struct carrier, command));
+}
+
+/* A peer may still point to the task, so it is only freed at the very end. */
+static void discard_later(struct carrier *c)
+{
+    c->command.next = atomic_exchange(&c->verifier->discarded, &c->command);
+}
+
+static void finish_task(struct worker *worker, struct command *command)
+{
+    struct carrier *c = carrier_of(command);
+
+    worker->shard.now_ns = clock_now_ns();
+    c->task->is_refused = c->check.result == PASSWORD_REFUSED;
+    if (c->verifier->is_stopped)
+        discard_later(c);
+    else
+        c->task->done(c->task, &worker->shard);
+}
+
+static bool work_on_task(struct password_check *check)
+{
+    struct task *task = ((struct carrier *)check)->task;
+
+    if (!task->is_abandoned)
+        task->work(task);
+    return true;
+}
+
+static void post_task(struct password_check *check)
+{
+    struct carrier *c = (struct carrier *)check;
+
+    if (c->verifier->is_stopped)
+        discard_later(c);
+    else
+        worker_post(c->to, &c->command);
+}
+
+static void send_task(void *arg, struct shard *from, struct task *task, unsigned to)
+{
+    struct carrier c = {.check = {.hash = "", .verify = work_on_task, .done = post_task},
+                        .command.run = finish_task,
+                        .verifier = arg,
+                        .to = (struct worker *)from - from->index + to,
+                        .task = task};
+    struct password_check *check = memcpy(task->of_runtime, &c, sizeof c);
+
+    if (task->work != NULL) {
+        if (password_thread_add(&c.verifier->token_thread, check, task->network))
+            return;
+        check->result = PASSWORD_REFUSED;
+    }
+    post_task(check);
+}
+
 struct verify_callbacks password_verifier_callbacks(struct password_verifier *password_verifier)
 {
-    return (struct verify_callbacks){
-        .arg = password_verifier, .begin = begin_verification, .abandon = abandon_verification};
+    return (struct verify_callbacks){.arg = password_verifier,
+                                     .begin = begin_verification,
+                                     .abandon = abandon_verification,
+                                     .send = send_task};
 }
 
 /* --- start and stop -------------------------------------------------------------------------- */
 
 void password_verifier_init(struct password_verifier *password_verifier)
 {
+    *password_verifier = (struct password_verifier){.is_stopped = false};
     password_thread_init(&password_verifier->thread, PASSWORD_VERIFIER_QUEUE_MAX, 0);
     password_thread_init(&password_verifier->token_thread, PASSWORD_VERIFIER_TOKENS_MAX, 0);
 }
@@ -222,6 +299,7 @@ void password_verifier_forget(struct password_verifier *password_verifier)
 
 void password_verifier_stop(struct password_verifier *password_verifier)
 {
+    password_verifier->is_stopped = true;
     password_thread_stop(&password_verifier->thread);
     password_thread_stop(&password_verifier->token_thread);
 }
@@ -231,8 +309,19 @@ void password_verifier_fini(struct password_verifier *password_verifier)
     struct password_check *check;
 
     while ((check = password_thread_take(&password_verifier->thread)) != NULL ||
-           (check = password_thread_take(&password_verifier->token_thread)) != NULL)
-        verification_free(verification_of(check));
+           (check = password_thread_take(&password_verifier->token_thread)) != NULL) {
+        if (check->verify == work_on_task)
+            discard_later((struct carrier *)check);
+        else
+            verification_free(verification_of(check));
+    }
+    for (struct command *command = password_verifier->discarded, *next; command != NULL;
+         command = next) {
+        struct task *task = carrier_of(command)->task;
+
+        next = command->next;
+        task->discard(task);
+    }
     password_thread_fini(&password_verifier->thread);
     password_thread_fini(&password_verifier->token_thread);
 }

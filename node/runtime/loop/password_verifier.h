@@ -5,7 +5,8 @@
  * fitted its hash before is accepted without a new check.
  *
  * Tokens with public keys (node/auth/tokens.h) have a second thread and queue of the same kind. One bcrypt check takes
- * as long as a thousand signatures, so in one queue each would hold up the other.
+ * as long as a thousand signatures, so in one queue each would hold up the other. Tasks (login/task.h) use the
+ * second thread, too.
  *
  * A token with an unknown key id waits for the next fetch of jwks_url (node/runtime/key_sources.h).
  *
@@ -23,9 +24,13 @@
 #define PASSWORD_VERIFIER_QUEUE_MAX 4096
 #define PASSWORD_VERIFIER_TOKENS_MAX 20000
 
+struct command;
+
 struct password_verifier {
     struct password_thread thread;
     struct password_thread token_thread;
+    _Atomic bool is_stopped;
+    _Atomic(struct command *) discarded; /* tasks that were sent or have arrived since then */
 };
 
 void password_verifier_init(struct password_verifier *password_verifier);

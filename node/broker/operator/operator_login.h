@@ -1,0 +1,24 @@
+/* operator_login: logs in a client or leaf node with the token of a user, in operator mode.
+ *
+ *     the peer's shard --> the thread for signatures --> the peer's shard --> login_answer()
+ *                                                          |   ^
+ *                                 the home shard, if the account is not loaded (loaded_accounts.h)
+ *
+ * The peer waits meanwhile (login_wait()). Its shard judges the token by the claims that the account has at the very
+ * end, so a change that happens during the login applies to it.
+ *
+ * Threads    The peer's shard. */
+#ifndef NATTER_NODE_BROKER_OPERATOR_OPERATOR_LOGIN_H
+#define NATTER_NODE_BROKER_OPERATOR_OPERATOR_LOGIN_H
+
+#include "node/broker/shard/peer.h"
+
+/* Begins the login with the token in the peer's CONNECT, or with default_sentinel. Errors are those of login_check(). */
+enum status operator_login_begin(struct peer *p);
+
+/* The same with a user's <token> that a callout service has issued: it needs no signature of the nonce, and causes no
+ * further callout. The caller has checked "sub" and the account that the token names. Copies the token. The peer may
+ * be waiting already; if this fails, it still waits for the caller's task. STATUS_VERIFIER_FULL: out of memory. */
+enum status operator_login_issued(struct peer *p, const char *token);
+
+#endif
