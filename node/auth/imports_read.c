@@ -4,23 +4,8 @@
 #include "node/auth/auth_read.h"
 #include "node/auth/imports.h"
 
-#include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
-
-/* One entry of "exports". */
-struct export
-{
-    const char *account;
-    enum import_kind kind;
-    const char *subject;               /* NULL: not read yet */
-    const struct conf_value *accounts; /* accounts that may import it; NULL: all */
-    const struct conf_value *response; /* NULL: not specified */
-    enum response_kind response_kind;
-    int64_t threshold_ns;
-    bool allows_trace;
-};
 
 struct reading {
     struct auth_reading *r;
@@ -28,9 +13,9 @@ struct reading {
     struct export *exports;
     uint32_t count;
     uint32_t cap;
+    const struct conf_value
+        *response; /* a field about responses in the current export; NULL: none */
 };
-
-static const char *const kind_names[] = {[IMPORT_STREAM] = "stream", [IMPORT_SERVICE] = "service"};
 
 /* --- accounts -------------------------------------------------------------------------------- */
 
@@ -65,7 +50,7 @@ static bool check_account(const struct reading *reading, const struct conf_value
         strcmp(name, AUTH_SYSTEM_ACCOUNT) == 0)
         return true;
     auth_report(reading->r, value->place, "\"%.100s\" account not defined for %s %s", name,
-                kind_names[kind], what);
+                import_kind_name(kind), what);
     return false;
 }
 
@@ -89,8 +74,9 @@ static void read_kind(struct reading *reading, const struct conf_value *value,
 {
     *kind = auth_is_key(value, "stream") ? IMPORT_STREAM : IMPORT_SERVICE;
     if (*before != NULL) {
-        auth_report(reading->r, value->place, "Detected %s but already saw a %s", kind_names[*kind],
-                    kind_names[*kind == IMPORT_STREAM]);
+        auth_report(reading->r, value->place, "Detected %s but already saw a %s",
+                    import_kind_name(*kind),
+                    import_kind_name(*kind == IMPORT_STREAM ? IMPORT_SERVICE : IMPORT_STREAM));
     }
     *before = value;
 }
@@ -102,12 +88,12 @@ static void read_response(struct reading *reading, const struct conf_value *valu
 {
     const char *text = auth_text(reading->r, value, value->key);
 
-    export->response = value;
+    reading->response = value;
     if (text == NULL)
         return;
     if (strcasecmp(text, "stream") == 0 || strcasecmp(text, "chunk") == 0 ||
         strcasecmp(text, "chunked") == 0)
-        export->response_kind = RESPONSE_STREAM;
+        export->response = RESPONSE_STREAM;
     else if (strcasecmp(text, "single") != 0 && strcasecmp(text, "singleton") != 0)
         auth_report(reading->r, value->place,
                     "Unknown response type: expected single, stream or chunked");
@@ -118,7 +104,7 @@ static void read_threshold(struct reading *reading, const struct conf_value *val
 {
     int64_t ns;
 
-    export->response = value;
+    reading->response = value;
     if (value->kind != CONF_STRING || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
         ns <= 0)
         auth_error(reading->r, value, value->key, "how long to wait, such as \"2m\"");
@@ -129,7 +115,7 @@ static void read_threshold(struct reading *reading, const struct conf_value *val
 static void read_allowed_accounts(struct reading *reading, const struct conf_value *value,
                                   struct export *export)
 {
-    export->accounts = value;
+    export->restriction = value;
     if (value->kind != CONF_ARRAY) {
         auth_error(reading->r, value, "accounts", "an array");
         return;
@@ -185,9 +171,10 @@ static void add_export(struct reading *reading, const struct export *export)
 
 static void read_export(struct reading *reading, const char *account, const struct conf_value *map)
 {
-    struct export export = {.account = account, .threshold_ns = IMPORT_THRESHOLD_NS};
+    struct export export = {.account = account};
     const struct conf_value *named = NULL;
 
+    reading->response = NULL;
     if (map->kind != CONF_MAP) {
         auth_error(reading->r, map, "exports", "a map for each");
         return;
@@ -204,8 +191,8 @@ static void read_export(struct reading *reading, const char *account, const stru
     }
     if (named == NULL) {
         auth_report(reading->r, map->place, "exports: expected a stream or a service");
-    } else if (export.kind == IMPORT_STREAM && export.response != NULL) {
-        auth_report(reading->r, export.response->place,
+    } else if (export.kind == IMPORT_STREAM && reading->response != NULL) {
+        auth_report(reading->r, reading->response->place,
                     "Detected response directive on non-service");
     } else if (export.kind == IMPORT_STREAM && export.allows_trace) {
         auth_report(reading->r, map->place, "Detected allow_trace directive on non-service");
@@ -216,19 +203,8 @@ static void read_export(struct reading *reading, const char *account, const stru
 
 /* --- imports --------------------------------------------------------------------------------- */
 
-/* One entry of "imports". Strings are NULL if not specified. */
-struct entry {
-    const struct conf_value *map;
-    enum import_kind kind;
-    const char *account;
-    const char *subject;
-    const char *prefix;
-    const char *to;
-    bool shares;
-    bool allows_trace;
-};
-
-static void read_source(struct reading *reading, const struct conf_value *map, struct entry *entry)
+static void read_source(struct reading *reading, const struct conf_value *map,
+                        struct wanted_import *entry)
 {
     unsigned errors = reading->r->errors;
 
@@ -249,7 +225,7 @@ static void read_source(struct reading *reading, const struct conf_value *map, s
 }
 
 /* Returns an error text if the entry's fields contradict each other, or NULL. */
-static const char *find_contradiction(const struct entry *entry)
+static const char *find_contradiction(const struct wanted_import *entry)
 {
     if (entry->kind == IMPORT_SERVICE && entry->allows_trace)
         return "Detected allow_trace directive on a non-stream";
@@ -264,10 +240,11 @@ static const char *find_contradiction(const struct entry *entry)
     return NULL;
 }
 
-static void read_entry(struct reading *reading, struct entry *entry)
+static void read_entry(struct reading *reading, const struct conf_value *map,
+                       struct wanted_import *entry)
 {
     const struct conf_value *named = NULL;
-    const struct conf_value *value = entry->map->first;
+    const struct conf_value *value = map->first;
     const char *why;
 
     for (; value != NULL; value = value->next) {
@@ -288,11 +265,13 @@ static void read_entry(struct reading *reading, struct entry *entry)
     }
     why = named == NULL ? "imports: expected a stream or a service" : find_contradiction(entry);
     if (why != NULL)
-        auth_report(reading->r, entry->map->place, "%s", why);
+        auth_report(reading->r, map->place, "%s", why);
 }
 
-static bool lists_account(const struct conf_value *names, const char *name)
+static bool lists_importer(const struct export *export, const void *name)
 {
+    const struct conf_value *names = export->restriction;
+
     for (const struct conf_value *value = names->first; value != NULL; value = value->next) {
         if (value->text != NULL && strcmp(value->text, name) == 0)
             return true;
@@ -300,180 +279,97 @@ static bool lists_account(const struct conf_value *names, const char *name)
     return false;
 }
 
-/* Finds the export that allows the import. Prefers one with exactly the same subject. Returns NULL if there is none. */
-static const struct export *find_export(const struct reading *reading, const struct entry *entry,
-                                        const char *account)
-{
-    const struct export *found = NULL;
-
-    for (size_t i = 0; i < reading->count; i++) {
-        const struct export *e = &reading->exports[i];
-
-        if (e->kind != entry->kind || strcmp(e->account, entry->account) != 0 ||
-            !subject_covers(bytes_of_str(e->subject), bytes_of_str(entry->subject)) ||
-            (e->accounts != NULL && !lists_account(e->accounts, account)))
-            continue;
-        if (found == NULL || strcmp(e->subject, entry->subject) == 0)
-            found = e;
-    }
-    return found;
-}
-
-/* Returns the subject in the importing account: "<prefix>.<subject>", or the value of "to". NULL if memory runs out. */
-static char *new_local_subject(const struct entry *entry)
-{
-    const char *prefix = entry->prefix == NULL ? "" : entry->prefix;
-    const char *to = entry->to != NULL ? entry->to : entry->subject;
-    size_t len = strlen(prefix);
-    size_t size = len + strlen(to) + 2;
-    char *text = malloc(size);
-
-    if (text != NULL)
-        snprintf(text, size, "%s%s%s", prefix, len > 0 && prefix[len - 1] != '.' ? "." : "", to);
-    return text;
-}
-
-/* Sets the import's account, and its transforms in both directions. */
-static bool make_transforms(struct reading *reading, const struct entry *entry,
-                            struct import *import)
-{
-    struct transform_error refusal = {.text = "out of memory"};
-    char *here = new_local_subject(entry);
-
-    import->account = strdup(entry->account);
-    if (here != NULL && import->account != NULL) {
-        import->inward = subject_transform_new(bytes_of_str(entry->subject), bytes_of_str(here),
-                                               TRANSFORM_REVERSIBLE, &refusal);
-    }
-    if (import->inward != NULL)
-        import->outward = subject_transform_reverse(import->inward);
-    if (import->outward == NULL) {
-        auth_report(reading->r, entry->map->place, "Error adding %s import \"%.100s\": %s",
-                    kind_names[entry->kind], entry->subject, refusal.text);
-    }
-    free(here);
-    return import->outward != NULL;
-}
-
-/* A second import with the same subjects would deliver everything twice. */
-static bool is_duplicate(const struct import_list *list, const struct import *import,
-                         enum import_kind kind)
-{
-    for (size_t i = 0; i < list->count; i++) {
-        const struct import *other = &list->items[i];
-        struct bytes a =
-            subject_transform_source(kind == IMPORT_STREAM ? other->inward : other->outward);
-        struct bytes b =
-            subject_transform_source(kind == IMPORT_STREAM ? import->inward : import->outward);
-
-        if (strcmp(other->account, import->account) == 0 && bytes_equal(a, b))
-            return true;
-    }
-    return false;
-}
-
 /* The messages of an imported stream stay in the exporting account, so only that account can store them. */
-static void check_last_values(struct reading *reading, const struct entry *entry,
-                              const struct import *import, const char *account)
+static void check_last_values(struct reading *reading, struct conf_place place,
+                              const struct auth_account *account)
 {
-    const struct last_value_option *option = &find_account(reading, account)->last_value;
+    const struct last_value_option *option = &account->last_value;
+    const struct import_list *streams = &account->imports->of[IMPORT_STREAM];
+    const struct import *import = &streams->items[streams->count - 1];
+    struct bytes there = subject_transform_source(import->inward);
 
-    for (size_t i = 0; entry->kind == IMPORT_STREAM && i < option->rule_count; i++) {
+    for (size_t i = 0; i < option->rule_count; i++) {
         if (!subject_overlap(bytes_of_str(option->rules[i].pattern),
                              subject_transform_source(import->outward)))
             continue;
-        auth_report(reading->r, entry->map->place,
+        auth_report(reading->r, place,
                     "last_value: \"%.60s\" of %.40s matches an imported stream. Narrow it, and add "
-                    "\"%.60s\" to last_value of %.40s: importers get its stored messages",
-                    option->rules[i].pattern, account, entry->subject, entry->account);
+                    "\"%.*s\" to last_value of %.40s: importers get its stored messages",
+                    option->rules[i].pattern, account->name, there.len < 60 ? (int)there.len : 60,
+                    there.data, import->account);
     }
 }
 
-static void add_import(struct reading *reading, const struct entry *entry, struct imports *imports,
-                       const char *account)
+static void add_import(struct reading *reading, struct conf_place place,
+                       const struct wanted_import *entry, struct auth_account *account)
 {
-    const struct export *export = find_export(reading, entry, account);
-    struct import_list *list = &imports->of[entry->kind];
-    struct import import = {.shares = entry->shares};
-    const char *kind = kind_names[entry->kind];
+    const struct export *export =
+        exports_find(reading->exports, reading->count, entry, lists_importer, account->name);
+    const char *kind = import_kind_name(entry->kind);
+    struct transform_error refusal;
 
     if (export == NULL) {
-        auth_report(reading->r, entry->map->place,
+        auth_report(reading->r, place,
                     "Error adding %s import \"%.100s\": %s import not authorized", kind,
                     entry->subject, kind);
-        return;
+    } else if (!imports_add(&account->imports, entry, export, &refusal)) {
+        auth_report(reading->r, place, "Error adding %s import \"%.100s\": %s", kind,
+                    entry->subject, refusal.text);
+    } else if (entry->kind == IMPORT_STREAM) {
+        check_last_values(reading, place, account);
     }
-    assert(list->items != NULL); /* has room for all entries */
-    import.allows_trace = entry->allows_trace || export->allows_trace;
-    import.response = export->response_kind;
-    import.threshold_ns = export->threshold_ns;
-    if (make_transforms(reading, entry, &import) && !is_duplicate(list, &import, entry->kind)) {
-        list->items[list->count++] = import;
-        check_last_values(reading, entry, &import, account);
-        return;
-    }
-    if (import.outward != NULL) {
-        auth_report(reading->r, entry->map->place,
-                    "Error adding %s import \"%.100s\": %s import already exists", kind,
-                    entry->subject, kind);
-    }
-    free(import.account);
-    subject_transform_free(import.inward);
-    subject_transform_free(import.outward);
 }
 
 static void read_import(struct reading *reading, const struct conf_value *map,
-                        struct imports *imports, const char *account)
+                        struct auth_account *account)
 {
-    struct entry entry = {.map = map};
+    struct wanted_import entry = {.importer = account->name};
     unsigned errors = reading->r->errors;
 
     if (map->kind != CONF_MAP) {
         auth_error(reading->r, map, "imports", "a map for each");
         return;
     }
-    read_entry(reading, &entry);
+    read_entry(reading, map, &entry);
     if (errors == reading->r->errors && entry.account != NULL &&
         check_account(reading, map, entry.account, entry.kind, "import"))
-        add_import(reading, &entry, imports, account);
+        add_import(reading, map->place, &entry, account);
 }
 
 /* --- import chains --------------------------------------------------------------------------- */
 
-/* Follows the imports that match <pattern>, and the imports of their accounts. Returns false beyond the limits. */
-static bool count_import_chains(const struct reading *reading, const char *name,
-                                enum import_kind kind, struct bytes pattern, unsigned hops,
-                                unsigned *chains)
+/* Follows the imports that match <pattern>, and the imports of their accounts, until the walk is cut. */
+static void follow_imports(const struct reading *reading, struct import_walk *walk,
+                           enum import_kind kind, struct bytes pattern)
 {
-    const struct auth_account *account = find_account(reading, name);
-    const struct import_list *list;
+    const struct auth_account *account = find_account(reading, walk->accounts[walk->hops]);
+    size_t count = account == NULL ? 0 : import_walk_count(walk, account->imports, kind);
     char text[TRANSFORM_RESULT_MAX];
     struct bytes there;
 
-    if (account == NULL || account->imports == NULL)
-        return true;
-    list = &account->imports->of[kind];
-    for (size_t i = 0; i < list->count; i++) {
-        if (!import_reaches(&list->items[i], pattern, text, &there))
-            continue;
-        if (hops == IMPORT_HOPS_MAX || ++*chains > IMPORT_CHAINS_MAX ||
-            !count_import_chains(reading, list->items[i].account, kind, there, hops + 1, chains))
-            return false;
+    for (size_t i = 0; i < count && !walk->is_cut; i++) {
+        const struct import *import = &account->imports->of[kind].items[i];
+
+        if (import_reaches(import, pattern, text, &there) &&
+            import_walk_enter(walk, account->imports, import, there)) {
+            follow_imports(reading, walk, kind, there);
+            import_walk_leave(walk);
+        }
     }
-    return true;
 }
 
 static void check_import_chains(struct reading *reading, const char *account,
                                 struct conf_place place)
 {
     for (enum import_kind kind = IMPORT_STREAM; kind <= IMPORT_SERVICE; kind++) {
-        unsigned chains = 0;
+        struct import_walk walk = import_walk_from(account);
 
-        if (!count_import_chains(reading, account, kind, bytes_of_str(">"), 0, &chains)) {
+        follow_imports(reading, &walk, kind, bytes_of_str(">"));
+        if (walk.is_cut) {
             auth_report(reading->r, place,
                         "%s: a %s import forms a cycle, or a chain of more than %d accounts, or "
                         "more than %d chains",
-                        account, kind_names[kind], IMPORT_HOPS_MAX, IMPORT_CHAINS_MAX);
+                        account, import_kind_name(kind), IMPORT_HOPS_MAX, IMPORT_CHAINS_MAX);
         }
     }
 }
@@ -493,36 +389,13 @@ static const struct conf_value *first_entry(struct reading *reading,
     return list == NULL ? NULL : list->first;
 }
 
-/* Allocates room for all entries of either kind. Returns NULL if memory runs out. */
-static struct imports *imports_new(const struct conf_value *first)
-{
-    struct imports *imports = calloc(1, sizeof *imports);
-    size_t count = 0;
-
-    if (imports == NULL)
-        return NULL;
-    for (; first != NULL; first = first->next)
-        count++;
-    imports->of[IMPORT_STREAM].items = calloc(count, sizeof(struct import));
-    imports->of[IMPORT_SERVICE].items = calloc(count, sizeof(struct import));
-    if (imports->of[IMPORT_STREAM].items != NULL && imports->of[IMPORT_SERVICE].items != NULL)
-        return imports;
-    imports_free(imports);
-    return NULL;
-}
-
 static void read_imports(struct reading *reading, const struct conf_value *block)
 {
     struct auth_account *account = find_account(reading, block->key);
     const struct conf_value *map = first_entry(reading, block, "imports");
 
-    if (account == NULL || map == NULL)
-        return;
-    account->imports = imports_new(map);
-    if (account->imports == NULL)
-        auth_report(reading->r, map->place, "out of memory");
-    for (; map != NULL && account->imports != NULL; map = map->next)
-        read_import(reading, map, account->imports, account->name);
+    for (; account != NULL && map != NULL; map = map->next)
+        read_import(reading, map, account);
 }
 
 void imports_read(struct auth_reading *r, const struct conf_value *accounts)

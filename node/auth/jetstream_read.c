@@ -20,43 +20,16 @@ static bool has_jetstream_import(const struct imports *imports)
     return false;
 }
 
-static struct subject_transform *same_subject(void)
-{
-    struct bytes api = bytes_of_str(JETSTREAM_API);
-    struct transform_error refusal;
-
-    return subject_transform_new(api, api, TRANSFORM_REVERSIBLE, &refusal);
-}
-
 /* Adds { service: { account: SYS, subject: "$JS.API.>" }, share: true }. False when out of memory. */
 static bool import_api(struct auth_account *account, const char *system_account)
 {
-    struct import import = {.account = strdup(system_account),
-                            .outward = same_subject(),
-                            .inward = same_subject(),
-                            .shares = true,
-                            .threshold_ns = IMPORT_THRESHOLD_NS};
-    struct import_list *services;
-    struct import *items = NULL;
+    struct wanted_import wanted = {.kind = IMPORT_SERVICE,
+                                   .account = system_account,
+                                   .subject = JETSTREAM_API,
+                                   .shares = true};
+    struct transform_error refusal;
 
-    if (account->imports == NULL)
-        account->imports = calloc(1, sizeof *account->imports);
-    if (account->imports != NULL) {
-        services = &account->imports->of[IMPORT_SERVICE];
-        items = realloc(services->items, (services->count + 1) * sizeof *items);
-    }
-    if (items == NULL || import.account == NULL || import.outward == NULL ||
-        import.inward == NULL) {
-        free(import.account);
-        subject_transform_free(import.outward);
-        subject_transform_free(import.inward);
-        if (items != NULL)
-            services->items = items;
-        return false;
-    }
-    services->items = items;
-    items[services->count++] = import;
-    return true;
+    return imports_add(&account->imports, &wanted, &(struct export){0}, &refusal);
 }
 
 /* --- domains ---------------------------------------------------------------------------------- */

@@ -1,5 +1,6 @@
 #include "node/broker/account/stream_import.h"
 
+#include "lib/base/log.h"
 #include "node/auth/imports.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
@@ -126,6 +127,7 @@ struct chain_step {
     const struct account *account;
     struct bytes pattern;
     const struct stream_import *via;
+    struct import_walk *walk;
     bool keeps_locks; /* the caller has called accounts_lock_several() */
 };
 
@@ -165,24 +167,25 @@ failed:
     return NULL;
 }
 
-/* Adds imported subscriptions in all accounts that <step> imports from, and so on. imports_read()
- * limits the depth to IMPORT_HOPS_MAX. */
+/* Adds imported subscriptions in all accounts that <step> imports from, and so on. */
 static enum status add_imports_of(const struct chain_step *step)
 {
     const struct imports *imports = atomic_load(&step->account->imports);
-    const struct import_list *streams = imports == NULL ? NULL : &imports->of[IMPORT_STREAM];
+    size_t count = import_walk_count(step->walk, imports, IMPORT_STREAM);
     enum status st = STATUS_OK;
 
-    for (size_t i = 0; streams != NULL && i < streams->count && st == STATUS_OK; i++) {
-        const struct import *import = &streams->items[i];
-        struct account *account =
-            accounts_find(step->importer->accounts, bytes_of_str(import->account));
+    for (size_t i = 0; i < count && st == STATUS_OK; i++) {
+        const struct import *import = &imports->of[IMPORT_STREAM].items[i];
         char text[TRANSFORM_RESULT_MAX];
         struct chain_step next = *step;
+        struct account *account;
 
         /* A loop subject says something only in its own account. */
-        if (account == NULL || !import_reaches(import, step->pattern, text, &next.pattern) ||
+        if (!import_reaches(import, step->pattern, text, &next.pattern) ||
             (step->importer->source != NULL && interest_is_for_loops(next.pattern)))
+            continue;
+        account = accounts_find(step->importer->accounts, bytes_of_str(import->account));
+        if (account == NULL || !import_walk_enter(step->walk, imports, import, next.pattern))
             continue;
         next.account = account;
         if (step->keeps_locks)
@@ -193,6 +196,7 @@ static enum status add_imports_of(const struct chain_step *step)
         if (!step->keeps_locks)
             account_write_end(account);
         st = next.via == NULL ? STATUS_OUT_OF_MEMORY : add_imports_of(&next);
+        import_walk_leave(step->walk);
     }
     return st;
 }
@@ -200,11 +204,21 @@ static enum status add_imports_of(const struct chain_step *step)
 static enum status add_imports_of_original(const struct importer *importer,
                                            struct subscription *original, bool keeps_locks)
 {
-    return add_imports_of(&(struct chain_step){.importer = importer,
-                                               .keeps_locks = keeps_locks,
-                                               .original = original,
-                                               .account = importer->account,
-                                               .pattern = subscription_pattern(original)});
+    struct import_walk walk = import_walk_from(importer->account->name);
+    enum status st =
+        add_imports_of(&(struct chain_step){.importer = importer,
+                                            .walk = &walk,
+                                            .keeps_locks = keeps_locks,
+                                            .original = original,
+                                            .account = importer->account,
+                                            .pattern = subscription_pattern(original)});
+
+    if (walk.is_cut) {
+        log_ratelimited(LOG_WARN, "import.cut", "account=\"%s\" reason=\"%s\"",
+                        importer->account->name,
+                        "its stream imports form a cycle, or too many or too long chains");
+    }
+    return st;
 }
 
 enum status stream_import_add(const struct importer *importer, struct subscription *original)

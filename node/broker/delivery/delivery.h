@@ -111,6 +111,7 @@ struct delivery {
     struct plan_cache plans;
     struct subject_mapping *subject_mapping; /* NULL until a message is mapped */
     struct service_replies *service_replies; /* NULL until a request goes to another account */
+    struct import_walk *import_walk; /* NULL unless a request is on its way to other accounts */
     struct tracing tracing;
     struct closed_clients closed_clients;
     struct no_responders no_responders;

@@ -414,20 +414,19 @@ static void note_lack_of_jetstream(struct shard *shard, const struct source *fro
               "no server that this node knows has JetStream, so there are no streams");
 }
 
-static uint32_t forward_request(struct shard *shard, const struct source *from,
-                                const struct event *e)
+/* Sends a request to each service that matches. <walk> is the way on which it has come to this account. */
+static uint32_t request_imported_services(struct shard *shard, const struct source *from,
+                                          const struct event *e, struct import_walk *walk)
 {
-    const struct import_list *services = services_of(from->account);
+    const struct imports *imports = atomic_load(&from->account->imports);
+    size_t count = import_walk_count(walk, imports, IMPORT_SERVICE);
     char text[TRANSFORM_RESULT_MAX];
-    uint32_t reached;
+    uint32_t reached = 0;
 
-    if (reject_reply(from, e->reply))
-        return lose(shard, LOSS_PUBLISH_DENIED, from, e);
-    reached = from->peer != NULL && from->peer->type == PEER_LEAF
-                  ? 0 /* they are about the client itself and its account */
-                  : request_system_service(shard, from, e);
-    for (size_t i = 0; services != NULL && i < services->count; i++) {
-        const struct import *import = &services->items[i];
+    if (imports != NULL && count < imports->of[IMPORT_SERVICE].count)
+        lose(shard, LOSS_IMPORT_FAILED, from, e);
+    for (size_t i = 0; i < count; i++) {
+        const struct import *import = &imports->of[IMPORT_SERVICE].items[i];
         struct source asking = *from;
         struct service_target target = {0};
         uint32_t reached_there;
@@ -439,6 +438,8 @@ static uint32_t forward_request(struct shard *shard, const struct source *from,
         if (loss == LOSS_NONE &&
             (is_for_operators(shard, &target) || is_denied_to_client(from, &target)))
             loss = LOSS_PUBLISH_DENIED;
+        if (loss == LOSS_NONE && !import_walk_enter(walk, imports, import, target.subject))
+            loss = LOSS_IMPORT_FAILED;
         if (loss != LOSS_NONE) {
             lose(shard, loss, from, e);
             continue;
@@ -446,10 +447,32 @@ static uint32_t forward_request(struct shard *shard, const struct source *from,
         if (from->hops == 0)
             asking.is_shared = import->shares;
         reached_there = request_service(shard, &asking, e, import, &target);
+        import_walk_leave(walk);
         if (reached_there == 0 && import->is_from_system && !tracing_is_only(shard))
             note_lack_of_jetstream(shard, from, target.subject);
         reached += reached_there;
     }
+    return reached;
+}
+
+static uint32_t forward_request(struct shard *shard, const struct source *from,
+                                const struct event *e)
+{
+    struct import_walk *outer = shard->delivery->import_walk;
+    struct import_walk walk;
+    uint32_t reached;
+
+    if (reject_reply(from, e->reply))
+        return lose(shard, LOSS_PUBLISH_DENIED, from, e);
+    reached = from->peer != NULL && from->peer->type == PEER_LEAF
+                  ? 0 /* they are about the client itself and its account */
+                  : request_system_service(shard, from, e);
+    if (outer != NULL)
+        return reached + request_imported_services(shard, from, e, outer);
+    walk = import_walk_from(from->account->name);
+    shard->delivery->import_walk = &walk;
+    reached += request_imported_services(shard, from, e, &walk);
+    shard->delivery->import_walk = NULL;
     return reached;
 }
 
