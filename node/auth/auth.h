@@ -55,6 +55,9 @@ struct auth_account {
         shares_jetstream; /* default_js_domain is "": JetStream's subjects cross its leaf connections */
 };
 
+/* Returns an account that has nothing but its name. */
+struct auth_account auth_account_without_limits(const char *name);
+
 struct auth_string;
 struct operator_trust;
 

@@ -579,7 +579,7 @@ static void add_account(struct auth_reading *r, const struct auth_account *accou
     free(account->rate_limit);
 }
 
-static struct auth_account account_without_limits(const char *name)
+struct auth_account auth_account_without_limits(const char *name)
 {
     return (struct auth_account){.name = name,
                                  .max_connections = -1,
@@ -603,7 +603,7 @@ static void read_use_of_jetstream(struct auth_reading *r, const struct conf_valu
 
 struct auth_account *auth_add_account(struct auth_reading *r, const char *name)
 {
-    struct auth_account account = account_without_limits(name);
+    struct auth_account account = auth_account_without_limits(name);
     size_t before = r->auth->account_count;
 
     add_account(r, &account, (struct conf_place){0});
@@ -612,7 +612,7 @@ struct auth_account *auth_add_account(struct auth_reading *r, const char *name)
 
 static void read_account(struct auth_reading *r, const struct conf_value *block)
 {
-    struct auth_account account = account_without_limits(block->key);
+    struct auth_account account = auth_account_without_limits(block->key);
     const struct permissions *defaults = NULL;
     const struct slow_rule_list *slow_rules = NULL;
     uint8_t confirms = CONFIRMS_UNSET;
@@ -668,7 +668,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
 static void read_account_name(struct auth_reading *r, const struct conf_value *value)
 {
     const char *name = auth_text(r, value, "accounts");
-    struct auth_account account = account_without_limits(name);
+    struct auth_account account = auth_account_without_limits(name);
 
     if (name != NULL && check_account_name(r, value->place, name))
         add_account(r, &account, value->place);
@@ -697,7 +697,7 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
                                    : sources->queue_groups != NULL ? sources->queue_groups
                                    : sources->last_value != NULL   ? sources->last_value
                                                                    : limits;
-    struct auth_account account = account_without_limits(AUTH_GLOBAL_ACCOUNT);
+    struct auth_account account = auth_account_without_limits(AUTH_GLOBAL_ACCOUNT);
 
     if (any == NULL)
         return;

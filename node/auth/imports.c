@@ -10,16 +10,16 @@
 
 /* --- building -------------------------------------------------------------------------------- */
 
-static bool names_importer(const struct wanted_import *wanted, size_t position)
+struct bytes import_token_at(const char *subject, size_t position)
 {
-    struct bytes rest = bytes_of_str(wanted->subject);
+    struct bytes rest = bytes_of_str(subject);
     struct bytes token;
 
     while (subject_next_token(&rest, &token)) {
         if (--position == 0)
-            return bytes_equal_str(token, wanted->importer);
+            return token;
     }
-    return false;
+    return bytes_of("", 0);
 }
 
 const struct export *exports_find(const struct export *exports, size_t count,
@@ -35,7 +35,9 @@ const struct export *exports_find(const struct export *exports, size_t count,
 
         if (e->kind != wanted->kind || strcmp(e->account, wanted->account) != 0 ||
             !subject_covers(bytes_of_str(e->subject), subject) ||
-            (e->account_position > 0 && !names_importer(wanted, e->account_position)) ||
+            (e->account_position > 0 &&
+             !bytes_equal_str(import_token_at(wanted->subject, e->account_position),
+                              wanted->importer)) ||
             (e->restriction != NULL && !admits(e, arg)))
             continue;
         if (found == NULL || strcmp(e->subject, wanted->subject) == 0)

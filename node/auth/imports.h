@@ -104,6 +104,9 @@ struct wanted_import {
     bool allows_trace;
 };
 
+/* Returns the token of <subject> at an account_token_position, or an empty one. */
+struct bytes import_token_at(const char *subject, size_t position);
+
 /* Finds the export that allows the import, or returns NULL. Prefers one with exactly the same subject. <admits> decides
  * about those with a restriction. */
 const struct export *exports_find(const struct export *exports, size_t count,

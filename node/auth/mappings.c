@@ -124,6 +124,18 @@ static bool is_repeated(const struct mapping_destination *destinations, size_t l
     return false;
 }
 
+bool mappings_check_weights(const struct mapping_destination *destinations, size_t count,
+                            struct transform_error *refusal)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (destinations[i].weight < 0 || destinations[i].weight > PERCENT_MAX)
+            return set_refusal(refusal, "individual weights need to be <= 100");
+        if (total_weight(destinations, i) > PERCENT_MAX)
+            return set_refusal(refusal, "total weight needs to be <= 100");
+    }
+    return true;
+}
+
 static bool check_destinations(const struct mapping_destination *destinations, size_t count,
                                struct transform_error *refusal)
 {
@@ -136,12 +148,8 @@ static bool check_destinations(const struct mapping_destination *destinations, s
                      destinations[i].subject.data);
             return false;
         }
-        if (destinations[i].weight < 0 || destinations[i].weight > PERCENT_MAX)
-            return set_refusal(refusal, "individual weights need to be <= 100");
-        if (total_weight(destinations, i) > PERCENT_MAX)
-            return set_refusal(refusal, "total weight needs to be <= 100");
     }
-    return true;
+    return mappings_check_weights(destinations, count, refusal);
 }
 
 /* The part of a pattern before its first wildcard. */

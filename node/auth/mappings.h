@@ -59,6 +59,10 @@ bool mappings_add(struct mappings *mappings, struct bytes source,
                   const struct mapping_destination *destinations, size_t count,
                   struct transform_error *refusal);
 
+/* Makes only its checks of the weights. */
+bool mappings_check_weights(const struct mapping_destination *destinations, size_t count,
+                            struct transform_error *refusal);
+
 /* Called for each error in the configuration. */
 typedef void mappings_report_fn(void *arg, struct conf_place place, const char *text);
 

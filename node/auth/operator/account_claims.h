@@ -8,6 +8,7 @@
 #ifndef NATTER_NODE_AUTH_OPERATOR_ACCOUNT_CLAIMS_H
 #define NATTER_NODE_AUTH_OPERATOR_ACCOUNT_CLAIMS_H
 
+#include "lib/nats/nkey.h"
 #include "node/auth/auth.h"
 
 #include <jansson.h>
@@ -18,8 +19,14 @@
 /* Tokens in all subjects of these three together. Checks compare each subject with each other. */
 #define ACCOUNT_CLAIMS_TOKENS_MAX 32768
 
-struct claimed_import;
-struct export;
+struct claimed_import {
+    struct wanted_import wanted;
+    /* its activation token */
+    char signer[NKEY_TEXT_LEN + 1]; /* "": there is none */
+    int64_t issued_s;
+    int64_t begins_s;
+    int64_t expires_s; /* 0: never */
+};
 
 struct account_claims {
     _Atomic unsigned references;
@@ -47,14 +54,15 @@ struct account_claims {
     size_t export_count;
     struct claimed_import *imports;
     size_t import_count;
-    json_t *json; /* all claims */
+    const json_t *nats; /* may be NULL */
+    json_t *json;       /* all claims */
 };
 
 /* Why a token was refused. The text quotes no token. */
 struct account_claims_error {
     /* True: it is a well-signed account token that breaks a rule. False: it is no such token, or memory ran out. */
     bool is_invalid;
-    char key[57]; /* with <is_invalid>: the account; otherwise "" */
+    char key[NKEY_TEXT_LEN + 1]; /* with <is_invalid>: the account; otherwise "" */
     char text[400];
 };
 
