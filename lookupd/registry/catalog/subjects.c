@@ -544,7 +544,7 @@ static bool is_valid_interest(const struct interest_update *want)
     const struct subject_name *subject = &want->subject;
 
     return subject->pattern.len <= SUBJECTS_WORD_MAX && want->queue.len <= SUBJECTS_WORD_MAX &&
-           subject->account.len <= SUBJECTS_ACCOUNT_MAX &&
+           subject->account.len <= SUBJECTS_ACCOUNT_MAX && bytes_is_word(subject->account) &&
            subject->cluster.len <= SUBJECTS_WORD_MAX &&
            subject_token_count(subject->pattern) <= SUBJECTS_TOKENS_MAX &&
            subject_check_subscription(subject->pattern) == STATUS_OK;

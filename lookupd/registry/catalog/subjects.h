@@ -155,7 +155,7 @@ enum subjects_change {
     SUBJECTS_REMOVED, /* the last subscriber of this subject and queue group has left */
     SUBJECTS_OVER,    /* ignored: the member has reached its limit */
     SUBJECTS_FULL,    /* ignored: all members together have reached the limit of memory */
-    SUBJECTS_BAD,     /* ignored: the pattern is invalid, or a name is too long */
+    SUBJECTS_BAD,     /* ignored: the pattern or the account is invalid, or a name is too long */
     SUBJECTS_FAILED   /* out of memory; nothing has changed */
 };
 
@@ -233,7 +233,8 @@ void subjects_from(struct subjects *subjects, const struct subjects_scope *scope
                    subjects_visit_fn *each, void *arg);
 
 /* Splits "$SRV.PING.name.id" into name and ID. False if <pattern> is not of this form, or if the name is not
- * printable UTF-8: it becomes a key in JSON and a label in metrics, where two such names could look the same. */
+ * printable UTF-8: it becomes a key in JSON and a label in metrics, where two such names could look the same.
+ * Also false if the ID contains control characters: it becomes part of a request's line. */
 bool subjects_service(struct bytes pattern, struct bytes *name, struct bytes *id);
 
 void subjects_check(const struct subjects *subjects);

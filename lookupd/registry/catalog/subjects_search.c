@@ -193,5 +193,5 @@ bool subjects_service(struct bytes pattern, struct bytes *name, struct bytes *id
         return false;
     rest = bytes_after(pattern, prefix.len);
     return subject_next_token(&rest, name) && subject_next_token(&rest, id) && rest.data == NULL &&
-           name->len > 0 && id->len > 0 && utf8_is_printable(*name);
+           name->len > 0 && id->len > 0 && utf8_is_printable(*name) && bytes_is_word(*id);
 }

@@ -205,6 +205,7 @@ Test(subjects, invalid_or_too_long_names_are_ignored)
     cr_expect_eq(subscribe(0, word), SUBJECTS_BAD);
     cr_expect_eq(set_interest(0, "$G", "a", word, 1), SUBJECTS_BAD);
     cr_expect_eq(set_interest(0, word, "a", "", 1), SUBJECTS_BAD);
+    cr_expect_eq(set_interest(0, "a\rb", "a", "", 1), SUBJECTS_BAD);
     word[SUBJECTS_WORD_MAX] = '\0';
     cr_expect_eq(set_interest(0, word + SUBJECTS_WORD_MAX - SUBJECTS_ACCOUNT_MAX - 1, "a", "", 1),
                  SUBJECTS_BAD);
@@ -333,6 +334,7 @@ Test(subjects, other_subjects_are_not_services)
 
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         cr_expect(!subjects_service(bytes_of_str(others[i]), &name, &id), "%s", others[i]);
+    cr_expect(!subjects_service(bytes_of_str("$SRV.PING.echo.a\rb"), &name, &id));
 }
 
 /* ---- comparison with a naive model ---- */
