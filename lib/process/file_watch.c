@@ -99,8 +99,12 @@ void file_watch_add(struct file_watch *watch, const char *path)
 
 void file_watch_add_tls(struct file_watch *watch, const struct tls_settings *settings)
 {
-    file_watch_add(watch, settings->cert_file);
-    file_watch_add(watch, settings->key_file);
+    struct tls_files files;
+
+    for (size_t i = 0; (files = tls_settings_files(settings, i)).cert_file != NULL; i++) {
+        file_watch_add(watch, files.cert_file);
+        file_watch_add(watch, files.key_file);
+    }
     file_watch_add(watch, settings->ca_file);
 }
 

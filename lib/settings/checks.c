@@ -122,7 +122,8 @@ static void warn_if_expired(struct reading *reading, const char *name, const cha
     net_error_set(&warning,
                   "%s: the certificate %s, or one that signed it, expired at %s; renew it, since "
                   "peers reject it",
-                  block, settings->cert_file, end);
+                  block, settings->certs != NULL ? "of an entry in certs" : settings->cert_file,
+                  end);
     reading_warn(reading, reading_place(reading, name, NULL), warning.text);
 }
 
@@ -160,7 +161,7 @@ void check_tls(struct reading *reading, const struct options *options, const cha
         check_tls_is_unused(reading, options, block);
         return;
     }
-    snprintf(name, sizeof name, "%s.cert_file", block);
+    snprintf(name, sizeof name, "%s.%s", block, settings->certs != NULL ? "certs" : "cert_file");
     context = tls_context_new(TLS_SERVER, settings, &error);
     if (context == NULL) {
         reading_report(reading, true, reading_place(reading, name, NULL), "%s: %s", block,

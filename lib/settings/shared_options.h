@@ -125,6 +125,10 @@
     {block "key_file", NULL, flag("tlskey"), flag("<file>"), in_section, OPTION_TEXT,              \
      FIELD(field.key_file), .default_label = "none", .is_reloadable = true,                        \
      .help = "Private key of the certificate (PEM)"},                                              \
+    {block "certs", "certificates", NULL, NULL, in_section, OPTION_TREE, FIELD(field.certs),       \
+     .default_label = "none", .is_reloadable = true,                                               \
+     .help = "In place of cert_file and key_file: a list of blocks with these two. A client gets " \
+             "the certificate for the host name that it asks for, or else the first"},             \
     {block "ca_file", NULL, flag("tlscacert"), flag("<file>"), in_section, OPTION_TEXT,            \
      FIELD(field.ca_file), .default_label = "the system's CAs",                                    \
      .is_reloadable = true, .help = "CA certificates used to verify the peer (PEM)"},              \

@@ -344,8 +344,8 @@ static void describe_health_check(const struct options *options, struct health_c
     check->host = options->http_host;
     check->port = options->http_port;
     if (options->tls.verify) {
-        check->cert_file = options->tls.cert_file;
-        check->key_file = options->tls.key_file;
+        check->cert_file = tls_settings_files(&options->tls, 0).cert_file;
+        check->key_file = tls_settings_files(&options->tls, 0).key_file;
     }
 }
 

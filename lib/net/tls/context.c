@@ -26,23 +26,30 @@
 #include <time.h>
 #include <unistd.h>
 
-struct tls_context {
-    mbedtls_ssl_config config;
-    mbedtls_x509_crt chain; /* its own certificate, and those that signed it */
-    mbedtls_x509_crt roots; /* of the CA file; servers send their names to clients */
-    struct tls_trust trust;
+/* One of the context's own certificates. */
+struct identity {
+    mbedtls_x509_crt chain; /* the certificate, and those that signed it */
     mbedtls_pk_context key;
     struct tls_signer signer; /* for <key> */
+    X509 *copy;               /* to compare names, if there are several identities; or NULL */
+};
+
+struct tls_context {
+    mbedtls_ssl_config config;
+    mbedtls_x509_crt roots; /* of the CA file; servers send their names to clients */
+    struct tls_trust trust;
     mbedtls_ssl_ticket_context tickets;
     int suites[TLS_SUITES_MAX + 1];
     library_curve curves[TLS_CURVES_MAX + 1];
-    bool can_sign; /* keyUsage of its own certificate */
+    bool can_sign; /* keyUsage of its own certificates */
     struct token_bucket handshakes;
     enum tls_side side;
     bool is_mutual;
     double seconds;                                 /* the time limit for a handshake */
     unsigned char digest[crypto_generichash_BYTES]; /* of the settings and certificates */
     atomic_uint refs;
+    size_t identity_count; /* at least 1; that of a client may be empty */
+    struct identity identities[];
 };
 
 static bool is_given(const char *file)
@@ -129,27 +136,24 @@ static bool read_certificates(mbedtls_x509_crt *out, const char *what, const cha
     return failure >= 0;
 }
 
-static bool read_key(struct tls_context *context, const struct tls_settings *settings,
-                     struct net_error *error)
+static bool read_key(struct identity *identity, struct tls_files files, struct net_error *error)
 {
-    const char *file = settings->key_file;
+    const char *file = files.key_file;
     int failure;
 
     if (!is_given(file)) {
-        net_error_set(error, "the certificate %s has no key: name its key file",
-                      settings->cert_file);
+        net_error_set(error, "the certificate %s has no key: name its key file", files.cert_file);
         return false;
     }
     if (!check_readable("key", file, error))
         return false;
-    failure = library_read_key(&context->key, file);
+    failure = library_read_key(&identity->key, file);
     if (failure != 0) {
         explain_file_error("key", file, failure, error);
         return false;
     }
-    if (!library_is_pair(&context->chain.pk, &context->key)) {
-        net_error_set(error, "the key %s does not match the certificate %s", file,
-                      settings->cert_file);
+    if (!library_is_pair(&identity->chain.pk, &identity->key)) {
+        net_error_set(error, "the key %s does not match the certificate %s", file, files.cert_file);
         return false;
     }
     return true;
@@ -161,12 +165,12 @@ static bool has_purpose(const mbedtls_x509_crt *certificate, const char *oid)
 }
 
 /* Servers: whether a handshake can succeed with this certificate. */
-static bool check_usable(const struct tls_context *context, const char *file,
-                         struct net_error *error)
+static bool check_usable(const struct tls_context *context, const struct identity *identity,
+                         const char *file, struct net_error *error)
 {
-    bool is_rsa = mbedtls_pk_can_do(&context->key, MBEDTLS_PK_RSA);
+    bool is_rsa = mbedtls_pk_can_do(&identity->key, MBEDTLS_PK_RSA);
 
-    if (!has_purpose(&context->chain, MBEDTLS_OID_SERVER_AUTH)) {
+    if (!has_purpose(&identity->chain, MBEDTLS_OID_SERVER_AUTH)) {
         net_error_set(
             error, "the certificate %s is not for servers: its extendedKeyUsage lacks serverAuth",
             file);
@@ -181,29 +185,75 @@ static bool check_usable(const struct tls_context *context, const char *file,
     return true;
 }
 
-static bool read_own_certificate(struct tls_context *context, const struct tls_settings *settings,
-                                 struct net_error *error)
+static bool read_identity(struct tls_context *context, struct identity *identity,
+                          struct tls_files files, struct net_error *error)
 {
+    const unsigned char *der;
+
+    if (!read_certificates(&identity->chain, "certificate", files.cert_file, 0, error) ||
+        !read_key(identity, files, error))
+        return false;
+    if (context->side == TLS_SERVER && !check_usable(context, identity, files.cert_file, error))
+        return false;
+    context->can_sign &=
+        mbedtls_x509_crt_check_key_usage(&identity->chain, MBEDTLS_X509_KU_DIGITAL_SIGNATURE) == 0;
+    tls_trust_ignore_key_usage(&identity->chain);
+    tls_signer_init(&identity->signer, &identity->key);
+    if (identity > context->identities)
+        identity[-1].signer.next = &identity->signer;
+    if (context->identity_count == 1)
+        return true;
+    der = identity->chain.raw.p;
+    identity->copy = libcrypto.d2i_X509(NULL, &der, (long)identity->chain.raw.len);
+    if (identity->copy == NULL)
+        net_error_set(error, "the certificate %s cannot be used: it is damaged", files.cert_file);
+    return identity->copy != NULL;
+}
+
+/* mbedTLS calls this with the name that the client asks for (SNI). It chooses among the certificates that are offered
+ * here by the client's algorithms. Without any, it takes the first of the context. */
+static int offer_identities(void *arg, mbedtls_ssl_context *ssl, const unsigned char *name,
+                            size_t len)
+{
+    struct tls_context *context = arg;
+    char host[256];
+    int failure = 0;
+
+    if (len >= sizeof host || !bytes_is_word(bytes_of((const char *)name, len)))
+        return 0;
+    snprintf(host, sizeof host, "%.*s", (int)len, name);
+    for (size_t i = 0; i < context->identity_count && failure == 0; i++) {
+        struct identity *identity = &context->identities[i];
+
+        if (tls_certificate_has_name(identity->copy, host))
+            failure = mbedtls_ssl_set_hs_own_cert(ssl, &identity->chain, &identity->key);
+    }
+    return failure;
+}
+
+static bool read_identities(struct tls_context *context, const struct tls_settings *settings,
+                            struct net_error *error)
+{
+    struct identity *first = context->identities;
     int failure;
 
-    if (!is_given(settings->cert_file)) {
+    if (!tls_is_configured(settings)) {
         if (context->side == TLS_CLIENT && !is_given(settings->key_file))
             return true;
         net_error_set(error, "there is no certificate: name a certificate file and its key file");
         return false;
     }
-    if (!read_certificates(&context->chain, "certificate", settings->cert_file, 0, error) ||
-        !read_key(context, settings, error))
-        return false;
-    if (context->side == TLS_SERVER && !check_usable(context, settings->cert_file, error))
-        return false;
-    context->can_sign =
-        mbedtls_x509_crt_check_key_usage(&context->chain, MBEDTLS_X509_KU_DIGITAL_SIGNATURE) == 0;
-    tls_trust_ignore_key_usage(&context->chain);
-    tls_signer_init(&context->signer, &context->key);
-    failure = mbedtls_ssl_conf_own_cert(&context->config, &context->chain, &context->key);
+    context->can_sign = true;
+    for (size_t i = 0; i < context->identity_count; i++) {
+        if (!read_identity(context, &first[i], tls_settings_files(settings, i), error))
+            return false;
+    }
+    if (context->identity_count > 1 && context->side == TLS_SERVER)
+        mbedtls_ssl_conf_sni(&context->config, offer_identities, context);
+    failure = mbedtls_ssl_conf_own_cert(&context->config, &first->chain, &first->key);
     if (failure != 0)
-        explain_file_error("certificate", settings->cert_file, failure, error);
+        explain_file_error("certificate", tls_settings_files(settings, 0).cert_file, failure,
+                           error);
     return failure == 0;
 }
 
@@ -332,7 +382,7 @@ static bool set_rules(struct tls_context *context, const struct tls_settings *se
         net_error_set(error, "%s", libcrypto_load());
         return false;
     }
-    mbedtls_ssl_conf_rng(config, tls_signer_random, &context->signer);
+    mbedtls_ssl_conf_rng(config, tls_signer_random, &context->identities[0].signer);
     tls_handshake_export_keys(config);
     if (failure == 0 && context->side == TLS_SERVER)
         failure = choose_tickets(context, settings);
@@ -362,7 +412,7 @@ static void hash_certificates(crypto_generichash_state *digest, const mbedtls_x5
     hash_text(digest, "the end"); /* separates the lists */
 }
 
-/* Leaves out the key: it matches the certificate, which is included. */
+/* Leaves out the keys: they match the certificates, which are included. */
 static void compute_digest(struct tls_context *context, const struct tls_settings *settings)
 {
     const int64_t numbers[] = {context->side,        settings->verify,
@@ -375,7 +425,8 @@ static void compute_digest(struct tls_context *context, const struct tls_setting
     hash_text(&digest, settings->cipher_suites);
     hash_text(&digest, settings->curve_preferences);
     hash_text(&digest, settings->pinned_certs);
-    hash_certificates(&digest, &context->chain);
+    for (size_t i = 0; i < context->identity_count; i++)
+        hash_certificates(&digest, &context->identities[i].chain);
     hash_certificates(&digest, &context->roots);
     crypto_generichash_final(&digest, context->digest, sizeof context->digest);
 }
@@ -387,31 +438,44 @@ static bool has_same_digest(const struct tls_context *a, const struct tls_contex
 
 /* --- beginning and end ----------------------------------------------------------------------- */
 
-static void init_context(struct tls_context *context, enum tls_side side)
+/* Returns NULL if out of memory. */
+static struct tls_context *allocate_context(enum tls_side side, const struct tls_settings *settings)
 {
+    struct tls_context *context;
+    size_t count = 1;
+
+    while (tls_settings_files(settings, count).cert_file != NULL)
+        count++;
+    context = calloc(1, sizeof *context + count * sizeof *context->identities);
+    if (context == NULL)
+        return NULL;
     mbedtls_ssl_config_init(&context->config);
-    mbedtls_x509_crt_init(&context->chain);
     mbedtls_x509_crt_init(&context->roots);
-    mbedtls_pk_init(&context->key);
     mbedtls_ssl_ticket_init(&context->tickets);
+    for (size_t i = 0; i < count; i++) {
+        mbedtls_x509_crt_init(&context->identities[i].chain);
+        mbedtls_pk_init(&context->identities[i].key);
+    }
+    context->identity_count = count;
     context->side = side;
     atomic_init(&context->refs, 1);
+    return context;
 }
 
 struct tls_context *tls_context_new(enum tls_side side, const struct tls_settings *settings,
                                     struct net_error *error)
 {
-    struct tls_context *context = calloc(1, sizeof *context);
+    const char *problem = tls_settings_check_certs(settings);
+    struct tls_context *context = problem != NULL ? NULL : allocate_context(side, settings);
 
     if (context == NULL) {
-        net_error_set(error, "cannot set up TLS: out of memory");
+        net_error_set(error, "%s", problem != NULL ? problem : "cannot set up TLS: out of memory");
         return NULL;
     }
-    init_context(context, side);
     context->is_mutual = settings->verify;
     context->seconds = (double)settings->timeout_ns / 1e9;
     token_bucket_init(&context->handshakes, (uint64_t)settings->connection_rate_limit, 0);
-    if (set_rules(context, settings, error) && read_own_certificate(context, settings, error) &&
+    if (set_rules(context, settings, error) && read_identities(context, settings, error) &&
         read_roots(context, settings, error)) {
         compute_digest(context, settings);
         return context;
@@ -432,10 +496,16 @@ void tls_context_unref(struct tls_context *context)
         return;
     mbedtls_ssl_config_free(&context->config);
     mbedtls_ssl_ticket_free(&context->tickets);
-    mbedtls_x509_crt_free(&context->chain);
     mbedtls_x509_crt_free(&context->roots);
-    tls_signer_fini(&context->signer);
-    mbedtls_pk_free(&context->key);
+    for (size_t i = 0; i < context->identity_count; i++) {
+        struct identity *identity = &context->identities[i];
+
+        mbedtls_x509_crt_free(&identity->chain);
+        tls_signer_fini(&identity->signer);
+        mbedtls_pk_free(&identity->key);
+        if (identity->copy != NULL)
+            libcrypto.X509_free(identity->copy);
+    }
     tls_trust_fini(&context->trust);
     free(context);
 }
@@ -461,7 +531,7 @@ bool tls_context_load(struct tls_context **slot, enum tls_side side,
             return false;
         }
         log_event(LOG_INFO, "tls.loaded", "for=%s certificate=\"%s\" verify=%s", label,
-                  settings->cert_file, settings->verify ? "yes" : "no");
+                  tls_settings_files(settings, 0).cert_file, settings->verify ? "yes" : "no");
     }
     if (!has_same_digest(*slot, fresh))
         tls_context_replace(slot, fresh);
@@ -505,11 +575,14 @@ uint64_t tls_context_expires(const struct tls_context *context)
 {
     uint64_t first = 0;
 
-    for (const mbedtls_x509_crt *at = &context->chain; at != NULL && at->version != 0;
-         at = at->next) {
-        uint64_t end = seconds_since_1970(&at->valid_to);
+    for (size_t i = 0; i < context->identity_count; i++) {
+        const mbedtls_x509_crt *at = &context->identities[i].chain;
 
-        first = first == 0 || end < first ? end : first;
+        for (; at != NULL && at->version != 0; at = at->next) {
+            uint64_t end = seconds_since_1970(&at->valid_to);
+
+            first = first == 0 || end < first ? end : first;
+        }
     }
     return first;
 }
@@ -521,7 +594,7 @@ bool tls_context_can_sign(const struct tls_context *context)
 
 bool tls_context_can_dial(const struct tls_context *context)
 {
-    return has_purpose(&context->chain, MBEDTLS_OID_CLIENT_AUTH);
+    return has_purpose(&context->identities[0].chain, MBEDTLS_OID_CLIENT_AUTH);
 }
 
 const struct mbedtls_ssl_config *tls_context_config(const struct tls_context *context)

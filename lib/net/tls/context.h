@@ -3,7 +3,8 @@
  * Created from an operator's settings, and immutable. A reload creates a new context; existing connections keep the old
  * one. Supports TLS 1.2, and 1.3 if the library does, with forward secrecy and authenticated encryption, the fastest
  * cipher first, and without renegotiation. Servers issue session tickets, which spare a returning client most of the
- * handshake.
+ * handshake. With several certificates, a server shows one for the name that the client asks for. If there is none, and
+ * as a client, it shows the first.
  *
  * Ownership  Reference-counted.
  * Threads    Any.
@@ -46,11 +47,10 @@ double tls_context_seconds(const struct tls_context *context);
 /* Whether the other side must show a certificate too. */
 bool tls_context_is_mutual(const struct tls_context *context);
 
-/* When its certificate expires, or a certificate of the same chain that expires earlier: seconds since 1970. 0 if it
- * has no certificate. */
+/* When the first of its certificates expires, with those that signed them: seconds since 1970. 0 if it has none. */
 uint64_t tls_context_expires(const struct tls_context *context);
 
-/* Whether the keyUsage of its certificate contains digitalSignature. Some peers reject others. */
+/* Whether the keyUsage of each of its certificates contains digitalSignature. Some peers reject others. */
 bool tls_context_can_sign(const struct tls_context *context);
 /* Whether servers accept its certificate from a client (extendedKeyUsage). */
 bool tls_context_can_dial(const struct tls_context *context);

@@ -91,8 +91,11 @@ static bool sign(const struct request *request, unsigned char *out, size_t room,
     EVP_PKEY_CTX *operation;
     bool is_done;
 
-    if (request->random != tls_signer_random || signer->key != request->key ||
-        signer->copy == NULL || request->hash_len == 0)
+    if (request->random != tls_signer_random)
+        return false;
+    while (signer != NULL && signer->key != request->key)
+        signer = signer->next;
+    if (signer == NULL || signer->copy == NULL || request->hash_len == 0)
         return false;
     operation = libcrypto.EVP_PKEY_CTX_new(signer->copy, NULL);
     is_done = operation != NULL && libcrypto.EVP_PKEY_sign_init(operation) == 1 &&

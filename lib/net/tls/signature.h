@@ -5,8 +5,8 @@
  *
  * mbedTLS has no public function for this, so the linker redirects mbedtls_pk_sign(), mbedtls_ecdsa_read_signature()
  * and, of version 3.6, mbedtls_pk_sign_ext() to this module (see cmake/libraries.cmake). To sign, mbedTLS passes the
- * random function of its configuration and that function's argument. This argument is the signer, so a handshake needs
- * neither a search nor a lock to find its key.
+ * random function of its configuration and that function's argument. This argument is the context's first signer, so a
+ * handshake needs no lock to find its key.
  *
  * mbedTLS signs with keys that libcrypto does not accept.
  *
@@ -22,7 +22,8 @@ struct evp_pkey_st;
 
 struct tls_signer {
     const struct mbedtls_pk_context *key;
-    struct evp_pkey_st *copy; /* of the key, for libcrypto; NULL: mbedTLS signs */
+    struct evp_pkey_st *copy;      /* of the key, for libcrypto; NULL: mbedTLS signs */
+    const struct tls_signer *next; /* for the next key of the same context; the caller sets it */
 };
 
 /* Copies a private key, which must keep its address as long as the signer exists. */

@@ -285,7 +285,7 @@ bool tls_is_address(const char *name)
 
 /* Looks for the name, and for the same with "*" as its first label. libcrypto's own wildcards would also match a part
  * of a label, but not "*.natter", which is common in Kubernetes. */
-static bool has_name(X509 *certificate, const char *name)
+bool tls_certificate_has_name(X509 *certificate, const char *name)
 {
     const unsigned flags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_WILDCARDS;
     char host[HOST_BYTES_MAX + 1];
@@ -311,7 +311,7 @@ static bool has_accepted_name(const struct tls_check *check, X509 *certificate)
     bool expects_name = false;
 
     for (size_t i = 0; i < TLS_NAME_KINDS; i++) {
-        if (check->names[i] != NULL && has_name(certificate, check->names[i]))
+        if (check->names[i] != NULL && tls_certificate_has_name(certificate, check->names[i]))
             return true;
         expects_name = expects_name || check->names[i] != NULL;
     }

@@ -74,6 +74,10 @@ bool tls_check_accept(struct tls_check *check, enum tls_name_kind kind, const ch
 /* Writes why the certificate was refused. False if it was not. */
 bool tls_check_explain(const struct tls_check *check, char *out, size_t size);
 
+/* Whether a certificate of libcrypto is for this host name or IP address. Its subject does not count. */
+struct x509_st;
+bool tls_certificate_has_name(struct x509_st *certificate, const char *name);
+
 /* Whether <name> is an IP address, and so no host name. */
 bool tls_is_address(const char *name);
 

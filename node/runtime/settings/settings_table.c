@@ -552,9 +552,6 @@ static const struct unsupported_option unsupported_table[] = {
          OF_WINDOWS("leafnodes.tls."),
      .feature = "the certificate store of Windows",
      .instead = "export the certificates as PEM files, and set cert_file, key_file and ca_file"},
-    {IN_EACH_TLS("certs") " " IN_EACH_TLS("certificates"),
-     .feature = "several certificates on one port",
-     .instead = "set cert_file and key_file to one certificate for all host names"},
     {IN_EACH_TLS("allow_insecure_cipher_suites"), .ignored = "there are no insecure cipher suites"},
     {"websocket.tls.handshake_first websocket.tls.first websocket.tls.immediate "
      "cluster.tls.handshake_first cluster.tls.first cluster.tls.immediate",

@@ -92,4 +92,4 @@ class Server {
     }
 }
 
-module.exports = { Server, onFreePorts, isReference };
+module.exports = { Server, onFreePorts, isReference, program };

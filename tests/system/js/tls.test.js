@@ -3,13 +3,16 @@
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
+const { execFileSync, spawnSync } = require('node:child_process');
+const { X509Certificate } = require('node:crypto');
 const fs = require('node:fs');
 const https = require('node:https');
+const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
+const tls = require('node:tls');
 const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { Server, onFreePorts, program } = require('./server.js');
 
 const clients = {
     '@nats-io/transport-node': require('@nats-io/transport-node'),
@@ -46,6 +49,58 @@ describe('monitoring by HTTPS', () => {
         await waitForMetric('natter_certificates_stale 0');
         await waitForMetric('natter_certificates_refused_total 1');
         await server.stop();
+    });
+});
+
+describe('several certificates on one port', () => {
+    const entry = (certificate, keyFile) => `{ cert_file: "${key(certificate)}", key_file: "${key(keyFile)}" }`;
+    const configure = (text) => {
+        fs.writeFileSync(key('certs.conf'), `tls { ${text} }`);
+        return ['-c', key('certs.conf')];
+    };
+    const fingerprintOf = (file) => new X509Certificate(fs.readFileSync(key(file))).fingerprint256;
+    const shownBy = (server, options) => new Promise((resolve, reject) => {
+        const socket = net.connect(server.port, '127.0.0.1').on('error', reject).once('data', () => {
+            const secure = tls.connect({ socket, rejectUnauthorized: false, ...options }, () => {
+                resolve(secure.getPeerCertificate().fingerprint256);
+                secure.destroy();
+            }).on('error', reject);
+        });
+    });
+
+    it('shows the one for the name that the client asks for, or else the first', async () => {
+        fs.copyFileSync(key('localhost.pem'), key('renewed.pem'));
+        const list = [entry('elsewhere.pem', 'server.key'), entry('rsa.pem', 'rsa.key'), entry('renewed.pem', 'server.key')];
+        const server = await Server.start(undefined, configure(`timeout: 45, certs: [${list}]`));
+        const only = (kind) => ({ servername: 'LocalHost', maxVersion: 'TLSv1.2', ciphers: `ECDHE-${kind}-AES128-GCM-SHA256` });
+
+        assert.equal(await shownBy(server, {}), fingerprintOf('elsewhere.pem'));
+        assert.equal(await shownBy(server, { servername: 'unknown.example' }), fingerprintOf('elsewhere.pem'));
+        assert.equal(await shownBy(server, { servername: 'elsewhere' }), fingerprintOf('elsewhere.pem'));
+        assert.equal(await shownBy(server, only('RSA')), fingerprintOf('rsa.pem'));
+        assert.equal(await shownBy(server, only('ECDSA')), fingerprintOf('localhost.pem'));
+        assert.ok(['rsa.pem', 'localhost.pem'].map(fingerprintOf).includes(await shownBy(server, { servername: 'localhost' })));
+        fs.copyFileSync(key('server.pem'), key('renewed.pem'));
+        await until(async () => await shownBy(server, only('ECDSA')) === fingerprintOf('server.pem'), 'the renewed certificate');
+        await server.stop();
+    });
+
+    it('refuses a list that it cannot use', () => {
+        const good = entry('server.pem', 'server.key');
+        for (const [text, error] of [
+            ['certs: []', /expected a list/],
+            [`certs: ${good}`, /expected a list/],
+            [`certs: [${good}, "a.pem"]`, /expected a list/],
+            [`certs: [{ cert_file: "${key('server.pem')}" }]`, /expected a list/],
+            ['certs: [{ cert_file: a, key_file: b, verify: true }]', /expected a list/],
+            [`certs: [${good}], cert_file: "${key('server.pem')}"`, /certs replaces cert_file/],
+            [`certs: [${good}, ${entry('rsa.pem', 'server.key')}]`, /does not match the certificate .*rsa.pem/],
+            [`certs: [${good}, ${entry('expired.pem', 'server.key')}]`, /expired at/],
+        ]) {
+            const result = spawnSync(program, ['-t', ...configure(text)], { encoding: 'utf8' });
+            assert.equal(result.status, 1, text);
+            assert.match(result.stderr, error);
+        }
     });
 });
 
