@@ -1,5 +1,7 @@
 #include "lib/net/proxy_header.h"
 
+#include "lib/base/ip_network.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <poll.h>
@@ -11,22 +13,6 @@
 
 enum { V2_LOCAL = 0x20, V2_PROXY = 0x21 };
 enum { V2_UNSPECIFIED = 0x00, V2_ANY_STREAM = 0x01, V2_TCP4 = 0x11, V2_TCP6 = 0x21 };
-
-#define IPV4_BYTES 4
-#define IPV6_BYTES 16
-
-/* Returns the number of bytes of the address, or 0 if <text> is none. */
-static size_t parse_ip(struct bytes text, unsigned char out[IPV6_BYTES])
-{
-    char terminated[INET6_ADDRSTRLEN] = "";
-
-    if (text.len == 0 || text.len >= sizeof terminated || memchr(text.data, 0, text.len) != NULL)
-        return 0;
-    memcpy(terminated, text.data, text.len);
-    if (inet_pton(AF_INET, terminated, out) == 1)
-        return IPV4_BYTES;
-    return inet_pton(AF_INET6, terminated, out) == 1 ? IPV6_BYTES : 0;
-}
 
 /* The text is the same as for a direct connection from that address. */
 static enum proxy_header set_client(struct address_ip *client, const unsigned char *ip,
@@ -56,10 +42,10 @@ static enum proxy_header parse_text(struct bytes in, struct address_ip *client, 
     family = bytes_take_until(&line, ' ');
     if (bytes_equal_str(family, "UNKNOWN"))
         return PROXY_HEADER_LOCAL;
-    ip_len = parse_ip(bytes_take_until(&line, ' '), ip);
+    ip_len = ip_parse(bytes_take_until(&line, ' '), ip);
     /* The balancer's own address may be of the other family: nginx sends that after set_real_ip_from. */
     if (ip_len == 0 || !bytes_equal_str(family, ip_len == IPV4_BYTES ? "TCP4" : "TCP6") ||
-        parse_ip(bytes_take_until(&line, ' '), own_ip) == 0 ||
+        ip_parse(bytes_take_until(&line, ' '), own_ip) == 0 ||
         !bytes_to_u64(bytes_take_until(&line, ' '), ADDRESS_PORT_MAX, &port) ||
         !bytes_to_u64(line, ADDRESS_PORT_MAX, &own_port))
         return PROXY_HEADER_INVALID;
@@ -125,42 +111,4 @@ enum proxy_header proxy_header_read(int fd, struct address_ip *client)
     if (header == PROXY_HEADER_MORE && has_ended)
         return PROXY_HEADER_ENDED;
     return len == 0 || recv(fd, text, len, 0) == (ssize_t)len ? header : PROXY_HEADER_ENDED;
-}
-
-/* --- trusted senders --------------------------------------------------------------------------- */
-
-/* Returns the number of bytes of the address, or 0 if <text> is no network. */
-static size_t parse_network(struct bytes text, unsigned char ip[IPV6_BYTES], uint64_t *bits)
-{
-    size_t text_len = text.len;
-    struct bytes address = bytes_take_until(&text, '/');
-    size_t len = parse_ip(address, ip);
-
-    *bits = len * 8;
-    return address.len == text_len || bytes_to_u64(text, len * 8, bits) ? len : 0;
-}
-
-const char *proxy_header_check_network(const char *network)
-{
-    unsigned char ip[IPV6_BYTES];
-    uint64_t bits;
-
-    return parse_network(bytes_of_str(network), ip, &bits) != 0
-               ? NULL
-               : "expected an IP address, or a network such as \"10.0.0.0/8\"";
-}
-
-bool proxy_header_is_trusted(const char *networks, const char *ip)
-{
-    unsigned char address[IPV6_BYTES], network[IPV6_BYTES];
-    size_t len = parse_ip(bytes_of(ip, strcspn(ip, "%")), address);
-    uint64_t bits;
-
-    for (struct bytes rest = bytes_of_str(networks); len > 0 && rest.len > 0;) {
-        if (parse_network(bytes_take_until(&rest, ' '), network, &bits) == len &&
-            memcmp(address, network, bits / 8) == 0 &&
-            (bits % 8 == 0 || (address[bits / 8] ^ network[bits / 8]) >> (8 - bits % 8) == 0))
-            return true;
-    }
-    return false;
 }

@@ -29,10 +29,4 @@ enum proxy_header proxy_header_parse(struct bytes in, struct address_ip *client,
  * becomes readable only when more has arrived; call again then. */
 enum proxy_header proxy_header_read(int fd, struct address_ip *client);
 
-/* Checks a network such as "10.0.0.0/8", "fc00::/7" or "192.0.2.1". Returns what is wrong, or NULL. */
-const char *proxy_header_check_network(const char *network);
-
-/* Whether <ip> is in one of the <networks>, which are separated by spaces. */
-bool proxy_header_is_trusted(const char *networks, const char *ip);
-
 #endif

@@ -169,6 +169,7 @@ static void free_unused(struct user_owner *owner)
     for (size_t i = 0; i < auth->user_count; i++)
         free(auth->users[i].rate_limit);
     tokens_free(auth->issuers);
+    operator_free(auth->trust);
     token_keys_free(auth->token_keys);
     slow_rules_free(auth->slow_rule_lists);
     table_fini(&auth->by_name);
@@ -333,7 +334,7 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
 {
     const char *name = sources->no_auth_user;
 
-    if (sources->maps_certificates)
+    if (sources->maps_certificates || r->auth->trust != NULL)
         return;
     if (name == NULL || name[0] == '\0') {
         r->auth->no_auth_user = has_only_system_users(r->auth) ? &r->auth->sole : NULL;
@@ -426,9 +427,10 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
         r->auth->of_nodes = permissions_read(r, sources->of_nodes);
     index_users(r);
     choose_kind(r);
+    if (!operator_read(r, sources))
+        choose_system_account(r, sources);
     warn_if_open(r, sources);
     choose_decoy(r->auth);
-    choose_system_account(r, sources);
     check_accounts_of_issuers(r);
     auth_read_jetstream(r, sources);
     read_slow_rules(r, sources->slow_subscribers);

@@ -141,8 +141,7 @@ static void read_permissions(struct auth_reading *r, const struct conf_value *va
 
 /* --- a user ---------------------------------------------------------------------------------- */
 
-static void read_connection_type(struct auth_reading *r, const struct conf_value *value,
-                                 struct user *user)
+unsigned user_connection_type(const char *name)
 {
     static const struct {
         const char *name;
@@ -151,17 +150,23 @@ static void read_connection_type(struct auth_reading *r, const struct conf_value
                  {"LEAFNODE", CONNECTION_LEAFNODE}, {"LEAFNODE_WS", CONNECTION_LEAFNODE_WEBSOCKET},
                  {"MQTT", CONNECTION_OTHER},        {"MQTT_WS", CONNECTION_OTHER},
                  {"IN_PROCESS", CONNECTION_OTHER},  {"HTTP", CONNECTION_HTTP}};
-    const char *text = auth_text(r, value, "allowed_connection_types");
 
-    if (text == NULL)
-        return;
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-        if (strcasecmp(types[i].name, text) == 0) {
-            user->connection_types |= (unsigned)types[i].type;
-            return;
-        }
+        if (strcasecmp(types[i].name, name) == 0)
+            return types[i].type;
     }
-    auth_report(r, value->place, "unknown connection type");
+    return 0;
+}
+
+static void read_connection_type(struct auth_reading *r, const struct conf_value *value,
+                                 struct user *user)
+{
+    const char *text = auth_text(r, value, "allowed_connection_types");
+    unsigned type = text == NULL ? 0 : user_connection_type(text);
+
+    user->connection_types |= type;
+    if (text != NULL && type == 0)
+        auth_report(r, value->place, "unknown connection type");
 }
 
 static void read_connection_types(struct auth_reading *r, const struct conf_value *value,

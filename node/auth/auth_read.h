@@ -74,6 +74,11 @@ int64_t auth_duration_ns(const struct conf_value *value);
 /* Adds the entries of authorization.tokens to r->auth, or reports errors. */
 void tokens_read(struct auth_reading *r, const struct conf_value *list);
 
+/* If <sources> have an operator or trusted keys, returns true and sets <trust>, <kind> and <system_account> of r->auth,
+ * or reports errors. Call it when the users have been read. See operator/operator.c. */
+bool operator_read(struct auth_reading *r, const struct auth_sources *sources);
+void operator_free(struct operator_trust *trust); /* accepts NULL */
+
 /* Frees <first> and the issuers that follow it. */
 void tokens_free(struct token_issuer *first);
 

@@ -54,14 +54,13 @@ static bool read_signature(const char *text, uint8_t out[crypto_sign_BYTES])
     return false;
 }
 
-static bool is_signature_valid(const struct user *user, const struct credentials *c)
+bool nonce_is_signed(const char *nonce, const char *text, const uint8_t key[NKEY_BYTES])
 {
     uint8_t signature[crypto_sign_BYTES];
 
-    if (is_empty(c->nonce) || is_empty(c->signature) || !read_signature(c->signature, signature))
+    if (is_empty(nonce) || is_empty(text) || !read_signature(text, signature))
         return false;
-    return crypto_sign_verify_detached(signature, (const uint8_t *)c->nonce, strlen(c->nonce),
-                                       user->key) == 0;
+    return crypto_sign_verify_detached(signature, (const uint8_t *)nonce, strlen(nonce), key) == 0;
 }
 
 /* --- passwords and tokens -------------------------------------------------------------------- */
@@ -139,8 +138,9 @@ static enum credentials_verdict check_users(const struct auth *auth, const struc
     }
     if (!is_empty(c->nkey)) {
         out->user = auth_find_nkey(auth, c->nkey);
-        return out->user != NULL && is_signature_valid(out->user, c) ? CREDENTIALS_RIGHT
-                                                                     : CREDENTIALS_WRONG;
+        return out->user != NULL && nonce_is_signed(c->nonce, c->signature, out->user->key)
+                   ? CREDENTIALS_RIGHT
+                   : CREDENTIALS_WRONG;
     }
     if (auth->maps_certificates)
         return check_certificate(auth, c, out);

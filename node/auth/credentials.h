@@ -47,4 +47,7 @@ bool credentials_are_empty(const struct credentials *credentials);
 /* Writes a random nonce. Returns false if the system has no random numbers. */
 bool nonce_make(char out[NONCE_TEXT_LEN + 1]);
 
+/* Whether <text> is the signature of <nonce> by <key>, as in struct credentials. Both texts may be NULL. */
+bool nonce_is_signed(const char *nonce, const char *text, const uint8_t key[NKEY_BYTES]);
+
 #endif

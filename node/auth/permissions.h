@@ -107,6 +107,18 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
 /* Whether both have the same lists, in the same order. Ignores the limits of responses. Either may be NULL. */
 bool permissions_have_same_lists(const struct permissions *a, const struct permissions *b);
 
+/* --- building them, from the configuration or from a token --- */
+
+/* Reads "subject", or also "subject queue" if <may_have_queue>. The entry points into <text>. False if it is invalid. */
+bool permission_entry_parse(struct permission_entry *entry, struct bytes text, bool may_have_queue);
+
+/* False when out of memory. The caller observes PERMISSION_ENTRIES_MAX. */
+bool permission_list_add(struct permission_list *list, const struct permission_entry *entry);
+
+/* Call it when the lists are complete: without "allow", the user may then publish only responses. 0 selects the
+ * defaults, one response in two minutes. Negative numbers mean no limit. */
+void permissions_allow_responses(struct permissions *p, int64_t max, int64_t expires_ns);
+
 void permissions_free(struct permissions *p);
 
 #endif

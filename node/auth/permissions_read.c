@@ -9,7 +9,7 @@
 
 /* --- subject lists --------------------------------------------------------------------------- */
 
-static bool add_entry(struct permission_list *list, const struct permission_entry *entry)
+bool permission_list_add(struct permission_list *list, const struct permission_entry *entry)
 {
     if (!array_grow(&list->entries, &list->cap, list->count + 1, sizeof *list->entries))
         return false;
@@ -17,13 +17,22 @@ static bool add_entry(struct permission_list *list, const struct permission_entr
     return true;
 }
 
-/* Reads "subject", or "subject queue" if <may_have_queue>. */
+bool permission_entry_parse(struct permission_entry *entry, struct bytes text, bool may_have_queue)
+{
+    struct bytes more;
+
+    bytes_take_word(&text, &entry->subject);
+    bytes_take_word(&text, &entry->queue);
+    return subject_check_subscription(entry->subject) == STATUS_OK &&
+           !bytes_take_word(&text, &more) &&
+           (entry->queue.len == 0 ||
+            (may_have_queue && subject_check_subscription(entry->queue) == STATUS_OK));
+}
+
 static void read_entry(struct auth_reading *r, const struct conf_value *value,
                        struct permission_list *list, bool may_have_queue)
 {
     struct permission_entry entry;
-    struct bytes rest;
-    struct bytes more;
     const char *text;
 
     if (!conf_is_text(value)) {
@@ -33,17 +42,12 @@ static void read_entry(struct auth_reading *r, const struct conf_value *value,
     text = auth_text(r, value, "permissions");
     if (text == NULL)
         return;
-    rest = bytes_of_str(text);
-    bytes_take_word(&rest, &entry.subject);
-    bytes_take_word(&rest, &entry.queue);
-    if (subject_check_subscription(entry.subject) != STATUS_OK || bytes_take_word(&rest, &more) ||
-        (entry.queue.len > 0 &&
-         (!may_have_queue || subject_check_subscription(entry.queue) != STATUS_OK))) {
+    if (!permission_entry_parse(&entry, bytes_of_str(text), may_have_queue)) {
         auth_report(r, value->place, "subject \"%.200s\" is not a valid subject", text);
     } else if (list->count == PERMISSION_ENTRIES_MAX) {
         auth_report(r, value->place, "permissions: there are more than %d entries",
                     PERMISSION_ENTRIES_MAX);
-    } else if (!add_entry(list, &entry)) {
+    } else if (!permission_list_add(list, &entry)) {
         auth_report(r, value->place, "out of memory");
     }
 }
@@ -80,24 +84,29 @@ static void read_allow_and_deny(struct auth_reading *r, const struct conf_value 
 
 /* --- responses ------------------------------------------------------------------------------- */
 
+void permissions_allow_responses(struct permissions *p, int64_t max, int64_t expires_ns)
+{
+    p->has_responses = true;
+    p->responses_max = max == 0 ? 1 : max < 0 ? -1 : max;
+    p->responses_expires_ns = expires_ns == 0 ? EXPIRES_DEFAULT_NS : expires_ns;
+    p->answers_only = p->publish_allow.count == 0;
+}
+
 static void read_responses_max(struct auth_reading *r, const struct conf_value *value,
                                struct permissions *p)
 {
     if (value->kind != CONF_INTEGER)
         auth_error(r, value, "max", "an integer");
-    else if (value->integer != 0)
-        p->responses_max = value->integer < 0 ? -1 : value->integer;
+    else
+        p->responses_max = value->integer;
 }
 
 static void read_responses_expires(struct auth_reading *r, const struct conf_value *value,
                                    struct permissions *p)
 {
-    int64_t ns = 0;
-
-    if (value->kind != CONF_STRING || !conf_parse_duration(bytes_of_str(value->text), &ns))
+    if (value->kind != CONF_STRING ||
+        !conf_parse_duration(bytes_of_str(value->text), &p->responses_expires_ns))
         auth_error(r, value, "expires", "a duration such as \"1m\"");
-    else if (ns != 0)
-        p->responses_expires_ns = ns;
 }
 
 static void read_responses(struct auth_reading *r, const struct conf_value *value,
@@ -108,8 +117,7 @@ static void read_responses(struct auth_reading *r, const struct conf_value *valu
         return;
     }
     p->has_responses = value->kind == CONF_MAP || value->boolean;
-    p->responses_max = 1;
-    p->responses_expires_ns = EXPIRES_DEFAULT_NS;
+    p->responses_max = p->responses_expires_ns = 0;
     for (const struct conf_value *m = value->first; m != NULL; m = m->next) {
         if (auth_is_key(m, "max max_msgs max_messages max_responses"))
             read_responses_max(r, m, p);
@@ -135,8 +143,8 @@ static void read_block(struct auth_reading *r, const struct conf_value *block,
         else
             auth_error_at_key(r, value);
     }
-    /* A user with allow_responses and no "allow" list may publish responses only. */
-    p->answers_only = p->has_responses && p->publish_allow.count == 0;
+    if (p->has_responses)
+        permissions_allow_responses(p, p->responses_max, p->responses_expires_ns);
 }
 
 const struct permissions *permissions_read(struct auth_reading *r, const struct conf_value *block)

@@ -68,6 +68,9 @@ struct user {
     struct conf_place place;   /* for error messages while the configuration is read */
 };
 
+/* Returns the enum connection_type with this name, such as "STANDARD", ignoring case; or 0. */
+unsigned user_connection_type(const char *name);
+
 static inline bool user_allows_connection(const struct user *user, enum connection_type type)
 {
     return user->connection_types == 0 || (user->connection_types & (unsigned)type) != 0;

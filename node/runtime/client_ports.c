@@ -1,5 +1,6 @@
 #include "node/runtime/client_ports.h"
 
+#include "lib/base/ip_network.h"
 #include "lib/base/log.h"
 #include "lib/net/interfaces.h"
 #include "lib/net/proxy_header.h"
@@ -67,7 +68,7 @@ static struct handshake_terms handshake_terms_of(const struct client_port *port,
                                     .first_ns = options.tls_first_ns,
                                     .transport = client_protocols[port->kind].transport,
                                     .is_from_proxy = options.proxies != NULL &&
-                                                     proxy_header_is_trusted(options.proxies, ip)};
+                                                     ip_networks_contain(options.proxies, ip)};
 }
 
 static void open_on_worker(void *arg, const struct listener_accepted *accepted)

@@ -109,6 +109,7 @@ BEGIN {
     settings = layer("lib/settings", settings)
 
     broker = layer("node/auth", nats " lib/jwt lib/nats_jwt lib/login")
+    broker = layer("node/auth/operator", broker)
     broker = layer("node/broker", broker) # options.h
     broker = layer("node/broker/output", broker)
     broker = layer("node/broker/account", broker)

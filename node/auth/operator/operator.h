@@ -12,8 +12,6 @@
 #include "lib/json/read.h"
 #include "node/auth/auth.h"
 
-struct auth_reading;
-
 enum resolver_type { RESOLVER_MEMORY, RESOLVER_URL, RESOLVER_FULL, RESOLVER_CACHE };
 
 /* Defaults are filled in. The certificates for an https URL are in options.resolver_tls. */
@@ -61,8 +59,7 @@ static inline bool operator_admits_account(const struct auth *auth, const char *
  * system account. It then points into <auth>: call this again after a reload, and do not free these three. */
 void operator_share_rules(const struct auth *auth, struct auth_account *account);
 
-/* Sets r->auth->trust if <sources> have an operator or trusted keys, or reports errors. Internal to node/auth. */
-void operator_read(struct auth_reading *r, const struct auth_sources *sources);
-void operator_free(struct operator_trust *trust); /* accepts NULL */
+/* Returns the name of an option that differs between two configurations and needs a restart, or NULL. */
+const char *operator_find_change(const struct auth *a, const struct auth *b);
 
 #endif

@@ -10,7 +10,7 @@
 #include "lib/settings/checks.h"
 #include "lib/settings/settings.h"
 #include "lib/settings/settings_show.h"
-#include "node/auth/auth.h"
+#include "node/auth/operator/operator.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/options.h"
 #include "node/runtime/settings/leaf_remotes.h"
@@ -233,7 +233,8 @@ static void check_leafnodes(struct reading *r, const struct options *o)
                        "leafnodes.authorization.account: expected the name of an account in "
                        "accounts");
     }
-    if (o->leafnode_port != 0 && o->leaf_auth == NULL && o->auth->system_account != NULL &&
+    if (o->leafnode_port != 0 && o->leaf_auth == NULL && o->auth->trust == NULL &&
+        o->auth->system_account != NULL &&
         strcmp(o->auth->system_account, o->leafnode_account) == 0) {
         reading_report(r, true, reading_place(r, "leafnodes.authorization.account", NULL),
                        "leafnodes.authorization.account: the system account needs a login; add a "
@@ -247,6 +248,32 @@ static void check_leafnodes(struct reading *r, const struct options *o)
         reading_report(r, true, reading_place(r, "leafnodes.remotes", NULL),
                        "leafnodes.remotes: hubs recognize the nodes of a cluster by its name; set "
                        "cluster.name");
+    }
+}
+
+static void check_operator(struct reading *r, const struct options *o)
+{
+    const struct auth *running = reading_running(r)->auth;
+    const char *changed = running == NULL ? NULL : operator_find_change(running, o->auth);
+
+    if (changed != NULL)
+        reading_report(r, true, reading_place(r, changed, NULL),
+                       "%s: a reload cannot change this in operator mode; restart the node",
+                       changed);
+    if (o->auth->trust == NULL)
+        return;
+    if (o->leaf_auth != NULL || strcmp(o->leafnode_account, AUTH_GLOBAL_ACCOUNT) != 0) {
+        reading_report(r, o->leaf_auth != NULL,
+                       reading_place(r, "leafnodes.authorization.user",
+                                     o->leafnode_users != NULL ? "leafnodes.authorization.users"
+                                                               : "leafnodes.authorization.account"),
+                       "leafnodes.authorization: with an operator, a leaf node logs in with a "
+                       "credentials file, which also names its account; remove users and account");
+    }
+    for (size_t i = 0; i < o->leaf_remote_count; i++) {
+        if (!nkey_is_valid(NKEY_ACCOUNT, o->leaf_remotes[i].account))
+            reading_report(r, true, o->leaf_remotes[i].source->place,
+                           "leafnodes.remotes: with an operator, set account to a public key");
     }
 }
 
@@ -277,6 +304,12 @@ void settings_derive(struct reading *r, struct options *o)
                                    .jetstream = o->jetstream,
                                    .default_js_domain = o->default_js_domain,
                                    .slow_subscribers = o->slow_subscribers,
+                                   .operators = o->operators,
+                                   .trusted_keys = o->trusted_keys,
+                                   .resolver = o->resolver,
+                                   .resolver_preload = o->resolver_preload,
+                                   .resolver_pinned_accounts = o->resolver_pinned_accounts,
+                                   .default_sentinel = o->default_sentinel,
                                    .is_in_cluster = options_have_cluster(o),
                                    .of_nodes = options_route_permissions(o),
                                    .no_auth_user = o->no_auth_user,
@@ -292,8 +325,10 @@ void settings_derive(struct reading *r, struct options *o)
 
     o->auth = auth_build(&sources, &listener);
     leaf_remotes_build(r, o);
-    if (o->auth != NULL)
-        check_leafnodes(r, o);
+    if (o->auth == NULL)
+        return;
+    check_leafnodes(r, o);
+    check_operator(r, o);
 }
 
 void settings_release(struct options *o)

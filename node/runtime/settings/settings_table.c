@@ -1,7 +1,7 @@
 #include "node/runtime/settings/settings_table.h"
 
 #include "lib/base/clock.h"
-#include "lib/net/proxy_header.h"
+#include "lib/base/ip_network.h"
 #include "lib/process/health_check.h"
 #include "lib/settings/shared_options.h"
 #include "node/broker/delivery/plan.h"
@@ -72,7 +72,7 @@ static const struct option options_table[] = {
      FIELD(proxy_protocol_from),
      .default_text =
          "127.0.0.0/8 10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 100.64.0.0/10 ::1 fc00::/7",
-     .default_label = "loopback and private networks", .check_word = proxy_header_check_network,
+     .default_label = "loopback and private networks", .check_word = ip_network_check,
      .is_reloadable = true,
      .help = "Accept the PROXY protocol only from these addresses and networks, such as "
              "\"10.1.0.0/16\""},
@@ -242,11 +242,53 @@ static const struct option options_table[] = {
     {"system_account", "system", NULL, NULL, SECTION_ACCESS, OPTION_TEXT, FIELD(system_account),
      .default_label = "$SYS",
      .help = "Account in which servers exchange messages. It must be one of accounts, and the same "
-             "in the whole cluster"},
+             "in the whole cluster. With an operator it is a public key, by default the one in the "
+             "operator's token"},
     {"no_system_account", "no_system no_sys_acc", NULL, NULL, SECTION_ACCESS, OPTION_BOOL,
      FIELD(no_system_account),
      .help = "Run without a system account, unless accounts contains $SYS. The node then does not "
              "report its load, and cannot be drained remotely"},
+    {"operator", "operators root roots root_operator root_operators", NULL, NULL, SECTION_ACCESS,
+     OPTION_TREE, FIELD(operators), .default_label = "none", .is_reloadable = true,
+     .help = "The operator whose keys sign the accounts: its token, a file with it, or a list of "
+             "these. Then users log in only with tokens, and last_value, work_queues and "
+             "queue_groups apply in each account. A reload refuses other keys. See [the "
+             "guide](../guides/operator-mode.md)"},
+    {"trusted_keys", "trusted", NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(trusted_keys),
+     .default_label = "none", .is_reloadable = true,
+     .help =
+         "Public keys that sign the accounts, in place of operator. A reload refuses other keys"},
+    {"resolver", "account_resolver accounts_resolver", NULL, NULL, SECTION_ACCESS, OPTION_TREE,
+     FIELD(resolver), .default_label = "the operator's account server", .is_reloadable = true,
+     .help = "Where the tokens of accounts come from: MEMORY, URL(https://...), or a block. With "
+             "type: full it has dir, limit, timeout, interval, allow_delete and hard_delete; with "
+             "type: cache it has dir, limit, timeout and ttl. A reload refuses changes"},
+    {"resolver_preload", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(resolver_preload),
+     .default_label = "none", .is_reloadable = true,
+     .help = "Tokens of accounts by their public keys, for each resolver without a URL"},
+    {"resolver_pinned_accounts", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE,
+     FIELD(resolver_pinned_accounts), .default_label = "all accounts", .is_reloadable = true,
+     .help = "Only users of the accounts with these public keys can log in, and those of the "
+             "system account"},
+    {"default_sentinel", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(default_sentinel),
+     .is_secret = true, .default_label = "none", .is_reloadable = true,
+     .help =
+         "With an operator, the user token of clients that send none. It must be a bearer token"},
+    {"resolver_tls.ca_file", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT,
+     FIELD(resolver_tls.ca_file), .default_label = "the system's CAs",
+     .help = "CA certificates used to verify the server of a resolver with an https URL (PEM)"},
+    {"resolver_tls.cert_file", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT,
+     FIELD(resolver_tls.cert_file), .default_label = "none",
+     .help = "Client certificate for that server (PEM)"},
+    {"resolver_tls.key_file", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT,
+     FIELD(resolver_tls.key_file), .default_label = "none",
+     .help = "Private key of that certificate (PEM)"},
+    {"resolver_tls.insecure", NULL, NULL, NULL, SECTION_ACCESS, OPTION_BOOL,
+     FIELD(resolver_tls.insecure), .help = "Accept any certificate of that server"},
+    {"resolver_tls.timeout", NULL, NULL, NULL, SECTION_ACCESS, OPTION_DURATION,
+     FIELD(resolver_tls.timeout_ns), .default_number = 2 * SECONDS, .min = MILLISECONDS,
+     .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
+     .help = "Time limit for the TLS handshake with that server"},
     {"authorization.user", NULL, "user", "<name>", SECTION_ACCESS, OPTION_TEXT, FIELD(auth_user),
      .default_label = "none", .is_never_empty = true, .is_reloadable = true,
      .help = "Require clients to log in as this user"},
@@ -547,6 +589,7 @@ static const struct unsupported_option unsupported_table[] = {
      .instead = "list the accepted keys in pinned_certs"},
     {"ocsp", .feature = "OCSP stapling",
      .instead = "remove the option, and use a certificate without must-staple"},
+    {"resolver_tls.verify", .ignored = "the node verifies the server, unless insecure is set"},
     {"ocsp_cache", .ignored = "natter-node does not use OCSP"},
     {OF_WINDOWS("tls.") OF_WINDOWS("websocket.tls.") OF_WINDOWS("cluster.tls.")
          OF_WINDOWS("leafnodes.tls."),
@@ -611,10 +654,6 @@ static const struct unsupported_option unsupported_table[] = {
                 "location of each"},
     {"mqtt", .feature = "MQTT",
      .instead = "keep a nats-server for MQTT devices, or use a NATS client on them"},
-    {"operator operators root roots root_operator root_operators trusted trusted_keys resolver "
-     "account_resolver accounts_resolver resolver_tls resolver_preload resolver_pinned_accounts "
-     "default_sentinel",
-     .feature = "operators and JWT", .instead = "list the accounts and their users in accounts"},
     {"proxies", .ignored = "clients behind a proxy are treated like all others"},
     {"server_metadata", .ignored = "monitoring only shows server_tags"},
     {"feature_flags", .ignored = "these flags belong to nats-server"},

@@ -71,6 +71,13 @@ static inline struct auth *build_auth(const char *text)
                                .jetstream = conf_find(conf_root(conf), "jetstream"),
                                .default_js_domain = conf_find(conf_root(conf), "default_js_domain"),
                                .slow_subscribers = conf_find(conf_root(conf), "slow_subscribers"),
+                               .operators = conf_find(conf_root(conf), "operator"),
+                               .trusted_keys = conf_find(conf_root(conf), "trusted_keys"),
+                               .resolver = conf_find(conf_root(conf), "resolver"),
+                               .resolver_preload = conf_find(conf_root(conf), "resolver_preload"),
+                               .resolver_pinned_accounts =
+                                   conf_find(conf_root(conf), "resolver_pinned_accounts"),
+                               .default_sentinel = conf_find(conf_root(conf), "default_sentinel"),
                                .is_in_cluster = conf_find(conf_root(conf), "cluster") != NULL,
                                .no_auth_user = string_at("no_auth_user"),
                                .system_account = string_at("system_account"),

@@ -1,4 +1,5 @@
 /* The PROXY protocol: headers of both versions, and the addresses that may send them. */
+#include "lib/base/ip_network.h"
 #include "lib/net/proxy_header.h"
 
 #include <criterion/criterion.h>
@@ -80,12 +81,12 @@ Test(proxy_header, only_listed_networks_are_trusted)
     static const char *const others[] = {"172.32.0.0", "192.0.2.2", "252.0.0.1", "fe00::1", ""};
 
     for (size_t i = 0; i < sizeof trusted / sizeof trusted[0]; i++) {
-        cr_expect(proxy_header_is_trusted(networks, trusted[i]), "%s", trusted[i]);
-        cr_expect_not(proxy_header_is_trusted(networks, others[i]), "%s", others[i]);
+        cr_expect(ip_networks_contain(networks, trusted[i]), "%s", trusted[i]);
+        cr_expect_not(ip_networks_contain(networks, others[i]), "%s", others[i]);
     }
-    cr_expect(proxy_header_is_trusted("0.0.0.0/0", "192.0.2.2"));
-    cr_expect_null(proxy_header_check_network("::/0"));
-    cr_expect_not_null(proxy_header_check_network("10.0.0.0/33"));
-    cr_expect_not_null(proxy_header_check_network("10.0.0.0/"));
-    cr_expect_not_null(proxy_header_check_network("balancer"));
+    cr_expect(ip_networks_contain("0.0.0.0/0", "192.0.2.2"));
+    cr_expect_null(ip_network_check("::/0"));
+    cr_expect_not_null(ip_network_check("10.0.0.0/33"));
+    cr_expect_not_null(ip_network_check("10.0.0.0/"));
+    cr_expect_not_null(ip_network_check("balancer"));
 }

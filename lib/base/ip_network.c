@@ -1,0 +1,51 @@
+#include "lib/base/ip_network.h"
+
+#include <arpa/inet.h>
+
+size_t ip_parse(struct bytes text, unsigned char out[IPV6_BYTES])
+{
+    char terminated[INET6_ADDRSTRLEN] = "";
+
+    if (text.len == 0 || text.len >= sizeof terminated || memchr(text.data, 0, text.len) != NULL)
+        return 0;
+    memcpy(terminated, text.data, text.len);
+    if (inet_pton(AF_INET, terminated, out) == 1)
+        return IPV4_BYTES;
+    return inet_pton(AF_INET6, terminated, out) == 1 ? IPV6_BYTES : 0;
+}
+
+/* Returns the number of bytes of the address, or 0 if <text> is no network. */
+static size_t parse_network(struct bytes text, unsigned char ip[IPV6_BYTES], uint64_t *bits)
+{
+    size_t text_len = text.len;
+    struct bytes address = bytes_take_until(&text, '/');
+    size_t len = ip_parse(address, ip);
+
+    *bits = len * 8;
+    return address.len == text_len || bytes_to_u64(text, len * 8, bits) ? len : 0;
+}
+
+const char *ip_network_check(const char *network)
+{
+    unsigned char ip[IPV6_BYTES];
+    uint64_t bits;
+
+    return parse_network(bytes_of_str(network), ip, &bits) != 0
+               ? NULL
+               : "expected an IP address, or a network such as \"10.0.0.0/8\"";
+}
+
+bool ip_networks_contain(const char *networks, const char *ip)
+{
+    unsigned char address[IPV6_BYTES], network[IPV6_BYTES];
+    size_t len = ip_parse(bytes_of(ip, strcspn(ip, "%")), address);
+    uint64_t bits;
+
+    for (struct bytes rest = bytes_of_str(networks); len > 0 && rest.len > 0;) {
+        if (parse_network(bytes_take_until(&rest, ' '), network, &bits) == len &&
+            memcmp(address, network, bits / 8) == 0 &&
+            (bits % 8 == 0 || (address[bits / 8] ^ network[bits / 8]) >> (8 - bits % 8) == 0))
+            return true;
+    }
+    return false;
+}

@@ -1,0 +1,315 @@
+#include "node/auth/operator/user_claims.h"
+
+#include "lib/base/clock.h"
+#include "node/auth/credentials.h"
+#include "node/auth/operator/operator.h"
+#include "node/auth/operator/user_rights.h"
+
+#include <stdlib.h>
+
+/* Has a reference to each JSON value and user. Any of them may be NULL. */
+struct claimed_user {
+    struct user_owner owner; /* first */
+    struct user user;
+    struct user_token_facts facts;
+    struct granted granted;
+    const struct user
+        *origin; /* of a copy: owns the texts, and permissions other than the defaults */
+    const struct user *settings; /* keeps the configuration that <user.slow_rules> point into */
+    json_t *scope;               /* of its signing key */
+    json_t *defaults;            /* the default_permissions, if it <uses_defaults> */
+    int64_t issued_s;
+    bool uses_defaults;
+    bool is_bearer;
+    char texts[]; /* its key, issuer, account and name */
+};
+
+/* --- signing keys ----------------------------------------------------------------------------- */
+
+/* An element of "signing_keys" is a key, or a scope with a key. */
+static const char *key_of(const json_t *signer)
+{
+    return json_string_value(json_is_object(signer) ? nats_jwt_member(signer, "key") : signer);
+}
+
+/* Whether <key> may sign users of <account>. *scope is NULL unless the key has one. */
+static bool find_signer(const struct account_claims *account, const char *key, bool is_strict,
+                        json_t **scope)
+{
+    *scope = NULL;
+    if (!is_strict && strcmp(key, account->key) == 0)
+        return true;
+    for (size_t i = json_array_size(account->signing_keys); i-- > 0;) {
+        json_t *signer = json_array_get(account->signing_keys, i);
+
+        if (strcmp(key_of(signer), key) == 0) {
+            *scope = json_is_object(signer) ? signer : NULL;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_strict(const struct auth *auth, const struct account_claims *account)
+{
+    const json_t *strictness = json_object_get(auth->trust->keys, account->issuer);
+
+    return json_is_true(strictness);
+}
+
+bool user_claims_is_signer(const struct account_claims *account, const char *key)
+{
+    json_t *scope;
+
+    return find_signer(account, key, false, &scope);
+}
+
+static const char *grant_defaults(const json_t *defaults, struct granted *out)
+{
+    struct user_rights rights;
+    const char *error = user_rights_read(&rights, defaults, 0);
+
+    return error != NULL ? error : user_rights_grant(&rights, NULL, NULL, out);
+}
+
+const char *user_claims_check_account(const json_t *nats)
+{
+    const char *error = NULL;
+    const json_t *signers = nats_jwt_list(nats, "signing_keys", &error);
+    struct granted granted = {0};
+    struct user_rights rights;
+
+    nats_jwt_revocations(nats, &error);
+    for (size_t i = 0; i < json_array_size(signers) && error == NULL; i++) {
+        const json_t *signer = json_array_get(signers, i);
+
+        if (!nkey_is_valid(NKEY_ACCOUNT, key_of(signer)))
+            return "a signing key is not the key of an account";
+        if (json_is_object(signer) &&
+            strcmp(nats_jwt_text(signer, "kind", &error), "user_scope") != 0)
+            return "a signing key has an unknown kind of scope";
+        error = user_rights_read(&rights, nats_jwt_member(signer, "template"), -1);
+    }
+    if (error == NULL)
+        error = grant_defaults(nats_jwt_member(nats, "default_permissions"), &granted);
+    granted_fini(&granted);
+    return error;
+}
+
+/* --- users ------------------------------------------------------------------------------------ */
+
+static void free_user(struct user_owner *owner)
+{
+    struct claimed_user *u = (struct claimed_user *)owner;
+
+    granted_fini(&u->granted);
+    json_decref(u->facts.tags);
+    json_decref(u->scope);
+    json_decref(u->defaults);
+    user_unref(u->settings);
+    user_unref(u->origin);
+    free(u);
+}
+
+const struct user_token_facts *user_claims_facts(const struct user *user)
+{
+    bool is_claimed = user != NULL && user->owner != NULL && user->owner->free == free_user;
+
+    return is_claimed ? &((struct claimed_user *)user->owner)->facts : NULL;
+}
+
+/* Tools in the system account need every event and answer. */
+static const struct slow_rule_list *slow_rules_for(const struct auth *auth, const struct user *user)
+{
+    return auth_is_system_account(auth, user->account) ? NULL
+                                                       : auth->sole.slow_rules.of[SLOW_OF_NODE];
+}
+
+/* Gives <u> its first reference, and everything that can change while it is connected. */
+static const char *complete_user(struct claimed_user *u, const struct auth *auth,
+                                 const struct account_claims *account)
+{
+    const char *error = NULL;
+
+    atomic_init(&u->owner.references, 1);
+    u->owner.free = free_user;
+    u->user.owner = &u->owner;
+    u->user.confirms = auth->sole.confirms;
+    u->user.slow_rules.of[SLOW_OF_NODE] = slow_rules_for(auth, &u->user);
+    u->settings = slow_rules_exist(&u->user.slow_rules) ? user_ref(&auth->sole) : NULL;
+    json_incref(u->facts.tags);
+    json_incref(u->scope);
+    if (u->uses_defaults) {
+        u->defaults = json_incref((json_t *)account->default_permissions);
+        error = grant_defaults(u->defaults, &u->granted);
+        u->user.permissions = u->granted.permissions;
+    }
+    return error;
+}
+
+static int32_t limit_of(int64_t claimed)
+{
+    return claimed < 0 || claimed > INT32_MAX ? -1 : (int32_t)claimed;
+}
+
+/* NULL when out of memory. */
+static struct claimed_user *new_user(const struct nats_jwt *jwt, const char *account)
+{
+    const char *texts[] = {jwt->subject, jwt->issuer, account, jwt->name};
+    struct claimed_user *u =
+        calloc(1, sizeof *u + 2 * (size_t)NKEY_TEXT_LEN + strlen(account) + strlen(jwt->name) + 4);
+    size_t at = 0;
+
+    if (u == NULL)
+        return NULL;
+    for (size_t i = 0; i < 4; i++) {
+        texts[i] = memcpy(u->texts + at, texts[i], strlen(texts[i]) + 1);
+        at += strlen(texts[i]) + 1;
+    }
+    u->user = (struct user){.kind = AUTH_OPERATOR,
+                            .is_issued = true,
+                            .name = "",
+                            .password = "",
+                            .nkey = texts[0],
+                            .account = texts[2]};
+    u->facts = (struct user_token_facts){.issuer = texts[1], .name = texts[3], .tags = jwt->tags};
+    u->issued_s = jwt->issued_s;
+    return u;
+}
+
+/* --- logging in ------------------------------------------------------------------------------- */
+
+const char *user_claims_read(struct user_claims *claims, const char *token, const char *nonce,
+                             const char *signature)
+{
+    const char *error = nats_jwt_read(&claims->jwt, bytes_of_str(token), NATS_JWT_USER);
+    uint8_t key[NKEY_BYTES];
+
+    claims->has_proof = error == NULL &&
+                        nkey_decode(NKEY_USER, bytes_of_str(claims->jwt.subject), key) &&
+                        nonce_is_signed(nonce, signature, key);
+    return error;
+}
+
+/* Replaces the token's <rights> by the template, if its signing key has a *scope. */
+static const char *check_account(const struct nats_jwt *jwt, const struct user_admission *at,
+                                 struct user_rights *rights, json_t **scope)
+{
+    const struct account_claims *account = at->account;
+
+    if (strcmp(nats_jwt_account(jwt), account->key) != 0)
+        return "the token is for another account";
+    if (!operator_admits_account(at->auth, account->key))
+        return "the account is not in resolver_pinned_accounts";
+    if (!operator_trusts(at->auth->trust, account->issuer))
+        return "no trusted key has signed the account";
+    if (!find_signer(account, jwt->issuer, is_strict(at->auth, account), scope))
+        return "the issuer is no signing key of the account";
+    if (*scope != NULL && !rights->is_empty)
+        return "the user of a scoped key has permissions or limits of its own";
+    if (*scope != NULL)
+        user_rights_read(rights, nats_jwt_member(*scope, "template"), -1);
+    if (!account_claims_are_current(account, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND)))
+        return "the account has expired, or is not yet valid";
+    if (rights->is_bearer && account->disallows_bearer)
+        return "the account does not allow bearer tokens";
+    return nats_jwt_is_revoked(account->revocations, jwt->subject, jwt->issued_s)
+               ? "the user is revoked"
+               : NULL;
+}
+
+struct user *user_claims_admit(const struct user_claims *claims, const struct user_admission *at,
+                               const char **reason)
+{
+    const struct nats_jwt *jwt = &claims->jwt;
+    int64_t ends_s = jwt->expires_s == 0 ? 0 : jwt->expires_s + 1;
+    struct user_rights rights;
+    struct claimed_user *u;
+    json_t *scope = NULL;
+
+    *reason = user_rights_read(&rights, jwt->nats, jwt->version == 1 ? -1 : 0);
+    if (*reason == NULL)
+        *reason = nats_jwt_check_time(jwt, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND));
+    if (*reason == NULL && at->account != NULL)
+        *reason = check_account(jwt, at, &rights, &scope);
+    if (*reason == NULL && !claims->has_proof && !rights.is_bearer)
+        *reason = "missing or wrong signature of the nonce";
+    if (*reason != NULL || (*reason = user_rights_check(&rights, at, &ends_s)) != NULL)
+        return NULL;
+    u = new_user(jwt, at->account == NULL ? jwt->audience : at->account->key);
+    if (u == NULL) {
+        *reason = "out of memory";
+        return NULL;
+    }
+    u->scope = scope;
+    u->is_bearer = rights.is_bearer;
+    u->uses_defaults = at->account != NULL && !rights.has_permissions;
+    u->user.connection_types = rights.connection_types;
+    u->user.expires_wall_ns = (uint64_t)ends_s * CLOCK_NS_A_SECOND;
+    u->user.has_limits = at->account != NULL;
+    u->user.max_subscriptions = limit_of(rights.max_subscriptions);
+    u->user.max_payload = limit_of(rights.max_payload);
+    *reason = complete_user(u, at->auth, at->account);
+    if (!u->uses_defaults)
+        *reason = user_rights_grant(&rights, scope == NULL ? NULL : jwt, at->account, &u->granted);
+    u->user.permissions = u->granted.permissions;
+    if (*reason == NULL)
+        return &u->user;
+    user_unref(&u->user);
+    return NULL;
+}
+
+/* --- open connections ------------------------------------------------------------------------- */
+
+static bool is_same_json(const json_t *a, const json_t *b)
+{
+    return a == b || json_equal(a, b);
+}
+
+/* NULL when out of memory. */
+static const struct user *renew_user(const struct claimed_user *before, const struct auth *auth,
+                                     const struct account_claims *account)
+{
+    struct claimed_user *u = malloc(sizeof *u);
+
+    if (u == NULL)
+        return NULL;
+    *u = (struct claimed_user){
+        .user = before->user,
+        .facts = before->facts,
+        .origin = user_ref(before->origin != NULL ? before->origin : &before->user),
+        .scope = before->scope,
+        .issued_s = before->issued_s,
+        .uses_defaults = before->uses_defaults,
+        .is_bearer = before->is_bearer};
+    if (complete_user(u, auth, account) == NULL)
+        return &u->user;
+    user_unref(&u->user);
+    return NULL;
+}
+
+enum user_verdict user_claims_judge(const struct user *user, const struct auth *auth,
+                                    const struct account_claims *account, uint64_t wall_ns,
+                                    const struct user **current)
+{
+    const struct claimed_user *u = (const struct claimed_user *)user->owner;
+    json_t *scope;
+
+    *current = NULL;
+    if (!account_claims_are_current(account, (int64_t)(wall_ns / CLOCK_NS_A_SECOND)))
+        return USER_ACCOUNT_EXPIRED;
+    if (nats_jwt_is_revoked(account->revocations, user->nkey, u->issued_s))
+        return USER_REVOKED;
+    if ((u->is_bearer && account->disallows_bearer) || !operator_admits_account(auth, account->key))
+        return USER_NOT_AUTHORIZED;
+    if (!find_signer(account, u->facts.issuer, is_strict(auth, account), &scope) ||
+        !is_same_json(scope, u->scope))
+        return USER_MUST_RECONNECT;
+    if ((!u->uses_defaults || is_same_json(u->defaults, account->default_permissions)) &&
+        user->confirms == auth->sole.confirms &&
+        user->slow_rules.of[SLOW_OF_NODE] == slow_rules_for(auth, user))
+        *current = user_ref(user);
+    else
+        *current = renew_user(u, auth, account);
+    return *current == NULL ? USER_MUST_RECONNECT : USER_STAYS;
+}
