@@ -14,6 +14,9 @@ checkConfig: upgrade
 # Existing Secret with the key `access.conf`, which contains `authorization` or `accounts`. Use it to keep users out of
 # your values.
 accessSecret: ""
+# Existing Secret with the key `operator.conf`, for operator mode. It contains `operator`, `system_account`, `resolver`
+# and `resolver_preload`, as `nsc generate config` writes them.
+operatorSecret: ""
 # Time in seconds that a stopping node takes to move its clients to the others.
 drainSeconds: 25
 # Zone of the nodes. Without it, Kubernetes 1.35 and later tells each node the zone of its machine.
@@ -242,7 +245,7 @@ imagePullSecrets: []
 # /natter nodes`.
 toolbox: false
 # Secret with the environment variables NATS_USER and NATS_PASSWORD, or NATS_TOKEN, for the toolbox and `helm test`.
-# Required if clients have to log in.
+# With `operatorSecret`, it has the file `user.creds` instead. Required if clients have to log in.
 testSecret: ""
 
 ## Pods

@@ -82,6 +82,10 @@ const existing = [
   secret("other-ca", { "ca.crt": pem("B"), "tls.crt": pem("signedByB") }),
   secret("old-with-both", { "ca.crt": pem("A", "B"), "tls.crt": pem("signedByA") }),
   secret("new-with-both", { "ca.crt": pem("B", "A"), "tls.crt": pem("signedByB") }),
+  secret("operator", { "operator.conf": `operator: one\nsystem_account: A${"B".repeat(55)}\n` }),
+  secret("renewed-operator", { "operator.conf": `operator: two\nsystem_account: A${"B".repeat(55)}\n` }),
+  secret("other-operator", { "operator.conf": `operator: two\nsystem_account: A${"C".repeat(55)}\n` }),
+  secret("no-operator", { "operator.conf": "// operator: one\n" }),
   { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "cas" }, data: { "a.crt": pem("A"), "b.crt": pem("B") } },
 ];
 
@@ -164,6 +168,19 @@ describe("an upgrade", () => {
     await refused(/tls\.cluster: .* switch TLS off in two steps\. 1\. .*allowNonTLS=true.* 2\. .*enabled=false/, plain);
     apply(await accepted(optional));
     await accepted(optional, { tls: { cluster: { enabled: false } } });
+  });
+
+  it("keeps the system account of an operator", async () => {
+    await install(plain, { operatorSecret: "operator" });
+    await accepted(plain, { operatorSecret: "renewed-operator" });
+    await refused(/operatorSecret: the pod .* has other accounts/, plain, { operatorSecret: "other-operator" });
+    await refused(/operatorSecret: the pod .* has other accounts/, plain);
+  });
+
+  it("publishes a port only if operatorSecret names an operator", async () => {
+    const published = { ...plain, external: { type: "LoadBalancer" } };
+    await install(published, { operatorSecret: "operator" });
+    await refused(/without a login: operatorSecret has no operator/, published, { operatorSecret: "no-operator" });
   });
 
   it("cannot avoid the steps through the options", async () => {

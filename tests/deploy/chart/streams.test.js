@@ -1,17 +1,19 @@
 // Streams on a real Kubernetes: nodes of the chart, and the nats-servers of deploy/kubernetes/streams.yaml. `run` sets
 // the variables NATTER_*. The cluster cannot show whether network policies let the servers connect: chart.test.js
-// checks their rules.
+// checks their rules. The last test installs another release, in operator mode.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import { stringify } from "yaml";
+import { Operator } from "../../system/js/operator.js";
 import { until as waitUntil } from "../../system/support.js";
 import { chart, here } from "./render.js";
 
 const [repository, tag] = process.env.NATTER_IMAGE.split(":");
+const [cliRepository, cliTag] = process.env.NATTER_CLI_IMAGE.split(":");
 const work = mkdtempSync(join(tmpdir(), "natter-streams-"));
 after(() => rmSync(work, { recursive: true }));
 
@@ -22,8 +24,8 @@ const kubectl = (...args) => run("kubectl", args);
 const until = (condition) => waitUntil(condition, String(condition), 180_000);
 
 /** The payload of the reply, or why there is none. */
-function request(subject, payload) {
-  const { stdout, stderr } = spawnSync(process.env.NATTER_CLI, ["req", subject, payload, "--raw", "--timeout", "2s", "--server", "nats://shop-natter.natter"],
+function request(subject, payload, where = ["--server", "nats://shop-natter.natter"]) {
+  const { stdout, stderr } = spawnSync(process.env.NATTER_CLI, ["req", subject, payload, "--raw", "--timeout", "2s", ...where],
     { encoding: "utf8", timeout: 60_000 });
   return stdout.trim() || stderr;
 }
@@ -99,4 +101,32 @@ it("nats-servers use a changed password once all of them have restarted", { time
   await deletePods("--selector", "app=streams");
   await until(isWhole);
   await until(() => request("$JS.API.DIRECT.GET.ORDERS", '{"seq":1}') === "two cups of tea");
+});
+
+it("nodes in operator mode keep a pushed account through a rolling update", { timeout: 600_000 }, async () => {
+  const operator = await Operator.create();
+  const account = await operator.account("orders");
+  const alice = await account.user("alice");
+  const as = ({ name, creds }) => {
+    writeFileSync(join(work, `${name}.creds`), creds);
+    return ["--server", "nats://tenants-natter.natter", "--creds", join(work, `${name}.creds`)];
+  };
+  const logsIn = () => request("$SYS.REQ.USER.INFO", "", as(alice)).includes(account.public);
+  const conf = operator.config({ resolver: "{ type: full, dir: './jwt' }", preload: [operator.system] });
+
+  kubectl("create", "secret", "generic", "operator", `--from-literal=operator.conf=${conf}`);
+  kubectl("create", "secret", "generic", "alice", `--from-literal=user.creds=${alice.creds}`);
+  run("helm", ["install", "tenants", chart, "--wait", "--values", "-"], stringify({ operatorSecret: "operator", testSecret: "alice",
+    replicas: 1, lookupd: { replicas: 1 }, drainSeconds: 1, image: { repository, tag }, cliImage: { repository: cliRepository, tag: cliTag },
+    resources: { requests: { cpu: "50m", memory: "64Mi" } } }));
+  await until(() => /Authorization Violation/i.test(request("$SYS.REQ.USER.INFO", "", as(alice))));
+  await until(() => request("$SYS.REQ.CLAIMS.UPDATE", account.jwt, as(operator.admin)).includes("jwt updated"));
+  await until(logsIn);
+
+  const nodes = () => kubectl("get", "pods", "--output", "name", "--selector", "app.kubernetes.io/instance=tenants,app.kubernetes.io/component=node");
+  const old = nodes();
+  kubectl("rollout", "restart", "deployment/tenants-natter");
+  await until(() => !nodes().includes(old));
+  await until(logsIn);
+  run("helm", ["test", "tenants"]);
 });

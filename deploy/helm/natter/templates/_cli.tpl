@@ -1,12 +1,22 @@
 {{/* Parts that the pods with the command line share: that of `helm test`, and the toolbox. */}}
 
+{{- define "natter.cliHasCreds" -}}
+{{- if and .Values.operatorSecret .Values.testSecret }}true{{ end -}}
+{{- end }}
+
 {{- define "natter.cliPodSpec" -}}
 {{ include "natter.anyPodSpec" . }}
 {{- with .Values.affinity.nodeAffinity }}
 affinity: {nodeAffinity: {{ toJson . }}}
 {{- end }}
-{{- if .Values.tls.clients.enabled }}
+{{- if or .Values.tls.clients.enabled (include "natter.cliHasCreds" .) }}
 volumes:
+{{- end }}
+{{- if include "natter.cliHasCreds" . }}
+  - name: creds
+    secret: {secretName: {{ .Values.testSecret }}}
+{{- end }}
+{{- if .Values.tls.clients.enabled }}
   - name: ca
     secret:
       secretName: {{ include "natter.certificateSecretName" (dict "root" . "for" "clients") }}
@@ -26,12 +36,17 @@ securityContext:
 resources:
   requests: {cpu: 10m, memory: 32Mi}
   limits: {memory: 32Mi}
-{{- with .Values.testSecret }}
+{{- if and .Values.testSecret (not .Values.operatorSecret) }}
 envFrom:
-  - secretRef: {name: {{ . }}}
+  - secretRef: {name: {{ .Values.testSecret }}}
+{{- end }}
+{{- if or .Values.tls.clients.enabled (include "natter.cliHasCreds" .) }}
+volumeMounts:
+{{- end }}
+{{- if include "natter.cliHasCreds" . }}
+  - {name: creds, mountPath: /etc/natter-user, readOnly: true}
 {{- end }}
 {{- if .Values.tls.clients.enabled }}
-volumeMounts:
   - {name: ca, mountPath: /etc/natter, readOnly: true}
 {{- end }}
 env:
@@ -41,5 +56,8 @@ env:
     value: {{ .Values.tls.clients.enabled | ternary "tls" "nats" }}://{{ include "natter.name" . }}.{{ include "natter.namespace" . }}:4222
   {{- if .Values.tls.clients.enabled }}
   - {name: NATS_CA, value: /etc/natter/ca.crt}
+  {{- end }}
+  {{- if include "natter.cliHasCreds" . }}
+  - {name: NATS_CREDS, value: /etc/natter-user/user.creds}
   {{- end }}
 {{- end }}

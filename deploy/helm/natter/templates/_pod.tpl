@@ -51,6 +51,10 @@
 - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
 {{- if eq .component "node" }}
 - {name: access, mountPath: /etc/natter/access, readOnly: true}
+{{- if .root.Values.operatorSecret }}
+- {name: operator, mountPath: /etc/natter/operator, readOnly: true}
+- {name: accounts, mountPath: /var/lib/natter}
+{{- end }}
 {{- if .root.Values.leafnodes.secretName }}
 - {name: leafnodes, mountPath: /etc/natter/leafnodes, readOnly: true}
 {{- end }}
@@ -81,6 +85,12 @@
 {{- if eq .component "node" }}
 - name: access
   secret: {secretName: {{ include "natter.accessSecretName" .root }}}
+{{- with .root.Values.operatorSecret }}
+- name: operator
+  secret: {secretName: {{ . }}}
+- name: accounts
+  emptyDir: {}
+{{- end }}
 {{- with .root.Values.leafnodes.secretName }}
 - name: leafnodes
   secret: {secretName: {{ . }}}
@@ -109,6 +119,9 @@
 image: {{ include "natter.image" (dict "root" .root "image" .root.Values.image) }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
 command: [{{ eq .component "node" | ternary "/natter-node" "/natter-lookupd" }}]
+{{- if and (eq .component "node") .root.Values.operatorSecret }}
+workingDir: /var/lib/natter # for the resolver's directory, which nsc calls ./jwt
+{{- end }}
 env:
   {{- include "natter.environment" . | nindent 2 }}
 {{- $sources := eq .component "node" | ternary .root.Values.envFrom .root.Values.lookupd.envFrom }}
@@ -156,6 +169,8 @@ annotations:
   natter/restart-options: {{ include "natter.restartHash" . | quote }}
   {{- if eq .component "lookupd" }}
   cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: incidents
+  {{- else if .root.Values.operatorSecret }}
+  cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: accounts
   {{- end }}
   {{- if .root.Values.monitoring.annotations }}
   prometheus.io/scrape: "true"

@@ -92,7 +92,7 @@
 {{- range $path := .port.tls -}}
 {{- $block := $options -}}
 {{- range splitList "." $path }}{{ $block = get $block . | default dict }}{{ end -}}
-{{- if and $block.cert_file (not $found) }}{{ $found = $block }}{{ end -}}
+{{- if and (or $block.cert_file $block.certs) (not $found) }}{{ $found = $block }}{{ end -}}
 {{- end -}}
 {{- if and $found (not (dig .port.name "no_tls" false $options)) -}}
 {{- toYaml (set $found "isOptional" (and (eq .port.name "nats") $options.allow_non_tls)) -}}
@@ -124,11 +124,17 @@
 {{- toYaml $users -}}
 {{- end }}
 
-{{/* Why anybody can log in as a client, or nothing. The chart trusts an accessSecret that Helm cannot read. */}}
+{{/* Why anybody can log in as a client, or nothing. The chart trusts a Secret that Helm cannot read. */}}
 {{- define "natter.openToClients" -}}
 {{- $config := .Values.config -}}
 {{- if $config.no_auth_user -}}
 config.no_auth_user admits everybody
+{{- else if .Values.operatorSecret -}}
+{{- with (lookup "v1" "Secret" (include "natter.namespace" .) .Values.operatorSecret).data -}}
+{{- if not (regexMatch "(?mi)^\\s*\"?(operators?|roots?|trusted(_keys)?|include)\\b" (get . "operator.conf" | b64dec)) -}}
+operatorSecret has no operator in operator.conf
+{{- end -}}
+{{- end -}}
 {{- else if .Values.accessSecret -}}
 {{- with (lookup "v1" "Secret" (include "natter.namespace" .) .Values.accessSecret).data -}}
 {{- $text := regexReplaceAll "(?m)^\\s*(#|//).*" (get . "access.conf" | b64dec) "" -}}

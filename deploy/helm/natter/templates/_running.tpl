@@ -95,7 +95,22 @@ tls.cluster: the pod {{ $pod }} runs without TLS, so switch TLS on in two steps.
 {{- else if and (eq $old.tls "required") (eq $new.tls "off") -}}
 tls.cluster: the pod {{ $pod }} requires TLS, so switch TLS off in two steps. 1. Upgrade with tls.cluster.enabled=true and tls.cluster.allowNonTLS=true, and wait until all old pods have gone. 2. Upgrade with tls.cluster.enabled=false
 {{- else -}}
-{{- include "natter.passwordObstacle" $files | default (include "natter.certificateObstacle" $files) -}}
+{{- include "natter.passwordObstacle" $files | default (include "natter.certificateObstacle" $files) | default (include "natter.operatorObstacle" .) -}}
+{{- end -}}
+{{- end }}
+
+{{/* Nodes with different system accounts share no accounts. Takes the same. */}}
+{{- define "natter.operatorObstacle" -}}
+{{- if eq .old.component .new.component -}}
+{{- $old := include "natter.fileOfPod" (dict "pod" .old "path" "/etc/natter/operator/operator.conf") | fromJson -}}
+{{- $new := include "natter.fileOfPod" (dict "pod" .new "path" "/etc/natter/operator/operator.conf") | fromJson -}}
+{{- $keys := list -}}
+{{- range list $old $new -}}
+{{- $keys = append $keys (regexFind "(?m)^\\s*system_account\\b.*" (.text | default "") | regexFind "A[A-Z2-7]{55}") -}}
+{{- end -}}
+{{- if or (ne (empty $old.source) (empty $new.source)) (eq (compact $keys | uniq | len) 2) -}}
+operatorSecret: the pod {{ .old.metadata.name }} has other accounts, so its clients could not use the new nodes. Install another release, or stop all servers first
+{{- end -}}
 {{- end -}}
 {{- end }}
 

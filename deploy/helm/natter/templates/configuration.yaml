@@ -15,6 +15,9 @@ data:
     {{- include "natter.options" $args | fromYaml | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
     {{- if eq $component "node" }}
     include "../access/access.conf"
+    {{- if $.Values.operatorSecret }}
+    include "../operator/operator.conf"
+    {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}
