@@ -63,15 +63,18 @@ enum http_login http_login_put(const struct http_login_rules *rules,
                                const struct http_request *request, struct buffer *out)
 {
     struct bytes token = find_cookie(request, rules->token_cookie);
+    struct bytes jwt = find_cookie(request, rules->jwt_cookie);
     struct bytes user = find_cookie(request, rules->user_cookie);
     struct bytes pass = find_cookie(request, rules->pass_cookie);
     struct bytes header;
 
     if (!rules->ignores_header && http_request_header(request, "Authorization", &header))
         return put_authorization(&rules->origins, request, header, out);
-    if (token.len + user.len + pass.len > 0 && !http_login_trusts_page(&rules->origins, request))
+    if (token.len + jwt.len + user.len + pass.len > 0 &&
+        !http_login_trusts_page(&rules->origins, request))
         return HTTP_LOGIN_FOREIGN;
     json_put_text_if(out, "auth_token", token);
+    json_put_text_if(out, "jwt", jwt);
     json_put_text_if(out, "user", user);
     json_put_text_if(out, "pass", pass);
     return HTTP_LOGIN_READ;

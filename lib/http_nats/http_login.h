@@ -14,6 +14,7 @@
 struct http_login_rules {
     struct origin_policy origins;
     const char *token_cookie; /* names of cookies; NULL or empty: none */
+    const char *jwt_cookie;
     const char *user_cookie;
     const char *pass_cookie;
     bool ignores_header; /* Authorization may be meant for a proxy in front of the node */

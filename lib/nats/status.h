@@ -49,6 +49,10 @@ enum status_fate {
       "Maximum Account Connections Exceeded")                                                      \
     X(STATUS_AUTH_TIMEOUT, "Authentication Timeout", CLOSES_AND_LOGS, "Authentication Timeout")    \
     X(STATUS_AUTH_EXPIRED, "User Authentication Expired", CLOSES, "Authentication Expired")        \
+    X(STATUS_AUTH_REVOKED, "User Authentication Revoked", CLOSES, "Credentials Revoked")           \
+    X(STATUS_ACCOUNT_EXPIRED, "Account Authentication Expired", CLOSES, "Authentication Expired")  \
+    X(STATUS_NO_SUBSCRIPTIONS_LEFT, "maximum subscriptions exceeded", CLOSES,                      \
+      "Maximum Subscriptions Exceeded") /* a token has set the limit to those in use, or less */   \
     X(STATUS_TLS_HANDSHAKE, NULL, CLOSES, "TLS Handshake Failure")                                 \
     X(STATUS_TLS_VIOLATION, NULL, CLOSES_AND_LOGS,                                                 \
       "Protocol Violation") /* bad data after handshake */                                         \

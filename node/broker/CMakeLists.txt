@@ -11,6 +11,7 @@ add_subdirectory(leafnode)
 add_subdirectory(delivery)
 add_subdirectory(work_queue)
 add_subdirectory(system_account)
+add_subdirectory(operator)
 add_subdirectory(session)
 
 add_library(natter_broker INTERFACE)

@@ -110,7 +110,8 @@ struct options {
     bool websocket_same_origin; /* this and the next: see lib/net/http/origin.h */
     char *websocket_origins;
     bool websocket_http;          /* the port also serves PORT_HTTP */
-    char *websocket_token_cookie; /* this and the next two: see lib/http_nats/http_login.h */
+    char *websocket_token_cookie; /* this and the next three: see lib/http_nats/http_login.h */
+    char *websocket_jwt_cookie;
     char *websocket_user_cookie;
     char *websocket_pass_cookie;
     int64_t websocket_timeout_ns;       /* for a client to send its WebSocket request */

@@ -183,6 +183,7 @@ void node_fini(struct node *node)
     free(node->workers);
     shard_rings_fini(&node->shard_rings);
     broker_fini(&node->broker);
+    loaded_accounts_fini(&node->loaded_accounts);
     stop_the_world_fini(&node->stop_the_world);
 }
 
@@ -238,9 +239,8 @@ bool node_start(struct node *node)
         !node_load_tls(node))
         return false;
     key_sources_load(&node->key_sources, node->workers[0].loop, node_options(node)->auth);
-    system_callbacks_open(node);
-    if (!start_workers(node) || !client_ports_open(node) || !cluster_io_start(&node->cluster_io) ||
-        !leaf_io_start(&node->leaf_io))
+    if (!system_callbacks_open(node) || !start_workers(node) || !client_ports_open(node) ||
+        !cluster_io_start(&node->cluster_io) || !leaf_io_start(&node->leaf_io))
         return false;
     log_event(LOG_INFO, "node.ready", "id=%s name=%s shards=%u", node->broker.server_id,
               node->broker.server_name, node->worker_count);
@@ -381,6 +381,7 @@ void node_stop(struct node *node)
     balance_stop(&node->balance);
     password_verifier_stop(&node->password_verifier);
     stop_workers(node);
+    loaded_accounts_stop(&node->loaded_accounts);
     system_account_close(&node->system_account);
     add_shard_stats(node, &sum);
     log_event(LOG_INFO, "node.stopped",

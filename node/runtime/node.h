@@ -10,6 +10,7 @@
 
 #include "lib/net/interfaces.h"
 #include "lib/process/file_watch.h"
+#include "node/broker/operator/loaded_accounts.h"
 #include "node/broker/options.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/system_account/system_account.h"
@@ -51,6 +52,7 @@ struct node {
     struct cluster_io cluster_io;
     struct leaf_io leaf_io;
     struct system_account system_account;
+    struct loaded_accounts loaded_accounts;
     struct pressure pressure;
     struct meter meter;
     struct monitor monitor;

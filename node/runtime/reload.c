@@ -183,6 +183,7 @@ bool reload_node(struct node *node)
     /* Deliver messages between shards first, so that clients receive them before they are closed. */
     stop_the_world(node, NULL, NULL);
     apply_options(node);
+    loaded_accounts_reload(&node->loaded_accounts);
     leaf_io_reload(&node->leaf_io);
     if (before != NULL)
         password_verifier_forget(&node->password_verifier);

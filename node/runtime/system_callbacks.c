@@ -323,8 +323,36 @@ static void close_newest(void *arg, const struct account *account, uint32_t coun
     free(cids.items);
 }
 
-void system_callbacks_open(struct node *node)
+/* --- operator mode ----------------------------------------------------------------------------- */
+
+struct change_command {
+    struct command command; /* first */
+    void (*visit)(void *context, struct shard *shard);
+    void *context;
+};
+
+static void change_shard(struct worker *worker, struct command *command)
 {
+    struct change_command *change = (struct change_command *)command;
+
+    change->visit(change->context, &worker->shard);
+}
+
+static void change_shards(void *arg, void (*visit)(void *context, struct shard *shard),
+                          void *context)
+{
+    struct node *node = arg;
+    struct change_command command = {
+        .command.run = change_shard, .visit = visit, .context = context};
+
+    for (unsigned i = 0; i < node->worker_count; i++)
+        worker_call(&node->workers[i], &command.command);
+}
+
+bool system_callbacks_open(struct node *node)
+{
+    const struct loaded_callbacks of_accounts = {
+        .arg = node, .visit_shards = change_shards, .free_closing = worker_free_peer};
     const struct system_callbacks callbacks = {.arg = node,
                                                .wall_ns = clock_wall_ns,
                                                .measure = measure,
@@ -336,4 +364,5 @@ void system_callbacks_open(struct node *node)
                                                .close_newest = close_newest};
 
     system_account_open(&node->system_account, &node->workers[0].shard, &callbacks);
+    return loaded_accounts_open(&node->loaded_accounts, &node->workers[0].shard, &of_accounts);
 }

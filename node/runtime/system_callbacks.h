@@ -6,9 +6,12 @@
 #ifndef NATTER_NODE_RUNTIME_SYSTEM_CALLBACKS_H
 #define NATTER_NODE_RUNTIME_SYSTEM_CALLBACKS_H
 
+#include <stdbool.h>
+
 struct node;
 
-/* Opens node->system_account. Call it before the workers run, and after monitoring_open(). */
-void system_callbacks_open(struct node *node);
+/* Opens node->system_account and node->loaded_accounts. Call it before the workers run, and after monitoring_open().
+ * False if the resolver cannot be opened. */
+bool system_callbacks_open(struct node *node);
 
 #endif

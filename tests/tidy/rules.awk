@@ -122,6 +122,7 @@ BEGIN {
     broker = layer("node/broker/delivery", broker)
     broker = layer("node/broker/work_queue", broker)
     broker = layer("node/broker/system_account", broker)
+    broker = layer("node/broker/operator", broker)
     broker = layer("node/broker/session", broker)
     node = layer("node/monitor", broker " " settings)
     node = layer("node/runtime/settings", node)

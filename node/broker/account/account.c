@@ -34,6 +34,7 @@ void account_fini(struct account *account)
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
     table_fini(&account->unannounced);
+    table_fini(&account->peers);
     free(account->import_changes);
     free(account->name);
 }

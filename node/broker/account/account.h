@@ -209,6 +209,10 @@ struct account {
     /* In operator mode, from its token. NULL: it is not loaded, has expired or was deleted. Any shard may use the claims
      * until its turn ends, or take a reference. Other threads must not read the pointer. */
     _Atomic(struct account_claims *) claims;
+    _Atomic bool
+        is_withdrawn; /* it has lost its claims because resolver_preload no longer has it */
+    bool is_loaded; /* operator/loaded_accounts.h configures it, so a reload does not; home shard */
+    struct table peers; /* only in operator mode: see login_enter_account(); under <lock> */
     /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards
      * get the new options. */
     bool has_new_streams;

@@ -185,13 +185,13 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
         struct account *account = accounts_take(accounts, bytes_of_str(configured->name));
 
         is_complete &= account != NULL;
-        if (account == NULL)
+        if (account == NULL || account->is_loaded)
             continue;
         account->is_configured = true;
         is_complete &= account_configure(account, configured);
     }
     for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
-        if (!a->is_configured)
+        if (!a->is_configured && !a->is_loaded)
             is_complete &= account_configure(a, NULL);
     }
     accounts->has_new_options = true;

@@ -400,7 +400,7 @@ void client_options_changed(struct peer *p)
 {
     struct client *c = client_of(p);
     const struct options *options = p->shard->options;
-    uint32_t payload_max = account_payload_max(c->account, options->max_payload);
+    uint32_t payload_max = login_payload_max(p, c->account);
     bool has_changed = p->limits.payload_max != 0 && p->limits.payload_max != payload_max;
 
     p->limits.control_line_max = (uint32_t)options->max_control_line;
@@ -524,8 +524,14 @@ enum status client_join(struct client *c, struct account *account)
     assert(table_count(&c->subs) == 0);
     if (!account_enter(account))
         return STATUS_ACCOUNT_FULL;
-    if (c->login.is_admitted)
+    if (!login_enter_account(&c->peer, account)) {
+        account_leave(account);
+        return STATUS_OUT_OF_MEMORY;
+    }
+    if (c->login.is_admitted) {
+        login_leave_account(&c->peer, c->account);
         account_leave(c->account);
+    }
     if (c->is_logged_in) {
         atomic_fetch_sub(&c->account->logged_in, 1);
         atomic_fetch_add(&account->logged_in, 1);
@@ -604,6 +610,7 @@ void client_free(struct peer *p)
         struct shard_stats traffic = peer_traffic(p);
 
         usage_gather(&c->account->past, &traffic);
+        login_leave_account(p, c->account);
         if (!c->login.is_turned_away)
             account_leave(c->account);
     }

@@ -78,7 +78,7 @@ struct client *client_new(const struct peer_setup *setup);
 
 /* Moves the client to an account, whose limits then apply. It must have no subscriptions and no
  * messages gathered for delivery. Only admitted clients count towards an account's connections.
- *   STATUS_ACCOUNT_FULL  it stays in its account */
+ *   STATUS_ACCOUNT_FULL, STATUS_OUT_OF_MEMORY  it stays in its account */
 enum status client_join(struct client *c, struct account *account);
 
 /* The client turns out to use another protocol of its port. Its next operation must be CONNECT. */

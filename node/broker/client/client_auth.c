@@ -123,6 +123,10 @@ static enum status accept_client(struct peer *p, const struct user *user)
     enum status st = apply_user(client_of(p), user, false);
 
     connect_forget_secrets(&client_of(p)->connect);
+    client_options_changed(p); /* the user may have its own max_payload */
+    if (st == STATUS_OK && user != NULL && user->kind == AUTH_OPERATOR &&
+        login_is_at_subscription_limit(p, 0))
+        st = STATUS_NO_SUBSCRIPTIONS_LEFT;
     if (st == STATUS_OK)
         client_send_ok(client_of(p));
     return st;

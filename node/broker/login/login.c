@@ -4,6 +4,8 @@
 #include "lib/nats/connect.h"
 #include "node/auth/certificate.h"
 #include "node/auth/credentials.h"
+#include "node/auth/operator/operator.h"
+#include "node/auth/operator/user_claims.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/login/task.h"
 #include "node/broker/shard/broker.h"
@@ -27,6 +29,31 @@ static const struct user *if_allowed(const struct login *login, const struct use
     return user != NULL && user_allows_connection(user, login->type) ? user : NULL;
 }
 
+static bool has_operator(const struct peer *p)
+{
+    return p->shard->broker->loaded_accounts != NULL;
+}
+
+/* Judges a user by the claims that its account has now. *current gets a reference for the caller, or NULL. */
+static enum status judge_by_account(struct peer *p, const struct user *user,
+                                    const struct user **current)
+{
+    static const enum status statuses[] = {[USER_STAYS] = STATUS_OK,
+                                           [USER_REVOKED] = STATUS_AUTH_REVOKED,
+                                           [USER_ACCOUNT_EXPIRED] = STATUS_ACCOUNT_EXPIRED,
+                                           [USER_NOT_AUTHORIZED] = STATUS_NOT_AUTHORIZED,
+                                           [USER_MUST_RECONNECT] = STATUS_ACCOUNT_CHANGED};
+    const struct account *account =
+        accounts_find(&p->shard->broker->accounts, bytes_of_str(user->account));
+    const struct account_claims *claims = account == NULL ? NULL : account->claims;
+
+    *current = NULL;
+    if (claims == NULL)
+        return account != NULL && account->is_withdrawn ? STATUS_NOT_AUTHORIZED
+                                                        : STATUS_ACCOUNT_EXPIRED;
+    return statuses[user_claims_judge(user, auth_of(p), claims, broker_wall_ns(p->shard), current)];
+}
+
 /* Returns <user> as the current configuration has it, with a reference for the caller; or NULL. */
 static const struct user *find_current(struct peer *p, const struct user *user)
 {
@@ -34,6 +61,8 @@ static const struct user *find_current(struct peer *p, const struct user *user)
 
     if (user == NULL || auth == NULL)
         return NULL;
+    if (has_operator(p))
+        return judge_by_account(p, user, &user) == STATUS_OK ? user : NULL;
     user =
         user->kind == AUTH_JWT ? tokens_renew(auth, user) : user_ref(auth_find_again(auth, user));
     if (if_allowed(login_of(p), user) != NULL)
@@ -54,7 +83,7 @@ bool login_begin(struct peer *p, enum connection_type type, bool needs_nonce)
     struct login *login = login_of(p);
 
     login->type = (uint8_t)type;
-    needs_nonce |= login_is_required(p) && auth_has_nkeys(auth_of(p));
+    needs_nonce |= has_operator(p) || (login_is_required(p) && auth_has_nkeys(auth_of(p)));
     return !needs_nonce || nonce_make(login->nonce);
 }
 
@@ -219,6 +248,8 @@ static bool keeps_user(const struct user *user, const struct connect_options *co
 {
     if (user == NULL || connect->sig != NULL)
         return false;
+    if (user->kind == AUTH_OPERATOR)
+        return connect->jwt == NULL && connect->pass == NULL && connect->auth_token == NULL;
     if (user->is_mapped && user->nkey[0] == '\0')
         return true; /* the certificate decides, whatever CONNECT says */
     return connect->pass == NULL && connect->auth_token == NULL &&
@@ -251,6 +282,10 @@ enum status login_check(struct peer *p)
         return rules->accept(p, result.user);
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
+    if (has_operator(p))
+        return connect->jwt != NULL || auth_of(p)->trust->default_sentinel != NULL
+                   ? p->shard->broker->begin_operator_login(p)
+                   : refuse_login(p, "CONNECT has no jwt");
     verdict = credentials_check(auth_of(p), &credentials, &result);
     if (verdict == CREDENTIALS_RIGHT)
         return rules->accept(p, result.user);
@@ -352,12 +387,52 @@ void login_leave_node(struct peer *p)
     login->is_counted_by_address = false;
 }
 
+bool login_enter_account(struct peer *p, struct account *account)
+{
+    bool is_listed;
+
+    if (!has_operator(p))
+        return true;
+    account_write(account);
+    is_listed = table_add(&account->peers, peer_cid_hash(p->cid), p);
+    account_write_end(account);
+    return is_listed;
+}
+
+void login_leave_account(struct peer *p, struct account *account)
+{
+    if (!has_operator(p) || account == NULL)
+        return;
+    account_write(account);
+    table_remove(&account->peers, peer_cid_hash(p->cid), p);
+    account_write_end(account);
+}
+
+/* Returns the peer's user if it has limits of its own, otherwise NULL. */
+static const struct user *limited_user(const struct peer *p)
+{
+    const struct user *user =
+        ((const struct login *)((const char *)p + p->kind->login->offset))->user;
+
+    return user != NULL && user->has_limits ? user : NULL;
+}
+
+uint32_t login_payload_max(const struct peer *p, const struct account *account)
+{
+    const struct user *user = limited_user(p);
+    uint32_t max = account_payload_max(account, p->shard->options->max_payload);
+
+    return user != NULL && (uint32_t)user->max_payload < max ? (uint32_t)user->max_payload : max;
+}
+
 bool login_is_at_subscription_limit(const struct peer *p, uint32_t count)
 {
+    const struct user *user = limited_user(p);
     int64_t max = p->shard->options->max_subscriptions;
     int64_t of_account = atomic_load(&p->kind->account_of(p)->max_subscriptions);
 
-    return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account);
+    return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account) ||
+           (user != NULL && count >= (uint32_t)user->max_subscriptions);
 }
 
 /* --- reload and end --------------------------------------------------------------------------- */
@@ -368,6 +443,8 @@ enum status login_find_again(struct peer *p, const struct user **user)
     bool is_token_user = login->user != NULL && login->user->kind == AUTH_JWT;
     bool is_found;
 
+    if (has_operator(p))
+        return judge_by_account(p, login->user, user);
     if (login_is_required(p) && login->has_credentials && login->verification == NULL) {
         *user = find_current(p, login->user);
         is_found = *user != NULL;

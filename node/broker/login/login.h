@@ -146,15 +146,24 @@ bool login_enter_address(struct peer *p, uint64_t network);
 /* Takes that back. It does nothing the second time. */
 void login_leave_node(struct peer *p);
 
-/* Whether a peer with <count> subscriptions has as many as the node or its account allows. */
+/* In operator mode, lists the peer in account->peers, so that a new token of the account finds it. False when out of
+ * memory. Call the second function when the peer changes its account, or is freed. It accepts an unlisted peer. */
+bool login_enter_account(struct peer *p, struct account *account);
+void login_leave_account(struct peer *p, struct account *account);
+
+/* Whether a peer with <count> subscriptions has as many as the node, its account or its user allows. */
 bool login_is_at_subscription_limit(const struct peer *p, uint32_t count);
+
+/* Returns the smallest max_payload of these three. */
+uint32_t login_payload_max(const struct peer *p, const struct account *account);
 
 /* --- reload and end --- */
 
 /* After a reload: finds the user of an admitted peer in the new configuration. The caller then sets it, and drops
  * its reference to *user, also after an error.
  *   STATUS_NOT_AUTHORIZED   the user is gone, has other credentials, or may not use this type of connection
- *   STATUS_ACCOUNT_CHANGED  the user has another account, or has to show its token again */
+ *   STATUS_ACCOUNT_CHANGED  the user has another account, or has to show its token again
+ *   STATUS_AUTH_REVOKED, STATUS_ACCOUNT_EXPIRED  in operator mode, where a new token of the account counts as a reload */
 enum status login_find_again(struct peer *p, const struct user **user);
 
 /* Call it before the peer is freed, when it has no subscriptions. It cancels a running check. */

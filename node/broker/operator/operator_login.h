@@ -13,7 +13,8 @@
 
 #include "node/broker/shard/peer.h"
 
-/* Begins the login with the token in the peer's CONNECT, or with default_sentinel. Errors are those of login_check(). */
+/* Begins the login with the token in the peer's CONNECT, or with default_sentinel. One of them must exist.
+ * STATUS_VERIFIER_FULL: out of memory. */
 enum status operator_login_begin(struct peer *p);
 
 /* The same with a user's <token> that a callout service has issued: it needs no signature of the nonce, and causes no

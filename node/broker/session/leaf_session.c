@@ -41,8 +41,9 @@ static uint32_t payload_max_of(const struct leaf *leaf)
 {
     int64_t max = leaf->peer.shard->options->max_payload;
 
-    return leaf->account == NULL || leaf->link.is_dialled ? (uint32_t)max
-                                                          : account_payload_max(leaf->account, max);
+    return leaf->account == NULL || leaf->link.is_dialled
+               ? (uint32_t)max
+               : login_payload_max(&leaf->peer, leaf->account);
 }
 
 /* --- the handshake ---------------------------------------------------------------------------- */
@@ -154,7 +155,8 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
     /* Several hubs may belong to one cluster, but each must receive what comes from the others. */
     snprintf(hub, sizeof hub, "hub %llu", (unsigned long long)leaf->first_cid);
     if (account == NULL ||
-        !leaf_register(leaf, account, bytes_of_str(leaf->is_hub ? hub : leaf->cluster)))
+        !leaf_register(leaf, account, bytes_of_str(leaf->is_hub ? hub : leaf->cluster)) ||
+        !login_enter_account(p, account))
         return STATUS_OUT_OF_MEMORY;
     login_rate_limit_reset(p);
     link_set_limits(&leaf->link, payload_max_of(leaf));
@@ -683,7 +685,9 @@ static void leaf_session_resumed(struct peer *p)
 
     if (leaf->connect == NULL || !leaf->login.is_admitted)
         return;
-    st = accept_leaf(leaf); /* see delay_login() */
+    st = leaf_login_options_changed(leaf); /* its account may have another token by now */
+    if (st == STATUS_OK)
+        st = accept_leaf(leaf); /* see delay_login() */
     if (st != STATUS_OK)
         peer_refuse(&leaf->peer, st);
 }
@@ -786,6 +790,7 @@ static void leaf_session_free(struct peer *p)
     leaf_events_end(leaf);
     LIST_REMOVE(leaf);
     leaf_login_forget_connect(leaf);
+    login_leave_account(p, leaf->link.account);
     login_end(p);
     leaf_rules_fini(&leaf->rules);
     value_exchange_fini(&leaf->link);

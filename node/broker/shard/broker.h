@@ -30,6 +30,8 @@ struct client;
 struct cluster;
 struct event;
 struct leafnodes;
+struct loaded_accounts;
+struct peer;
 struct shard;
 
 /* The node's part in the system account, for the folders below session. Set before the shards run. */
@@ -73,6 +75,9 @@ struct broker {
     struct account system; /* for messages between servers (system_account.h); usually "$SYS" */
     bool has_system;       /* false: there is none, and <system> is an ordinary account */
     struct system_hooks system_hooks;
+    struct loaded_accounts
+        *loaded_accounts; /* these two: see operator/; NULL without an operator */
+    enum status (*begin_operator_login)(struct peer *p);
     struct accounts accounts; /* all accounts, including these two */
 
     struct account_lock lock;                /* for the next fields */

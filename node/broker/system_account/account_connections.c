@@ -285,6 +285,25 @@ static uint32_t count_surplus(const struct broker *broker, struct account *accou
     return (uint32_t)(excess < own ? excess : own);
 }
 
+static void close_surplus(struct system_account *system, struct account *account)
+{
+    uint32_t surplus = count_surplus(system->home->broker, account);
+
+    if (surplus == 0 || system->callbacks.close_newest == NULL)
+        return;
+    log_event(LOG_WARN, "account.too_many_connections", "account=\"%s\" closed=%u", account->name,
+              surplus);
+    system->callbacks.close_newest(system->callbacks.arg, account, surplus);
+}
+
+void account_connections_limit_changed(struct system_account *system, struct account *account)
+{
+    account->tolerated_connections = 0;
+    close_surplus(system, account);
+    if (account->max_connections >= 0 && system->home->broker->has_routes)
+        ask_others(system, account);
+}
+
 static void on_surplus_due(struct deadline *deadline, uint64_t now_ns)
 {
     struct system_account *system =
@@ -293,15 +312,8 @@ static void on_surplus_due(struct deadline *deadline, uint64_t now_ns)
     const struct broker *broker = system->home->broker;
 
     (void)now_ns;
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a)) {
-        uint32_t surplus = count_surplus(broker, a);
-
-        if (surplus == 0 || system->callbacks.close_newest == NULL)
-            continue;
-        log_event(LOG_WARN, "account.too_many_connections", "account=\"%s\" closed=%u", a->name,
-                  surplus);
-        system->callbacks.close_newest(system->callbacks.arg, a, surplus);
-    }
+    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a))
+        close_surplus(system, a);
 }
 
 void account_connections_receive(struct system_account *system, struct bytes payload)

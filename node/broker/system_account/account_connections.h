@@ -83,4 +83,8 @@ void account_connections_forget(struct route *route);
 /* Returns the event with the clients of <account> on this node. NULL when out of memory. */
 char *account_connections_write(struct system_account *system, struct account *account);
 
+/* A token has set the limit of one account: closes its newest clients above that limit, and asks the other servers for
+ * their numbers. */
+void account_connections_limit_changed(struct system_account *system, struct account *account);
+
 #endif

@@ -28,10 +28,12 @@ static struct http_terms terms_of(void *arg)
                               .allowed = options->websocket_origins,
                               .is_encrypted = conn->peer->tls_version != NULL},
                   .token_cookie = options->websocket_token_cookie,
+                  .jwt_cookie = options->websocket_jwt_cookie,
                   .user_cookie = options->websocket_user_cookie,
                   .pass_cookie = options->websocket_pass_cookie,
                   .ignores_header = !options->websocket_http &&
-                                    (options->auth == NULL || options->auth->issuers == NULL)},
+                                    (options->auth == NULL || (options->auth->issuers == NULL &&
+                                                               options->auth->trust == NULL))},
         .payload_max = conn->peer->limits.payload_max,
         .has_headers = !options->no_header_support,
         .now_ns = conn->worker->shard.now_ns};

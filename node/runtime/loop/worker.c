@@ -197,15 +197,19 @@ static bool has_handshakes(const struct worker *worker)
     return ev_is_active(&worker->handshakes.sleepless);
 }
 
+void worker_free_peer(struct peer *p)
+{
+    while (!peer_shed(p))
+        continue;
+    connection_flush(p->owner);
+}
+
 void worker_free_closing(struct worker *worker)
 {
     for (struct peer *p = worker->shard.peers, *next; p != NULL; p = next) {
         next = p->next;
-        if (!peer_is_closing(p))
-            continue;
-        while (!peer_shed(p))
-            continue;
-        connection_flush(p->owner);
+        if (peer_is_closing(p))
+            worker_free_peer(p);
     }
 }
 

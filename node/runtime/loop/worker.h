@@ -107,6 +107,7 @@ void worker_stop(struct worker *worker);
 /* Ends the sessions of all closing peers now, without waiting for their turn. Their output is still written
  * afterwards. */
 void worker_free_closing(struct worker *worker);
+void worker_free_peer(struct peer *p); /* the same for one of them */
 
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */
 void worker_trim_soon(struct worker *worker);

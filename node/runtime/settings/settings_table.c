@@ -122,6 +122,9 @@ static const struct option options_table[] = {
     {"websocket.token_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
      FIELD(websocket_token_cookie), .is_reloadable = true,
      .help = "Name of the cookie with a browser's token"},
+    {"websocket.jwt_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
+     FIELD(websocket_jwt_cookie), .is_reloadable = true,
+     .help = "Name of the cookie with a browser's bearer user JWT, in operator mode"},
     {"websocket.user_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
      FIELD(websocket_user_cookie), .is_reloadable = true,
      .help = "Name of the cookie with a browser's user name"},
@@ -622,8 +625,6 @@ static const struct unsupported_option unsupported_table[] = {
     {"websocket.no_auth_user", .feature = "a no_auth_user for the WebSocket port only",
      .instead =
          "set the global no_auth_user, and give this user allowed_connection_types: [WEBSOCKET]"},
-    {"websocket.jwt_cookie", .feature = "user JWTs of an operator in cookies",
-     .instead = "use authorization.tokens with websocket.token_cookie"},
 
     /* leaf nodes */
     {"leafnodes.tls.verify_and_map leafnodes.tls.verify_cert_and_check_known_urls",

@@ -1,0 +1,506 @@
+#include "node/broker/operator/loaded_accounts.h"
+
+#include "lib/base/log.h"
+#include "node/auth/operator/operator.h"
+#include "node/broker/client/client.h"
+#include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/login/login.h"
+#include "node/broker/operator/operator_login.h"
+#include "node/broker/operator/resolver.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/system_account/system_account.h"
+
+#include <stdlib.h>
+
+#define FETCH_AGAIN_NS CLOCK_NS_A_SECOND
+#define EXPIRY_LOOK_SECONDS 3600 /* the wall clock may be set meanwhile */
+
+/* --- entries ---------------------------------------------------------------------------------- */
+
+static bool has_key(const void *item, const void *key)
+{
+    return strcmp(((const struct loaded_account *)item)->key, key) == 0;
+}
+
+struct loaded_account *loaded_accounts_find(const struct loaded_accounts *all, const char *key)
+{
+    return table_find(&all->by_key, bytes_hash(bytes_of_str(key)), has_key, key);
+}
+
+static void drop_claims(struct loaded_account *entry)
+{
+    account_claims_unref(entry->claims);
+    account_claims_unref(entry->applied);
+    imports_free(entry->imports);
+    entry->claims = entry->applied = NULL;
+    entry->imports = NULL;
+}
+
+static void remove_entry(struct loaded_account *entry)
+{
+    /* IMPORTS: the entry ends */
+    timers_cancel(&entry->all->home->timers, &entry->deadline.timer);
+    table_remove(&entry->all->by_key, bytes_hash(bytes_of_str(entry->key)), entry);
+    free(entry);
+}
+
+static void remove_if_needless(struct loaded_account *entry)
+{
+    if (entry->holds == 0 && entry->uses == 0 && entry->account == NULL)
+        remove_entry(entry);
+}
+
+void loaded_accounts_release(struct loaded_account *entry)
+{
+    entry->holds--;
+    remove_if_needless(entry);
+}
+
+static void begin_use(struct loaded_account *entry)
+{
+    if (entry->uses++ == 0 && entry->account != NULL)
+        account_hold(entry->account);
+}
+
+static void end_use(struct loaded_account *entry)
+{
+    if (--entry->uses == 0 && entry->account != NULL)
+        account_release(entry->account);
+    remove_if_needless(entry);
+}
+
+static void on_account_freed(void *all, struct account *account)
+{
+    struct loaded_account *entry = loaded_accounts_find(all, account->name);
+
+    if (!account->is_loaded)
+        return;
+    /* IMPORTS: the account is freed */
+    timers_cancel(&entry->all->home->timers, &entry->deadline.timer);
+    drop_claims(entry);
+    entry->account = NULL;
+    remove_if_needless(entry);
+}
+
+static void call_waiters(struct loaded_account *entry, const char *reason)
+{
+    while (entry->waiters != NULL) {
+        struct account_waiter *waiter = entry->waiters;
+
+        entry->waiters = waiter->next;
+        waiter->done(waiter, entry, reason);
+        end_use(entry);
+    }
+}
+
+/* --- applying changes ------------------------------------------------------------------------- */
+
+void loaded_accounts_change(struct loaded_account *entry)
+{
+    struct loaded_accounts *all = entry->all;
+
+    if (entry->is_changed)
+        return;
+    begin_use(entry);
+    entry->is_changed = true;
+    entry->next_changed = all->changed;
+    all->changed = entry;
+    if (!all->is_task_sent)
+        task_send(all->home, &all->task, SHARD_HOME);
+    all->is_task_sent = true;
+}
+
+/* An account without claims keeps its limits and mappings, because its clients publish until they are closed. */
+static void configure_account(struct loaded_account *entry)
+{
+    struct shard *home = entry->all->home;
+    struct account *account = entry->account;
+    int64_t max_subscriptions = account->max_subscriptions;
+    bool had_work_queues = account->work_queues != NULL;
+
+    entry->retired = entry->applied;
+    entry->retired_imports = entry->imports;
+    entry->applied = account_claims_ref(entry->claims != NULL ? entry->claims : entry->retired);
+    entry->imports = NULL; /* IMPORTS: make them */
+    entry->configured = entry->applied->account;
+    entry->configured.imports = entry->imports;
+    operator_share_rules(home->options->auth, &entry->configured);
+    if (!account_configure(account, &entry->configured))
+        log_ratelimited(LOG_ERROR, "account.incomplete", "account=%s reason=\"out of memory\"",
+                        entry->key);
+    entry->has_fewer_subscriptions =
+        (uint64_t)account->max_subscriptions < (uint64_t)max_subscriptions;
+    home->broker->accounts.has_new_options |= had_work_queues || account->work_queues != NULL;
+    if (entry->awaited == 0 || account->claims != NULL)
+        account->claims = entry->claims;
+    account_write(account);
+    interest_touch_all(&account->interest); /* plans know which subjects are imported services */
+    entry->needs_visit = entry->retired != NULL || table_count(&account->peers) > 0;
+    account_write_end(account);
+}
+
+static void check_peer(const struct loaded_account *entry, struct peer *p)
+{
+    struct client *c = client_of(p);
+
+    if (c != NULL)
+        p->limits.payload_max = 0; /* as in nats-server, no INFO announces the new limit */
+    p->kind->options_changed(p);
+    if (c != NULL && entry->has_fewer_subscriptions &&
+        login_is_at_subscription_limit(p, client_subscription_count(c)))
+        peer_close(p, STATUS_NO_SUBSCRIPTIONS_LEFT);
+    if (p->is_closing) /* it may still point to the old imports */
+        entry->all->callbacks.free_closing(p);
+}
+
+/* Checking a peer takes locks, and may free it. So this first collects those of the shard. Without memory for that, it
+ * searches all peers of the shard. */
+static void check_peers(const struct loaded_account *entry, struct shard *shard)
+{
+    struct account *account = entry->account;
+    uint32_t count = 0;
+    struct peer **peers;
+    struct peer *p;
+
+    account_read(account);
+    peers = calloc(table_count(&account->peers) + 1, sizeof(struct peer *));
+    for (uint32_t at = 0; peers != NULL && (p = table_next(&account->peers, &at)) != NULL;) {
+        if (p->shard == shard)
+            peers[count++] = p;
+    }
+    account_read_end(account);
+    for (uint32_t i = 0; i < count; i++)
+        check_peer(entry, peers[i]);
+    for (struct peer *next = peers == NULL ? shard->peers : NULL; (p = next) != NULL;) {
+        next = p->next;
+        if (login_of(p) != NULL && p->kind->account_of(p) == account)
+            check_peer(entry, p);
+    }
+    free(peers);
+}
+
+static void visit_shard(void *first, struct shard *shard)
+{
+    subject_mapping_clear(shard);
+    for (struct loaded_account *entry = first; entry != NULL; entry = entry->next_applied) {
+        if (entry->needs_visit)
+            check_peers(entry, shard);
+    }
+}
+
+static void finish_change(struct loaded_account *entry)
+{
+    struct shard *home = entry->all->home;
+    struct system_account *system = home->broker->system_hooks.arg;
+    struct account *account = entry->account;
+
+    if (entry->applied != NULL) {
+        account->has_new_streams = false;
+        if (entry->needs_visit)
+            last_values_note_reload(account, home->now_ns);
+        if (system != NULL && (entry->retired == NULL ||
+                               entry->retired->account.max_connections != account->max_connections))
+            account_connections_limit_changed(system, account);
+    }
+    account_claims_unref(entry->retired);
+    imports_free(entry->retired_imports);
+    entry->retired = NULL;
+    entry->retired_imports = NULL;
+    entry->needs_visit = false;
+    if (entry->claims == NULL ? !entry->is_fetching : entry->awaited == 0)
+        call_waiters(entry, "the account has ended");
+    end_use(entry);
+}
+
+/* Each shard is between two turns when it is visited, so afterwards none uses the old claims. */
+static void apply_changes(struct loaded_accounts *all)
+{
+    struct loaded_account *first = NULL;
+    bool needs_visit = false;
+
+    while (all->changed != NULL) {
+        struct loaded_account *entry = all->changed;
+
+        all->changed = entry->next_changed;
+        entry->next_applied = first;
+        first = entry;
+        if (entry->claims != NULL || entry->applied != NULL)
+            configure_account(entry);
+        needs_visit |= entry->needs_visit;
+    }
+    for (struct loaded_account *entry = first; entry != NULL; entry = entry->next_applied)
+        entry->is_changed = false;
+    if (needs_visit)
+        all->callbacks.visit_shards(all->callbacks.arg, visit_shard, first);
+    for (struct loaded_account *next; first != NULL; first = next) {
+        next = first->next_applied;
+        finish_change(first);
+    }
+}
+
+static void on_changes_due(struct task *task, struct shard *home)
+{
+    struct loaded_accounts *all = home->broker->loaded_accounts;
+
+    (void)task;
+    all->is_task_sent = false;
+    apply_changes(all);
+}
+
+/* --- tokens ----------------------------------------------------------------------------------- */
+
+static int64_t wall_seconds(const struct loaded_account *entry)
+{
+    return (int64_t)(broker_wall_ns(entry->all->home) / CLOCK_NS_A_SECOND);
+}
+
+static void set_deadline(struct loaded_account *entry)
+{
+    struct shard *home = entry->all->home;
+    uint64_t wall_ns = broker_wall_ns(home);
+    uint64_t wait_ns = FETCH_AGAIN_NS;
+
+    timers_cancel(&home->timers, &entry->deadline.timer);
+    if (entry->claims == NULL ? !entry->is_pinned : entry->claims->expires_s <= 0)
+        return;
+    if (entry->claims != NULL) {
+        int64_t left_s = entry->claims->expires_s - (int64_t)(wall_ns / CLOCK_NS_A_SECOND);
+
+        left_s = left_s < 0 ? 0 : left_s < EXPIRY_LOOK_SECONDS ? left_s : EXPIRY_LOOK_SECONDS;
+        wait_ns = (uint64_t)(left_s + 1) * CLOCK_NS_A_SECOND - wall_ns % CLOCK_NS_A_SECOND;
+    }
+    timers_set(&home->timers, &entry->deadline.timer, home->now_ns + wait_ns);
+}
+
+/* Gives the account other <claims>, or none. Returns NULL, or why it cannot have them. */
+static const char *set_claims(struct loaded_account *entry, struct account_claims *claims,
+                              bool is_withdrawn)
+{
+    const char *reason = NULL;
+
+    loaded_accounts_change(entry);
+    if (claims != NULL && !account_claims_are_current(claims, wall_seconds(entry))) {
+        reason = "the account's token has expired, or is not valid yet";
+    } else if (claims != NULL && entry->account == NULL) {
+        entry->account = broker_account(entry->all->home->broker, bytes_of_str(entry->key));
+        if (entry->account == NULL) {
+            reason = "the node has no room for the account";
+        } else {
+            entry->account->is_loaded = true;
+            account_hold(entry->account);
+        }
+    }
+    claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
+    if (claims == NULL && entry->claims != NULL)
+        entry->account->is_withdrawn = is_withdrawn;
+    account_claims_unref(entry->claims);
+    entry->claims = claims;
+    set_deadline(entry);
+    /* IMPORTS: the claims have arrived, changed or ended, or the account is unknown */
+    return reason;
+}
+
+static void fetch(struct loaded_account *entry, uint64_t network)
+{
+    (void)network;
+    if (entry->claims != NULL || entry->is_fetching)
+        return;
+    entry->is_fetching = resolver_fetch(entry->all->resolver, bytes_of_str(entry->key));
+    if (entry->is_fetching)
+        begin_use(entry);
+}
+
+static void on_fetched(void *all, const char *key, struct account_claims *claims,
+                       const char *reason)
+{
+    struct loaded_account *entry = loaded_accounts_find(all, key);
+
+    entry->is_fetching = false;
+    if (entry->claims == NULL) {
+        const char *refusal = set_claims(entry, claims, false);
+
+        if (entry->claims == NULL)
+            call_waiters(entry, refusal != NULL ? refusal : reason);
+    }
+    end_use(entry);
+}
+
+static void on_changed(void *all, struct account_claims *claims)
+{
+    struct loaded_account *entry = loaded_accounts_find(all, claims->key);
+
+    if (entry != NULL &&
+        (entry->claims == NULL || strcmp(entry->claims->token, claims->token) != 0))
+        set_claims(entry, claims, false);
+}
+
+static void on_removed(void *all, const char *key, bool is_deleted)
+{
+    struct loaded_account *entry = loaded_accounts_find(all, key);
+
+    if (entry != NULL)
+        set_claims(entry, NULL, !is_deleted);
+}
+
+static bool is_in_use(void *all, const char *key)
+{
+    return loaded_accounts_find(all, key) != NULL;
+}
+
+static void on_deadline(struct deadline *deadline, uint64_t now_ns)
+{
+    struct loaded_account *entry = (struct loaded_account *)deadline;
+
+    (void)now_ns;
+    if (entry->claims != NULL && !account_claims_are_current(entry->claims, wall_seconds(entry))) {
+        log_event(LOG_INFO, "account.expired", "account=%s", entry->key);
+        set_claims(entry, NULL, false);
+        return;
+    }
+    set_deadline(entry);
+    fetch(entry, 0);
+}
+
+static struct loaded_account *use_and_fetch(struct loaded_accounts *all, const char *key,
+                                            uint64_t network)
+{
+    struct loaded_account *entry = loaded_accounts_find(all, key);
+
+    if (entry == NULL) {
+        entry = strlen(key) == NKEY_TEXT_LEN ? calloc(1, sizeof *entry) : NULL;
+        if (entry == NULL || !table_add(&all->by_key, bytes_hash(bytes_of_str(key)), entry)) {
+            free(entry);
+            return NULL;
+        }
+        entry->all = all;
+        entry->deadline.act = on_deadline;
+        memcpy(entry->key, key, NKEY_TEXT_LEN);
+    }
+    begin_use(entry);
+    fetch(entry, network);
+    if (entry->claims != NULL || entry->is_fetching)
+        return entry;
+    end_use(entry);
+    return NULL;
+}
+
+struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const char *key)
+{
+    struct loaded_account *entry = use_and_fetch(all, key, 0);
+
+    if (entry != NULL) {
+        entry->holds++;
+        end_use(entry);
+    }
+    return entry;
+}
+
+bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
+                          struct account_waiter *waiter)
+{
+    struct loaded_account *entry = use_and_fetch(all, key, network);
+
+    if (entry == NULL)
+        return false;
+    waiter->next = entry->waiters;
+    entry->waiters = waiter;
+    if (entry->claims != NULL && !entry->is_changed && entry->awaited == 0)
+        call_waiters(entry, NULL);
+    return true;
+}
+
+/* --- start, reload and end -------------------------------------------------------------------- */
+
+static void pin(struct loaded_accounts *all, const char *key)
+{
+    struct loaded_account *entry = use_and_fetch(all, key, 0);
+
+    if (entry != NULL && entry->is_pinned)
+        end_use(entry);
+    else if (entry != NULL)
+        entry->is_pinned = true;
+}
+
+/* No login asks for these accounts. */
+static void pin_configured(struct loaded_accounts *all)
+{
+    const struct options *options = all->home->options;
+
+    if (options->auth->system_account != NULL)
+        pin(all, options->auth->system_account);
+    for (size_t i = 0; i < options->leaf_remote_count; i++)
+        pin(all, options->leaf_remotes[i].account);
+}
+
+static void keep_task(struct task *task)
+{
+    (void)task;
+}
+
+bool loaded_accounts_open(struct loaded_accounts *all, struct shard *home,
+                          const struct loaded_callbacks *callbacks)
+{
+    struct broker *broker = home->broker;
+    struct resolver_listener listener = {.arg = all,
+                                         .fetched = on_fetched,
+                                         .changed = on_changed,
+                                         .removed = on_removed,
+                                         .is_in_use = is_in_use};
+
+    if (home->options->auth == NULL || home->options->auth->trust == NULL)
+        return true;
+    *all = (struct loaded_accounts){.home = home,
+                                    .callbacks = *callbacks,
+                                    .task = {.done = on_changes_due, .discard = keep_task}};
+    all->resolver = resolver_open(home, &listener, callbacks->resolver);
+    if (all->resolver == NULL)
+        return false;
+    broker->loaded_accounts = all;
+    broker->begin_operator_login = operator_login_begin;
+    broker->accounts.on_free = on_account_freed;
+    broker->accounts.on_free_arg = all;
+    if (broker->system_hooks.arg != NULL)
+        account_connections_follow(broker->system_hooks.arg);
+    pin_configured(all);
+    return true;
+}
+
+void loaded_accounts_reload(struct loaded_accounts *all)
+{
+    struct loaded_account *entry;
+
+    if (all->resolver == NULL)
+        return;
+    resolver_reload(all->resolver);
+    for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
+        loaded_accounts_change(entry);
+        entry->uses -= entry->is_pinned; /* the change uses it, too */
+        entry->is_pinned = false;
+    }
+    pin_configured(all);
+    apply_changes(all);
+}
+
+void loaded_accounts_stop(struct loaded_accounts *all)
+{
+    struct loaded_account *entry;
+
+    resolver_close(all->resolver);
+    all->resolver = NULL;
+    for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
+        timers_cancel(&all->home->timers, &entry->deadline.timer);
+        begin_use(entry);
+        call_waiters(entry, "the node stops");
+    }
+}
+
+void loaded_accounts_fini(struct loaded_accounts *all)
+{
+    struct loaded_account *entry;
+
+    for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
+        drop_claims(entry);
+        free(entry);
+    }
+    table_fini(&all->by_key);
+}

@@ -1,0 +1,239 @@
+#include "node/broker/operator/operator_login.h"
+
+#include "lib/base/secret.h"
+#include "lib/nats/connect.h"
+#include "node/auth/operator/operator.h"
+#include "node/auth/operator/user_claims.h"
+#include "node/broker/login/login.h"
+#include "node/broker/login/task.h"
+#include "node/broker/operator/loaded_accounts.h"
+#include "node/broker/shard/broker.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum token_source { TOKEN_OF_CONNECT, TOKEN_OF_SENTINEL, TOKEN_OF_CALLOUT };
+
+struct operator_login {
+    struct task task; /* first */
+    struct account_waiter waiter;
+    uint64_t cid;
+    unsigned shard;
+    enum token_source source;
+    char *token;
+    char *signature; /* of the nonce; or NULL */
+    char nonce[sizeof((struct login *)NULL)->nonce];
+    struct user_claims claims;
+    char key[NKEY_TEXT_LEN + 1]; /* of its account */
+    struct account *held;        /* the account that it has waited for; or NULL */
+    char refusal[160];           /* for the log; or empty */
+};
+
+static void free_login(struct task *task)
+{
+    struct operator_login *l = (struct operator_login *)task;
+
+    if (l->held != NULL)
+        account_release(l->held);
+    user_claims_fini(&l->claims);
+    secret_free(l->token);
+    secret_free(l->signature);
+    free(l);
+}
+
+static void end_login(struct operator_login *l, struct shard *shard, enum status result,
+                      const struct user *user, const char *reason)
+{
+    login_answer(shard, l->cid, result, user, reason);
+    user_unref(user);
+    free_login(&l->task);
+}
+
+static const struct connect_options *connect_of(const struct peer *p)
+{
+    return p->kind->login->connect_of(p);
+}
+
+/* Returns NULL, and ends the login, if the peer is gone or the login cannot go on. */
+static struct peer *find_peer(struct operator_login *l, struct shard *shard)
+{
+    if (l->task.is_abandoned)
+        free_login(&l->task);
+    else if (l->task.is_refused)
+        end_login(l, shard, STATUS_VERIFIER_FULL, NULL, NULL);
+    else
+        return shard_find(shard, l->cid);
+    return NULL;
+}
+
+/* --- the account is loaded -------------------------------------------------------------------- */
+
+static void admit_to_account(struct operator_login *l, struct peer *p,
+                             const struct account_claims *account)
+{
+    struct user_admission at = {.auth = p->shard->options->auth,
+                                .account = account,
+                                .type = login_of(p)->type,
+                                .ip = p->ip,
+                                .wall_ns = broker_wall_ns(p->shard)};
+    const char *reason = NULL;
+    struct user *user;
+
+    l->claims.has_proof |= l->source == TOKEN_OF_CALLOUT;
+    user = user_claims_admit(&l->claims, &at, &reason);
+    /* CALLOUT: with a user, all checks of the token have passed. */
+    end_login(l, p->shard, user != NULL ? STATUS_OK : STATUS_NOT_AUTHORIZED, user, reason);
+}
+
+/* --- waiting for the account ------------------------------------------------------------------ */
+
+static void on_back_from_home(struct task *task, struct shard *shard)
+{
+    struct operator_login *l = (struct operator_login *)task;
+    struct peer *p = find_peer(l, shard);
+    const struct account_claims *account;
+    const char *reason;
+
+    if (p == NULL)
+        return;
+    account = l->held == NULL ? NULL : l->held->claims;
+    if (account == NULL)
+        reason = l->held == NULL ? l->refusal : "the account has ended";
+    else
+        reason = nats_jwt_peek(&l->claims.jwt,
+                               bytes_of_str(l->token != NULL ? l->token : connect_of(p)->jwt),
+                               NATS_JWT_USER);
+    if (reason != NULL)
+        end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);
+    else
+        admit_to_account(l, p, account);
+}
+
+static void on_account_loaded(struct account_waiter *waiter, struct loaded_account *entry,
+                              const char *reason)
+{
+    struct operator_login *l =
+        (struct operator_login *)((char *)waiter - offsetof(struct operator_login, waiter));
+
+    if (entry->claims != NULL)
+        account_hold(l->held = entry->account);
+    else
+        snprintf(l->refusal, sizeof l->refusal, "account %s: %s", entry->key, reason);
+    task_send(entry->all->home, &l->task, l->shard);
+}
+
+static void on_at_home(struct task *task, struct shard *home)
+{
+    struct operator_login *l = (struct operator_login *)task;
+
+    task->done = on_back_from_home;
+    l->waiter.done = on_account_loaded;
+    if (!task->is_abandoned &&
+        loaded_accounts_need(home->broker->loaded_accounts, l->key, task->network, &l->waiter))
+        return;
+    snprintf(l->refusal, sizeof l->refusal, "out of memory");
+    task_send(home, task, l->shard);
+}
+
+/* Anybody can make a login wait, and then disconnect. So it keeps nothing whose size the peer chooses: the token in
+ * CONNECT cannot change meanwhile, and is decoded again. */
+static void wait_for_account(struct operator_login *l, struct shard *shard)
+{
+    nats_jwt_fini(&l->claims.jwt);
+    l->claims.jwt = (struct nats_jwt){0};
+    if (l->source == TOKEN_OF_CONNECT) {
+        secret_free(l->token);
+        l->token = NULL;
+    }
+    l->task.work = NULL;
+    l->task.done = on_at_home;
+    task_send(shard, &l->task, SHARD_HOME);
+}
+
+/* --- the token -------------------------------------------------------------------------------- */
+
+/* On the thread for signatures. */
+static void read_token(struct task *task)
+{
+    struct operator_login *l = (struct operator_login *)task;
+    const char *reason = user_claims_read(&l->claims, l->token, l->nonce, l->signature);
+
+    if (reason != NULL)
+        snprintf(l->refusal, sizeof l->refusal, "%s", reason);
+    else
+        snprintf(l->key, sizeof l->key, "%s", nats_jwt_account(&l->claims.jwt));
+    secret_free(l->signature);
+    l->signature = NULL;
+}
+
+static enum status begin_login(struct peer *p, const char *token, enum token_source source);
+
+static void on_token_read(struct task *task, struct shard *shard)
+{
+    struct operator_login *l = (struct operator_login *)task;
+    const struct auth *auth = shard->options->auth;
+    const char *sentinel = l->source == TOKEN_OF_CONNECT ? auth->trust->default_sentinel : NULL;
+    struct peer *p = find_peer(l, shard);
+    const struct account *account;
+    const struct account_claims *claims;
+    const char *reason;
+
+    if (p == NULL)
+        return;
+    if (l->key[0] == '\0' && sentinel != NULL &&
+        begin_login(p, sentinel, TOKEN_OF_SENTINEL) == STATUS_OK) {
+        free_login(task);
+        return;
+    }
+    reason = l->key[0] == '\0' ? l->refusal
+             : !operator_admits_account(auth, l->key)
+                 ? "the account is not in resolver_pinned_accounts"
+                 : nats_jwt_check_time(&l->claims.jwt,
+                                       (int64_t)(broker_wall_ns(shard) / CLOCK_NS_A_SECOND));
+    account = accounts_find(&shard->broker->accounts, bytes_of_str(l->key));
+    claims = account == NULL ? NULL : account->claims;
+    if (reason != NULL)
+        end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);
+    else if (claims != NULL)
+        admit_to_account(l, p, claims);
+    else
+        wait_for_account(l, shard);
+}
+
+static enum status begin_login(struct peer *p, const char *token, enum token_source source)
+{
+    const char *signature = source == TOKEN_OF_CALLOUT ? NULL : connect_of(p)->sig;
+    struct operator_login *l = malloc(sizeof *l);
+
+    if (l == NULL)
+        return STATUS_VERIFIER_FULL;
+    *l = (struct operator_login){
+        .task = {.work = read_token, .done = on_token_read, .discard = free_login},
+        .cid = p->cid,
+        .shard = p->shard->index,
+        .source = source,
+        .token = bytes_dup(bytes_of_str(token)),
+        .signature = signature == NULL ? NULL : bytes_dup(bytes_of_str(signature))};
+    if (l->token == NULL || (signature != NULL && l->signature == NULL)) {
+        free_login(&l->task);
+        return STATUS_VERIFIER_FULL;
+    }
+    memcpy(l->nonce, login_of(p)->nonce, sizeof l->nonce);
+    login_wait(p, &l->task);
+    task_send(p->shard, &l->task, l->shard);
+    return STATUS_OK;
+}
+
+enum status operator_login_begin(struct peer *p)
+{
+    const char *token = connect_of(p)->jwt;
+
+    return token != NULL ? begin_login(p, token, TOKEN_OF_CONNECT)
+                         : begin_login(p, p->shard->options->auth->trust->default_sentinel,
+                                       TOKEN_OF_SENTINEL);
+}
+
+enum status operator_login_issued(struct peer *p, const char *token)
+{
+    return begin_login(p, token, TOKEN_OF_CALLOUT);
+}
