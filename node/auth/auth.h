@@ -107,6 +107,7 @@ struct auth_sources {
     const struct conf_value *resolver_preload;
     const struct conf_value *resolver_pinned_accounts;
     const struct conf_value *default_sentinel;
+    const struct auth *running; /* at a reload; or NULL */
     bool is_in_cluster;
     const char *no_auth_user;
     struct conf_place no_auth_user_place;

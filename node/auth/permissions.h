@@ -109,7 +109,7 @@ bool permissions_have_same_lists(const struct permissions *a, const struct permi
 
 /* --- building them, from the configuration or from a token --- */
 
-/* Reads "subject", or also "subject queue" if <may_have_queue>. The entry points into <text>. False if it is invalid. */
+/* Reads "subject", or also "subject queue" if <may_have_queue>. The entry points into <text>. False if invalid. */
 bool permission_entry_parse(struct permission_entry *entry, struct bytes text, bool may_have_queue);
 
 /* False when out of memory. The caller observes PERMISSION_ENTRIES_MAX. */

@@ -77,6 +77,7 @@ natter_unit_tests(websocket natter_out_of_memory natter_websocket natter::zlib)
 natter_unit_tests(http_nats natter_out_of_memory natter_http_nats)
 natter_unit_tests(settings natter_settings)
 natter_unit_tests(auth natter_out_of_memory natter_auth natter::sodium)
+target_compile_definitions(test_user_claims PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
 add_subdirectory(broker) # natter_broker_fixture
 natter_unit_tests(broker natter_broker_fixture natter_out_of_memory natter_broker)
 target_compile_definitions(test_lost PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")

@@ -92,11 +92,12 @@ static void read_directory(struct auth_reading *r, const struct conf_value *bloc
             o->allows_delete = auth_read_flag(r, value);
         else if (is_full && auth_is_key(value, "hard_delete"))
             o->deletes_hard = auth_read_flag(r, value);
-        else if (!auth_is_key(value, "type"))
+        else if (!auth_is_key(value, "type")) {
             auth_error_at_field(r, value,
                                 is_full
                                     ? "dir, limit, timeout, interval, allow_delete or hard_delete"
                                     : "dir, limit, timeout or ttl");
+        }
     }
     if (o->limit <= 0)
         o->limit = is_full ? 0 : CACHE_LIMIT_DEFAULT;
@@ -127,8 +128,13 @@ static void read_resolver(struct auth_reading *r, const struct conf_value *value
     }
 }
 
-static void read_preload(struct auth_reading *r, const struct conf_value *block)
+/* A reload runs on a shard, so it checks only the signatures of tokens that the <running> node does not have. */
+static void read_preload(struct auth_reading *r, const struct conf_value *block,
+                         const struct auth *running)
 {
+    const json_t *known =
+        running == NULL || running->trust == NULL ? NULL : running->trust->preload;
+
     if (block->kind != CONF_MAP)
         auth_error(r, block, "resolver_preload", "a map from keys of accounts to their tokens");
     else if (r->auth->trust->resolver.type == RESOLVER_URL && block->first != NULL)
@@ -137,16 +143,20 @@ static void read_preload(struct auth_reading *r, const struct conf_value *block)
     for (const struct conf_value *m = block->first; block->kind == CONF_MAP && m != NULL;
          m = m->next) {
         struct nats_jwt jwt;
-        const char *error = nats_jwt_read(&jwt, bytes_of_str(text_of(m)), NATS_JWT_ACCOUNT);
+        struct bytes text = bytes_of_str(text_of(m));
+        const char *error = bytes_equal_str(text, json_read_text(known, m->key))
+                                ? nats_jwt_peek(&jwt, text, NATS_JWT_ACCOUNT)
+                                : nats_jwt_read(&jwt, text, NATS_JWT_ACCOUNT);
 
         if (error == NULL && strcmp(jwt.subject, m->key) != 0)
             error = "it is the token of another account";
         if (error != NULL)
             auth_report(r, m->place, "resolver_preload: invalid account JWT: %s", error);
-        else if (!operator_trusts(r->auth->trust, jwt.issuer))
+        else if (!operator_trusts(r->auth->trust, jwt.issuer)) {
             auth_warn(r, m->place,
                       "resolver_preload: no trusted key has signed this account, so its users "
                       "cannot log in");
+        }
         if (error == NULL)
             put(r, r->auth->trust->preload, m->key, json_string(m->text));
         nats_jwt_fini(&jwt);
@@ -251,12 +261,13 @@ static void choose_system_key(struct auth_reading *r, const struct auth_sources 
     else if (key[0] != '\0' && trust->resolver.type == RESOLVER_MEMORY &&
              json_object_get(trust->preload, key) == NULL)
         error = "error resolving system account: account missing; add it to resolver_preload";
-    if (error != NULL)
+    if (error != NULL) {
         auth_report(r,
                     configured[0] != '\0' || sources->resolver == NULL
                         ? sources->system_account_place
                         : sources->resolver->place,
                     "%s", error);
+    }
 }
 
 /* --- the other options ------------------------------------------------------------------------ */
@@ -299,10 +310,11 @@ static void refuse_other_logins(struct auth_reading *r, const struct auth_source
         if (m->key != NULL && !auth_is_key(m, "timeout confirm_subscriptions"))
             refuse_option(r, m, in_tokens);
     }
-    if (r->errors == 0 && r->auth->kind != AUTH_OPEN)
+    if (r->errors == 0 && r->auth->kind != AUTH_OPEN) {
         auth_report(r, r->place,
                     "operators do not allow users to be configured directly; remove --user, --pass "
                     "and --auth");
+    }
     if (s->no_auth_user != NULL && s->no_auth_user[0] != '\0')
         auth_report(r, s->no_auth_user_place,
                     "no_auth_user not compatible with Trusted Operator; use default_sentinel");
@@ -357,7 +369,7 @@ bool operator_read(struct auth_reading *r, const struct auth_sources *s)
     else if (r->errors == errors && r->auth->trust->resolver.url == NULL)
         auth_report(r, root->place, "operators require an account resolver; set resolver");
     if (s->resolver_preload != NULL)
-        read_preload(r, s->resolver_preload);
+        read_preload(r, s->resolver_preload, s->running);
     if (r->errors == errors)
         choose_system_key(r, s, configured, named);
     read_keys(r, s->resolver_pinned_accounts, NKEY_ACCOUNT, r->auth->trust->pinned_accounts);

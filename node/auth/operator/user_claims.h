@@ -69,8 +69,9 @@ enum user_verdict {
     USER_MUST_RECONNECT /* close it without -ERR: its signing key is gone or has another scope, or memory is out */
 };
 
-/* Judges a user from user_claims_admit() by the current <auth> and <account>. With USER_STAYS, *current gets a reference
- * for the caller: to <user> itself, or to a copy with other default permissions or settings. Otherwise it is NULL. */
+/* Judges a user from user_claims_admit() by the current <auth> and <account>. With USER_STAYS, *current gets a
+ * reference for the caller: to <user> itself, or to a copy with other default permissions or settings. Otherwise it is
+ * NULL. */
 enum user_verdict user_claims_judge(const struct user *user, const struct auth *auth,
                                     const struct account_claims *account, uint64_t wall_ns,
                                     const struct user **current);

@@ -236,11 +236,12 @@ static void expand_call(struct granting *g, struct bytes call, struct bytes rest
     else if (bytes_equal_nocase(function, "subject()"))
         expand_with(g, is_of_account ? g->account->key : g->user->subject, rest, depth);
     else if (bytes_skip(&call, is_of_account ? "account-tag(" : "tag(") && call.len > 0 &&
-             call.data[call.len - 1] == ')')
+             call.data[call.len - 1] == ')') {
         expand_tags(g, is_of_account ? g->account->tags : g->user->tags,
                     bytes_of(call.data, call.len - 1), rest, depth);
-    else
+    } else {
         g->error = "unknown function in the template";
+    }
 }
 
 /* Adds an entry for each way to continue g->entry with the <rest> of its template. */

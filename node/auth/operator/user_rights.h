@@ -37,8 +37,8 @@ struct user_rights {
 const char *user_rights_read(struct user_rights *rights, const json_t *object,
                              int64_t absent_limit);
 
-/* Checks the type and the address of a connection, and the time of day. With "times" it lowers *ends_s, of which 0 means
- * never, to the end of the range. */
+/* Checks the type and the address of a connection, and the time of day. With "times" it lowers *ends_s, of which 0
+ * means never, to the end of the range. */
 const char *user_rights_check(const struct user_rights *rights, const struct user_admission *at,
                               int64_t *ends_s);
 

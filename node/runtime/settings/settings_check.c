@@ -256,10 +256,11 @@ static void check_operator(struct reading *r, const struct options *o)
     const struct auth *running = reading_running(r)->auth;
     const char *changed = running == NULL ? NULL : operator_find_change(running, o->auth);
 
-    if (changed != NULL)
+    if (changed != NULL) {
         reading_report(r, true, reading_place(r, changed, NULL),
                        "%s: a reload cannot change this in operator mode; restart the node",
                        changed);
+    }
     if (o->auth->trust == NULL)
         return;
     if (o->leaf_auth != NULL || strcmp(o->leafnode_account, AUTH_GLOBAL_ACCOUNT) != 0) {
@@ -310,6 +311,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .resolver_preload = o->resolver_preload,
                                    .resolver_pinned_accounts = o->resolver_pinned_accounts,
                                    .default_sentinel = o->default_sentinel,
+                                   .running = reading_running(r)->auth,
                                    .is_in_cluster = options_have_cluster(o),
                                    .of_nodes = options_route_permissions(o),
                                    .no_auth_user = o->no_auth_user,

@@ -48,6 +48,7 @@ static const char *const patterns[] = {
     "cluster { authorization { user: u, password: % }, routes: [ \"nats://u:x@h:1\" ] }",
     "V: %\nauthorization { token: $V }",
     "leafnodes { authorization { users: [ { nkey: % } ] } }",
+    "trusted_keys: [ a ], resolver: MEMORY, resolver_preload { A: % }, default_sentinel: a",
     "leafnodes { remotes: [ { url: % } ] }",
     "leafnodes { remotes: [ { url: h, nkey: % } ] }",
     "leafnodes { remotes: [ { url: h, credentials: % } ] }",
