@@ -168,6 +168,7 @@ static void free_unused(struct user_owner *owner)
     }
     for (size_t i = 0; i < auth->user_count; i++)
         free(auth->users[i].rate_limit);
+    json_decref(auth->default_js_domains);
     tokens_free(auth->issuers);
     operator_free(auth->trust);
     token_keys_free(auth->token_keys);

@@ -50,9 +50,6 @@ struct auth_account {
     struct last_value_option last_value;
     struct work_queue_option work_queues;
     bool uses_jetstream;     /* its clients may use the streams of nats-servers in the cluster */
-    bool has_default_domain; /* default_js_domain: its <mappings> add a domain to requests */
-    bool
-        shares_jetstream; /* default_js_domain is "": JetStream's subjects cross its leaf connections */
 };
 
 /* Returns an account that has nothing but its name. */
@@ -75,6 +72,9 @@ struct auth {
     size_t account_count;
     /* NULL: none. If every user is in this account, other clients may still connect without credentials. */
     const char *system_account;
+    bool has_jetstream;      /* the node is in a cluster, and has a system account to reach its streams */
+    const char *js_domain;   /* of that cluster; NULL: none */
+    struct json_t *default_js_domains; /* by the account's name; may be NULL */
     struct table by_name;            /* users with a name */
     struct table by_nkey;            /* users with an nkey */
     struct table by_dn;              /* users whose name is a distinguished name */
@@ -166,6 +166,13 @@ static inline bool auth_has_nkeys(const struct auth *auth)
 
 /* Returns NULL if there is no such account. Compares all names. */
 struct auth_account *auth_find_account(const struct auth *auth, const char *name);
+
+/* Returns the account's entry in default_js_domain, or NULL. "": JetStream's subjects cross its leaf connections. */
+const char *auth_default_js_domain(const struct auth *auth, const char *name);
+
+/* Adds the imports and mappings that an account needs for JetStream. Call it once, after its other imports. False when
+ * out of memory. */
+bool auth_give_jetstream(const struct auth *auth, struct auth_account *account);
 
 /* Return NULL if there is no such user. */
 const struct user *auth_find_user(const struct auth *auth, const char *name);

@@ -2,8 +2,8 @@
 #include "lib/nats/subject.h"
 #include "node/auth/auth_read.h"
 
+#include <jansson.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 /* --- what accounts need ----------------------------------------------------------------------- */
@@ -87,29 +87,34 @@ static struct auth_account *find_or_add_global(struct auth_reading *r, const cha
                                                                      : account;
 }
 
+const char *auth_default_js_domain(const struct auth *auth, const char *name)
+{
+    return json_string_value(json_object_get(auth->default_js_domains, name));
+}
+
 /* Reads one member of default_js_domain: { ACCOUNT: DOMAIN }. */
 static void read_default_domain(struct auth_reading *r, const struct conf_value *value)
 {
-    const char *system_account = r->auth->system_account;
+    struct auth *auth = r->auth;
     const char *domain = read_domain(r, value, "default_js_domain");
     struct auth_account *account = find_or_add_global(r, value->key);
+    bool has_token = auth->trust != NULL && nkey_is_valid(NKEY_ACCOUNT, value->key);
 
-    if (account == NULL || (system_account != NULL && strcmp(value->key, system_account) == 0)) {
+    if (auth->default_js_domains == NULL)
+        auth->default_js_domains = json_object();
+    if ((account == NULL && !has_token) || auth_is_system_account(auth, value->key)) {
         auth_report(r, value->key_place,
                     "default_js_domain: expected the name of an account in accounts, other than "
                     "the system account");
     } else if (domain == NULL) {
         return;
-    } else if (domain[0] == '\0') {
-        account->shares_jetstream = true;
-    } else if (account->uses_jetstream) {
+    } else if (domain[0] != '\0' && account != NULL && account->uses_jetstream) {
         auth_report(r, value->key_place,
                     "default_js_domain contains account name \"%s\" with enabled JetStream",
                     account->name);
-    } else {
-        account->has_default_domain = true;
-        if (!map_domain(account, domain, ADD_DOMAIN))
-            auth_report(r, value->place, "out of memory");
+    } else if (json_object_set_new_nocheck(auth->default_js_domains, value->key,
+                                           json_string_nocheck(domain)) != 0) {
+        auth_report(r, value->place, "out of memory");
     }
 }
 
@@ -168,47 +173,54 @@ static void mark_system_imports(const struct imports *imports, const char *syste
     }
 }
 
-static void complete_account(struct auth_reading *r, struct auth_account *account,
-                             const char *domain)
+static bool has_default_domain(const struct auth *auth, const char *name)
 {
-    const char *system_account = r->auth->system_account;
+    const char *domain = auth_default_js_domain(auth, name);
+
+    return domain != NULL && domain[0] != '\0';
+}
+
+bool auth_give_jetstream(const struct auth *auth, struct auth_account *account)
+{
     bool is_done = true;
 
-    if (account->uses_jetstream && strcmp(account->name, system_account) != 0) {
+    if (auth->has_jetstream && account->uses_jetstream &&
+        !auth_is_system_account(auth, account->name)) {
         is_done = account->imports != NULL && has_jetstream_import(account->imports);
-        is_done =
-            (is_done || import_api(account, system_account)) &&
-            (domain == NULL || domain[0] == '\0' || map_domain(account, domain, REMOVE_DOMAIN));
+        is_done = (is_done || import_api(account, auth->system_account)) &&
+                  (auth->js_domain == NULL || map_domain(account, auth->js_domain, REMOVE_DOMAIN));
+    } else if (has_default_domain(auth, account->name)) {
+        is_done = map_domain(account, auth_default_js_domain(auth, account->name), ADD_DOMAIN);
     }
-    if (!is_done)
-        auth_report(r, (struct conf_place){0}, "out of memory");
-    mark_system_imports(account->imports, system_account);
+    if (auth->has_jetstream)
+        mark_system_imports(account->imports, auth->system_account);
+    return is_done;
 }
 
 void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sources)
 {
     const struct conf_value *block = sources->jetstream;
-    const char *domain = NULL;
+    struct auth *auth = r->auth;
     struct auth_account *global;
 
     if (sources->default_js_domain != NULL)
         read_default_domains(r, sources->default_js_domain);
     if (!sources->is_in_cluster) {
         report_missing_cluster(r, block);
-        return;
-    }
-    if (block != NULL && block->kind == CONF_MAP) {
+    } else if (block != NULL && block->kind == CONF_MAP) {
         const struct conf_value *value = conf_find(block, "domain");
+        const char *domain = value == NULL ? NULL : read_domain(r, value, "jetstream.domain");
 
-        domain = value == NULL ? NULL : read_domain(r, value, "jetstream.domain");
+        auth->js_domain = domain == NULL || domain[0] == '\0' ? NULL : domain;
         if (auth_is_on(block))
             warn_of_storage_options(r, block);
     }
-    if (r->auth->system_account == NULL)
-        return; /* nobody would answer requests for streams */
-    global = take_global_account(r);
-    if (global != NULL && !global->has_default_domain)
+    auth->has_jetstream = sources->is_in_cluster && auth->system_account != NULL;
+    global = auth->has_jetstream ? take_global_account(r) : NULL;
+    if (global != NULL && !has_default_domain(auth, global->name))
         global->uses_jetstream = true;
-    for (size_t i = 0; i < r->auth->account_count; i++)
-        complete_account(r, &r->auth->accounts[i], domain);
+    for (size_t i = 0; i < auth->account_count; i++) {
+        if (!auth_give_jetstream(auth, &auth->accounts[i]))
+            auth_report(r, (struct conf_place){0}, "out of memory");
+    }
 }

@@ -152,7 +152,7 @@ static void read_exports(struct reading *r, const json_t *limits)
 
 /* --- imports --------------------------------------------------------------------------------- */
 
-/* Only the exporter's claims tell whether the token's signer and times are good: see account_claims_link(). */
+/* Only the exporter's claims tell whether the token's signer and times are good: see linked_account.c. */
 static void read_activation(struct reading *r, const char *token, struct claimed_import *import)
 {
     const struct wanted_import *wanted = &import->wanted;
@@ -297,6 +297,12 @@ static struct mappings *read_mappings(struct reading *r, const json_t *nats)
         r->undecodable = OUT_OF_MEMORY;
     json_object_foreach(object, source, list) read_mapping(r, mappings, source, list);
     return mappings;
+}
+
+struct mappings *account_claims_copy_mappings(const struct account_claims *claims)
+{
+    return read_mappings(&(struct reading){.error = &(struct account_claims_error){0}},
+                         claims->nats);
 }
 
 static int64_t read_limit(struct reading *r, const json_t *limits, const char *name)

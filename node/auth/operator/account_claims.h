@@ -40,7 +40,7 @@ struct account_claims {
     int64_t not_before_s;
     bool disallows_bearer;
 
-    /* Limits, mappings and <uses_jetstream>. It has no <imports>, because these depend on other accounts. */
+    /* Limits, mappings and <uses_jetstream>. It has no <imports>, which depend on other accounts: linked_account.h. */
     struct auth_account account;
 
     /* Members of "nats", or NULL if absent. Their JSON type is right. */
@@ -73,6 +73,9 @@ struct account_claims *account_claims_read(struct bytes token, struct account_cl
 
 struct account_claims *account_claims_ref(struct account_claims *claims); /* returns <claims> */
 void account_claims_unref(struct account_claims *claims);                 /* accepts NULL */
+
+/* Returns mappings like <account.mappings>, for the caller to change and free. NULL when out of memory. */
+struct mappings *account_claims_copy_mappings(const struct account_claims *claims);
 
 /* Whether the token is valid at this time: "exp" and "nbf". */
 static inline bool account_claims_are_current(const struct account_claims *claims, int64_t now_s)

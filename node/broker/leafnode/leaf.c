@@ -396,10 +396,9 @@ static bool attach_view(struct leaf *leaf)
 static bool shares_jetstream(const struct leaf *leaf)
 {
     const struct auth *auth = leaf->peer.shard->options->auth;
-    const struct auth_account *configured =
-        auth == NULL ? NULL : auth_find_account(auth, leaf->account->name);
+    const char *domain = auth == NULL ? NULL : auth_default_js_domain(auth, leaf->account->name);
 
-    return configured != NULL && configured->shares_jetstream;
+    return domain != NULL && domain[0] == '\0';
 }
 
 bool leaf_has_outdated_rules(const struct leaf *leaf)
