@@ -49,7 +49,7 @@ struct auth_account {
     struct rate_limit *rate_limit; /* shared by all clients of the account; NULL: none */
     struct last_value_option last_value;
     struct work_queue_option work_queues;
-    bool uses_jetstream;     /* its clients may use the streams of nats-servers in the cluster */
+    bool uses_jetstream; /* its clients may use the streams of nats-servers in the cluster */
 };
 
 /* Returns an account that has nothing but its name. */
@@ -72,13 +72,14 @@ struct auth {
     size_t account_count;
     /* NULL: none. If every user is in this account, other clients may still connect without credentials. */
     const char *system_account;
-    bool has_jetstream;      /* the node is in a cluster, and has a system account to reach its streams */
-    const char *js_domain;   /* of that cluster; NULL: none */
+    bool
+        has_jetstream; /* the node is in a cluster, and has a system account to reach its streams */
+    const char *js_domain;             /* of that cluster; NULL: none */
     struct json_t *default_js_domains; /* by the account's name; may be NULL */
-    struct table by_name;            /* users with a name */
-    struct table by_nkey;            /* users with an nkey */
-    struct table by_dn;              /* users whose name is a distinguished name */
-    bool maps_certificates;          /* verify_and_map: the certificate names the user */
+    struct table by_name;              /* users with a name */
+    struct table by_nkey;              /* users with an nkey */
+    struct table by_dn;                /* users whose name is a distinguished name */
+    bool maps_certificates;            /* verify_and_map: the certificate names the user */
     const struct user *no_auth_user; /* for clients without credentials; NULL: they are rejected */
     char decoy[PASSWORD_HASH_SIZE];  /* a hash to check unknown names against; or "" */
     int64_t timeout_ns;              /* for a client to send its credentials */

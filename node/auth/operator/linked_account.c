@@ -62,8 +62,8 @@ bool linked_account_init(struct linked_account *linked, struct account_claims *c
         link_import(linked, &claims->imports[i], with);
     operator_share_rules(with->auth, account);
     /* A domain adds mappings, and the claims must not change. */
-    if (account->mappings != NULL &&
-        (with->auth->js_domain != NULL || auth_default_js_domain(with->auth, claims->key) != NULL)) {
+    if (account->mappings != NULL && (with->auth->js_domain != NULL ||
+                                      auth_default_js_domain(with->auth, claims->key) != NULL)) {
         account->mappings = account_claims_copy_mappings(claims);
         is_complete = account->mappings != NULL;
     }

@@ -28,9 +28,11 @@ struct linking {
 /* Returns false when out of memory. The account is usable even then, but lacks a part of its imports or mappings. */
 bool linked_account_init(struct linked_account *linked, struct account_claims *claims,
                          const struct linking *with);
-void linked_account_fini(struct linked_account *linked); /* accepts a zeroed struct, and leaves one */
+void linked_account_fini(
+    struct linked_account *linked); /* accepts a zeroed struct, and leaves one */
 
 /* Whether importers get the same from both. Either may be NULL. */
-bool linked_account_has_same_exports(const struct account_claims *a, const struct account_claims *b);
+bool linked_account_has_same_exports(const struct account_claims *a,
+                                     const struct account_claims *b);
 
 #endif

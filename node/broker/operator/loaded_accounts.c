@@ -5,6 +5,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/login/login.h"
+#include "node/broker/operator/account_links.h"
 #include "node/broker/operator/operator_login.h"
 #include "node/broker/operator/resolver.h"
 #include "node/broker/shard/broker.h"
@@ -30,15 +31,12 @@ struct loaded_account *loaded_accounts_find(const struct loaded_accounts *all, c
 static void drop_claims(struct loaded_account *entry)
 {
     account_claims_unref(entry->claims);
-    account_claims_unref(entry->applied);
-    imports_free(entry->imports);
-    entry->claims = entry->applied = NULL;
-    entry->imports = NULL;
+    entry->claims = NULL;
+    linked_account_fini(&entry->linked);
 }
 
 static void remove_entry(struct loaded_account *entry)
 {
-    /* IMPORTS: the entry ends */
     timers_cancel(&entry->all->home->timers, &entry->deadline.timer);
     table_remove(&entry->all->by_key, bytes_hash(bytes_of_str(entry->key)), entry);
     free(entry);
@@ -75,9 +73,9 @@ static void on_account_freed(void *all, struct account *account)
 
     if (!account->is_loaded)
         return;
-    /* IMPORTS: the account is freed */
     timers_cancel(&entry->all->home->timers, &entry->deadline.timer);
     drop_claims(entry);
+    account_links_note_claims(entry, NULL);
     entry->account = NULL;
     remove_if_needless(entry);
 }
@@ -117,17 +115,16 @@ static void configure_account(struct loaded_account *entry)
     struct account *account = entry->account;
     int64_t max_subscriptions = account->max_subscriptions;
     bool had_work_queues = account->work_queues != NULL;
+    bool is_complete;
 
-    entry->retired = entry->applied;
-    entry->retired_imports = entry->imports;
-    entry->applied = account_claims_ref(entry->claims != NULL ? entry->claims : entry->retired);
-    entry->imports = NULL; /* IMPORTS: make them */
-    entry->configured = entry->applied->account;
-    entry->configured.imports = entry->imports;
-    operator_share_rules(home->options->auth, &entry->configured);
-    if (!account_configure(account, &entry->configured))
+    entry->retired = entry->linked;
+    is_complete =
+        account_links_make(entry, entry->claims != NULL ? entry->claims : entry->retired.claims);
+    if (!account_configure(account, &entry->linked.account) || !is_complete)
         log_ratelimited(LOG_ERROR, "account.incomplete", "account=%s reason=\"out of memory\"",
                         entry->key);
+    if (account->has_new_streams)
+        account_links_pass_on_streams(entry);
     entry->has_fewer_subscriptions =
         (uint64_t)account->max_subscriptions < (uint64_t)max_subscriptions;
     home->broker->accounts.has_new_options |= had_work_queues || account->work_queues != NULL;
@@ -135,7 +132,7 @@ static void configure_account(struct loaded_account *entry)
         account->claims = entry->claims;
     account_write(account);
     interest_touch_all(&account->interest); /* plans know which subjects are imported services */
-    entry->needs_visit = entry->retired != NULL || table_count(&account->peers) > 0;
+    entry->needs_visit = entry->retired.claims != NULL || table_count(&account->peers) > 0;
     account_write_end(account);
 }
 
@@ -194,18 +191,15 @@ static void finish_change(struct loaded_account *entry)
     struct system_account *system = home->broker->system_hooks.arg;
     struct account *account = entry->account;
 
-    if (entry->applied != NULL) {
+    if (entry->linked.claims != NULL) {
         account->has_new_streams = false;
         if (entry->needs_visit)
             last_values_note_reload(account, home->now_ns);
-        if (system != NULL && (entry->retired == NULL ||
-                               entry->retired->account.max_connections != account->max_connections))
+        if (system != NULL && (entry->retired.claims == NULL ||
+                               entry->retired.account.max_connections != account->max_connections))
             account_connections_limit_changed(system, account);
     }
-    account_claims_unref(entry->retired);
-    imports_free(entry->retired_imports);
-    entry->retired = NULL;
-    entry->retired_imports = NULL;
+    linked_account_fini(&entry->retired);
     entry->needs_visit = false;
     if (entry->claims == NULL ? !entry->is_fetching : entry->awaited == 0)
         call_waiters(entry, "the account has ended");
@@ -224,12 +218,15 @@ static void apply_changes(struct loaded_accounts *all)
         all->changed = entry->next_changed;
         entry->next_applied = first;
         first = entry;
-        if (entry->claims != NULL || entry->applied != NULL)
+        if (entry->claims != NULL || entry->linked.claims != NULL)
             configure_account(entry);
         needs_visit |= entry->needs_visit;
     }
-    for (struct loaded_account *entry = first; entry != NULL; entry = entry->next_applied)
-        entry->is_changed = false;
+    for (struct loaded_account *entry = first; entry != NULL; entry = entry->next_applied) {
+        if (entry->passes_new_streams)
+            entry->account->has_new_streams = true;
+        entry->is_changed = entry->passes_new_streams = false;
+    }
     if (needs_visit)
         all->callbacks.visit_shards(all->callbacks.arg, visit_shard, first);
     for (struct loaded_account *next; first != NULL; first = next) {
@@ -276,6 +273,7 @@ static void set_deadline(struct loaded_account *entry)
 static const char *set_claims(struct loaded_account *entry, struct account_claims *claims,
                               bool is_withdrawn)
 {
+    struct account_claims *before = entry->claims;
     const char *reason = NULL;
 
     loaded_accounts_change(entry);
@@ -293,10 +291,10 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
     if (claims == NULL && entry->claims != NULL)
         entry->account->is_withdrawn = is_withdrawn;
-    account_claims_unref(entry->claims);
     entry->claims = claims;
     set_deadline(entry);
-    /* IMPORTS: the claims have arrived, changed or ended, or the account is unknown */
+    account_links_note_claims(entry, before);
+    account_claims_unref(before);
     return reason;
 }
 
@@ -489,6 +487,7 @@ void loaded_accounts_stop(struct loaded_accounts *all)
     all->resolver = NULL;
     for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
         timers_cancel(&all->home->timers, &entry->deadline.timer);
+        account_links_stop(entry);
         begin_use(entry);
         call_waiters(entry, "the node stops");
     }
@@ -500,6 +499,7 @@ void loaded_accounts_fini(struct loaded_accounts *all)
 
     for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
         drop_claims(entry);
+        account_links_free(entry);
         free(entry);
     }
     table_fini(&all->by_key);

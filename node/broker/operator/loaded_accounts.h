@@ -14,7 +14,7 @@
 #define NATTER_NODE_BROKER_OPERATOR_LOADED_ACCOUNTS_H
 
 #include "lib/nats/nkey.h"
-#include "node/auth/operator/account_claims.h"
+#include "node/auth/operator/linked_account.h"
 #include "node/broker/login/task.h"
 #include "node/broker/shard/deadline.h"
 
@@ -66,17 +66,15 @@ struct loaded_account {
     uint32_t uses;  /* by waiters, a fetch, a change and the pin; these also hold <account> */
     bool is_pinned; /* the configuration names it */
     struct account_waiter *waiters;
-    struct auth_account configured; /* <account> points into these three */
-    struct account_claims *applied;
-    struct imports *imports;
+    struct linked_account linked; /* <account> points into it */
     bool is_changed;
     struct loaded_account *next_changed;
 
     /* while a change is applied */
     bool needs_visit; /* other shards may have used the account */
     bool has_fewer_subscriptions;
-    struct account_claims *retired;
-    struct imports *retired_imports;
+    bool passes_new_streams; /* see account_links_pass_on_streams() */
+    struct linked_account retired;
     struct loaded_account *next_applied;
 };
 

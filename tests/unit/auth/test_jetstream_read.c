@@ -138,8 +138,9 @@ Test(jetstream_read, default_domain_is_added_to_requests)
     cr_expect(maps("A", "$JS.API.INFO", "$JS.hub.API.INFO"));
     cr_expect(maps("A", "$JS.API.CONSUMER.INFO.S.C", "$JS.hub.API.CONSUMER.INFO.S.C"));
     cr_expect(maps("A", "$KV.b.key", "$JS.hub.API.$KV.b.key"));
-    cr_expect(!account("A")->shares_jetstream);
-    cr_expect(account("B")->shares_jetstream && account("B")->mappings == NULL);
+    cr_expect_str_neq(auth_default_js_domain(auth, "A"), "");
+    cr_expect_str_eq(auth_default_js_domain(auth, "B"), "");
+    cr_expect_null(account("B")->mappings);
     cr_assert_not_null(build_auth(CLUSTER "default_js_domain { \"$G\": hub }"), "%s", complaints);
     cr_expect(maps("$G", "$OBJ.b.M.x", "$JS.hub.API.$OBJ.b.M.x"));
     cr_expect_eq(count_imports("$G"), 0);
