@@ -188,6 +188,8 @@ static void check_local_subject(struct reading *r, const struct wanted_import *w
     struct subject_transform *transform = subject_transform_new(
         bytes_of_str(wanted->subject), bytes_of_str(wanted->to), TRANSFORM_REVERSIBLE, &refusal);
 
+    if (strcmp(refusal.text, OUT_OF_MEMORY) == 0)
+        r->undecodable = OUT_OF_MEMORY;
     require(r, transform != NULL, "local subject \"%.100s\": %.200s", wanted->to, refusal.text);
     subject_transform_free(transform);
 }
@@ -301,8 +303,13 @@ static struct mappings *read_mappings(struct reading *r, const json_t *nats)
 
 struct mappings *account_claims_copy_mappings(const struct account_claims *claims)
 {
-    return read_mappings(&(struct reading){.error = &(struct account_claims_error){0}},
-                         claims->nats);
+    struct reading r = {.error = &(struct account_claims_error){0}};
+    struct mappings *mappings = read_mappings(&r, claims->nats);
+
+    if (!has_failed(&r))
+        return mappings;
+    mappings_free(mappings);
+    return NULL;
 }
 
 static int64_t read_limit(struct reading *r, const json_t *limits, const char *name)
