@@ -113,7 +113,9 @@ void interest_fini(struct interest *in)
     table_fini(&in->literals);
     table_fini(&in->edges);
     free(in->root);
+    free(in->changes);
     in->root = NULL;
+    in->changes = NULL;
 }
 
 /* Returns the child whose label begins with this literal token. */
@@ -321,19 +323,43 @@ static void wildcard_remove(struct interest *in, struct interest_entry *entry)
 
 static uint16_t first_token_at(struct bytes subject)
 {
-    return (uint16_t)(INTEREST_STAMPS_FULL +
+    return (uint16_t)(1 + INTEREST_STAMPS_FULL +
                       bytes_hash(first_token(subject)) % INTEREST_STAMPS_FIRST);
 }
 
-struct interest_stamp_at interest_stamp_at(struct bytes subject, uint32_t subject_hash)
+static uint16_t full_at(uint32_t hash)
 {
-    return (struct interest_stamp_at){.first = first_token_at(subject),
-                                      .full = (uint16_t)(subject_hash % INTEREST_STAMPS_FULL)};
+    return (uint16_t)(1 + hash % INTEREST_STAMPS_FULL);
+}
+
+struct interest_stamp_at interest_stamp_at(const struct interest *in, struct bytes subject,
+                                           uint32_t subject_hash)
+{
+    if (in->changes == NULL)
+        return (struct interest_stamp_at){.changes = &in->early_changes};
+    return (struct interest_stamp_at){
+        .changes = in->changes, .first = first_token_at(subject), .full = full_at(subject_hash)};
 }
 
 static void count_change(struct interest *in, uint32_t counter)
 {
-    atomic_fetch_add_explicit(&in->changes[counter], 1, memory_order_release);
+    atomic_fetch_add_explicit(in->changes == NULL ? &in->early_changes : &in->changes[counter], 1,
+                              memory_order_release);
+}
+
+/* Results with early stamps become invalid, and all later stamps are higher. */
+bool interest_split(struct interest *in)
+{
+    if (in->changes == NULL &&
+        (in->changes = calloc(INTEREST_COUNTERS, sizeof *in->changes)) != NULL)
+        in->changes[INTEREST_COUNTER_ALL] = 3 * ++in->early_changes;
+    return in->changes != NULL;
+}
+
+static void split_if_busy(struct interest *in)
+{
+    if (in->changes == NULL && in->early_changes >= INTEREST_SPLIT_CHANGES)
+        interest_split(in);
 }
 
 static uint32_t wildcard_counter(struct bytes pattern)
@@ -344,10 +370,11 @@ static uint32_t wildcard_counter(struct bytes pattern)
                                                             : first_token_at(first);
 }
 
-uint32_t interest_counter_of(struct bytes pattern)
+uint32_t interest_counter_of(const struct interest *in, struct bytes pattern)
 {
-    return subject_has_wildcard(pattern) ? wildcard_counter(pattern)
-                                         : bytes_hash(pattern) % INTEREST_STAMPS_FULL;
+    if (in->changes == NULL)
+        return INTEREST_COUNTER_ALL;
+    return subject_has_wildcard(pattern) ? wildcard_counter(pattern) : full_at(bytes_hash(pattern));
 }
 
 enum status interest_add(struct interest *in, struct interest_entry *entry)
@@ -366,7 +393,8 @@ enum status interest_add(struct interest *in, struct interest_entry *entry)
         return st;
     in->entry_count++;
     in->added_count++;
-    count_change(in, has_wildcard ? wildcard_counter(pattern) : hash % INTEREST_STAMPS_FULL);
+    split_if_busy(in);
+    count_change(in, has_wildcard ? wildcard_counter(pattern) : full_at(hash));
     return STATUS_OK;
 }
 
@@ -381,12 +409,13 @@ void interest_remove(struct interest *in, struct interest_entry *entry)
     else
         literal_remove(in, entry, hash);
     in->entry_count--;
-    count_change(in, has_wildcard ? wildcard_counter(pattern) : hash % INTEREST_STAMPS_FULL);
+    count_change(in, has_wildcard ? wildcard_counter(pattern) : full_at(hash));
 }
 
 void interest_touch(struct interest *in, const struct interest_entry *entry)
 {
-    count_change(in, interest_counter_of(pattern_of(in, entry)));
+    split_if_busy(in);
+    count_change(in, interest_counter_of(in, pattern_of(in, entry)));
 }
 
 void interest_touch_all(struct interest *in)

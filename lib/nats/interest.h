@@ -15,11 +15,12 @@
  *     *.eu.paid, >                     all subjects
  *
  * So inboxes that come and go do not invalidate other results. Stamps are counters shared by hash: a change
- * may also invalidate unrelated subjects, but is never missed. They are 64 bits wide and do not wrap around.
+ * may also invalidate unrelated subjects, but is never missed. They are 64 bits wide and do not wrap around. The
+ * counters take 10 kB, so a table has only one for all subjects until it has changed INTEREST_SPLIT_CHANGES times.
  *
  * Ownership  The table owns its nodes. Callers own the entries, and remove them before freeing them.
  * Threads    Any number of readers, or one writer; the caller does the locking. interest_stamp() needs no lock.
- * Memory     Only interest_add() allocates. */
+ * Memory     Only interest_add(), interest_touch() and interest_split() allocate. */
 #ifndef NATTER_LIB_NATS_INTEREST_H
 #define NATTER_LIB_NATS_INTEREST_H
 
@@ -48,11 +49,12 @@ struct interest_entry {
 #define INTEREST_VISITS_MAX 16384
 #define INTEREST_TOKENS_A_VISIT 16
 
-/* The counters of changes: by the hash of a whole subject, by that of its first token, and one for all subjects. */
+/* The counters of changes: one for all subjects, by the hash of a whole subject, and by that of its first token. */
+#define INTEREST_COUNTER_ALL 0
 #define INTEREST_STAMPS_FULL 1024
 #define INTEREST_STAMPS_FIRST 256
-#define INTEREST_COUNTER_ALL (INTEREST_STAMPS_FULL + INTEREST_STAMPS_FIRST)
-#define INTEREST_COUNTERS (INTEREST_COUNTER_ALL + 1)
+#define INTEREST_COUNTERS (1 + INTEREST_STAMPS_FULL + INTEREST_STAMPS_FIRST)
+#define INTEREST_SPLIT_CHANGES 128
 
 struct interest_node;
 
@@ -62,14 +64,18 @@ struct interest {
     struct table edges;    /* tree nodes, by parent and token */
     struct interest_node *root;
     uint64_t entry_count;
-    uint64_t added_count; /* entries added so far, including removed ones */
-    _Atomic uint64_t changes[INTEREST_COUNTERS];
+    uint64_t added_count;           /* entries added so far, including removed ones */
+    _Atomic uint64_t *changes;      /* INTEREST_COUNTERS of them; NULL until interest_split() */
+    _Atomic uint64_t early_changes; /* the only counter until then */
 };
 
 /* Prepares a table for entries whose patterns are <text_at> bytes after their start. Returns
  * false when memory is out. */
 bool interest_init(struct interest *in, size_t text_at);
 void interest_fini(struct interest *in); /* all entries must have been removed */
+
+/* Gives the table all its counters now. False when out of memory: each change then still invalidates all results. */
+bool interest_split(struct interest *in);
 
 /* Adds <entry> under its pattern. Adding an entry twice is a bug in the caller.
  *   STATUS_BAD_SUBJECT    empty token, '>' not last, or wildcards and more than INTEREST_TOKENS_MAX tokens
@@ -114,24 +120,26 @@ bool interest_find_patterns(const struct interest *in, struct bytes subject,
                             struct interest_patterns *patterns, uint32_t *visited);
 
 /* Returns the counter that a change of <pattern> increases. */
-uint32_t interest_counter_of(struct bytes pattern);
+uint32_t interest_counter_of(const struct interest *in, struct bytes pattern);
 
 /* Identifies the stamp of one subject: the sum of these two counters and INTEREST_COUNTER_ALL. */
 struct interest_stamp_at {
+    const _Atomic uint64_t *changes; /* valid until interest_fini() */
     uint16_t first;
     uint16_t full;
 };
 
-/* <subject_hash> is the subject's bytes_hash(), which callers have already. */
-struct interest_stamp_at interest_stamp_at(struct bytes subject, uint32_t subject_hash);
+/* <subject_hash> is the subject's bytes_hash(), which callers have already. Call it again for each match. */
+struct interest_stamp_at interest_stamp_at(const struct interest *in, struct bytes subject,
+                                           uint32_t subject_hash);
 
 /* Read the stamp before the match and keep it with the result. The result is valid as long as the
  * stamp is the same. */
-static inline uint64_t interest_stamp(const struct interest *in, struct interest_stamp_at at)
+static inline uint64_t interest_stamp(struct interest_stamp_at at)
 {
-    return atomic_load_explicit(&in->changes[INTEREST_COUNTER_ALL], memory_order_acquire) +
-           atomic_load_explicit(&in->changes[at.first], memory_order_acquire) +
-           atomic_load_explicit(&in->changes[at.full], memory_order_acquire);
+    return atomic_load_explicit(&at.changes[INTEREST_COUNTER_ALL], memory_order_acquire) +
+           atomic_load_explicit(&at.changes[at.first], memory_order_acquire) +
+           atomic_load_explicit(&at.changes[at.full], memory_order_acquire);
 }
 
 /* Calls <visit> for all entries, in no particular order, until it returns false. The table must not change

@@ -263,15 +263,17 @@ static bool put_accounts(struct request *request, const struct shard *shard)
 {
     struct accstatz *accstatz = request->state;
     struct account_traffic *traffic = &accstatz->traffic;
+    enum account_set set = accstatz->shows_unused ? ACCOUNTS_ALL : ACCOUNTS_LOCAL;
 
     (void)shard;
     for (; accstatz->next != NULL && accstatz->next->index < traffic->count;
-         accstatz->next = accounts_next(accstatz->next)) {
+         accstatz->next = accounts_next_in(accstatz->next, set)) {
         struct account *a = accstatz->next;
 
         if (request_must_pause(request))
             return false;
-        if ((accstatz->shows_unused ||
+        if (account_is_in(a, set) &&
+            (accstatz->shows_unused ||
              atomic_load(&a->connections) + atomic_load(&a->leafnodes) > 0) &&
             is_named(accstatz->names, a)) {
             put_account(request, a, &traffic->sums[a->index]);
@@ -295,7 +297,7 @@ static void begin_accounts(struct request *request)
 
     accstatz->next = request->facts.broker->accounts.first;
     for (struct account *a = accstatz->next; a != NULL && a->index < traffic->count;
-         a = accounts_next(a))
+         a = accounts_next_local(a))
         usage_add(&traffic->sums[a->index], &a->past);
     request_begin(request);
     if (accstatz->names[0] == '\0') { /* clients of other accounts always ask for their own */

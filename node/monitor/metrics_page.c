@@ -79,7 +79,7 @@ static void put_last_value_metric(const struct accounts *accounts, const struct 
                                   struct buffer *out)
 {
     metrics_put_head(out, metric->name, metric->type, metric->help);
-    for (const struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
+    for (const struct account *a = accounts->first; a != NULL; a = accounts_next_local(a)) {
         struct last_value_stats stats = {0};
 
         if (!last_values_are_kept(a))
@@ -110,7 +110,8 @@ static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
 
     metrics_put_head(out, name, "counter",
                      "Time for work that delays other accounts, by the account that caused it.");
-    for (const struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
+    for (const struct account *a = accounts->first; a != NULL;
+         a = accounts_next_in(a, ACCOUNTS_TROUBLED)) {
         uint64_t heavy_ns = atomic_load(&a->work_budget.heavy_ns);
 
         if (heavy_ns == 0)
@@ -152,7 +153,8 @@ static void put_lost_by_account(const struct accounts *accounts, struct buffer *
 
     metrics_put_head(out, "natter_account_messages_lost_total", "counter",
                      "Lost messages, by their account and the reason.");
-    for (const struct account *a = accounts->first; a != NULL && left > 0; a = accounts_next(a)) {
+    for (const struct account *a = accounts->first; a != NULL && left > 0;
+         a = accounts_next_in(a, ACCOUNTS_TROUBLED)) {
         for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT && left > 0; reason++) {
             uint64_t count = atomic_load(&a->losses.by_reason[reason]);
 

@@ -32,6 +32,7 @@ struct trafficz {
     uint32_t written; /* rows of the current list */
     double seconds;
     bool lacks_memory;
+    struct accounts *accounts; /* it counts among their readers; NULL: not yet */
 };
 
 static void free_rows(void *state)
@@ -40,6 +41,8 @@ static void free_rows(void *state)
 
     for (size_t i = 0; i < TRAFFIC_LISTS; i++)
         free(z->lists[i].items);
+    if (z->accounts != NULL)
+        z->accounts->readers--;
 }
 
 /* --- collecting -------------------------------------------------------------------------------- */
@@ -243,6 +246,8 @@ void trafficz_write(struct request *request)
         .window = is_recent ? TRAFFIC_RECENT : TRAFFIC_LONG,
         .account = accounts_find(&facts->broker->accounts, bytes_of_str(account)),
         .now_ns = facts->now_ns};
+    z->accounts = facts->broker->global.all;
+    z->accounts->readers++;
     z->seconds = window_seconds(facts, z->query.window);
     request_begin(request);
     page_flag(&request->page, "enabled", !facts->options->no_traffic_stats);

@@ -298,7 +298,8 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
 {
     struct last_value_stats last_values = {0};
 
-    for (const struct account *a = facts->broker->accounts.first; a != NULL; a = accounts_next(a))
+    for (const struct account *a = facts->broker->accounts.first; a != NULL;
+         a = accounts_next_local(a))
         last_values_add_stats(a, &last_values);
     page_open(page, "natter", '{');
     page_flag(page, "reload_refused", facts->is_reload_refused);

@@ -67,10 +67,51 @@ static void on_addresses_changed(void *arg)
         membership_urls_changed(&node->cluster_io.cluster);
 }
 
+/* --- accounts -------------------------------------------------------------------------------- */
+
+#define IDLE_STEP_SECONDS 0.005 /* between the steps of a look at all accounts */
+
+static void free_idle_accounts(struct node *node, void *arg)
+{
+    struct shard *shards[SHARDS_MAX];
+
+    (void)arg;
+    for (unsigned i = 0; i < node->worker_count; i++)
+        shards[i] = &node->workers[i].shard;
+    idle_accounts_free(&node->idle_accounts, shards, node->worker_count);
+}
+
+static void look_for_idle_accounts(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    struct node *node = timer->data;
+    bool is_complete = idle_accounts_look(&node->idle_accounts, &node->workers[SHARD_HOME].shard);
+
+    (void)events;
+    if (node->idle_accounts.count > 0)
+        stop_the_world(node, free_idle_accounts, NULL);
+    ev_timer_stop(loop, timer);
+    ev_timer_set(timer, is_complete ? timer->repeat : IDLE_STEP_SECONDS, timer->repeat);
+    ev_timer_start(loop, timer);
+}
+
+static void follow_idle_time(struct node *node)
+{
+    double seconds = (double)node_options(node)->account_idle_ns / 1e9;
+
+    if (seconds == node->idle_timer.repeat)
+        return;
+    ev_timer_stop(node->workers[0].loop, &node->idle_timer);
+    ev_timer_init(&node->idle_timer, look_for_idle_accounts, seconds, seconds);
+    node->idle_timer.data = node;
+    if (seconds > 0)
+        ev_timer_start(node->workers[0].loop, &node->idle_timer);
+}
+
 void node_make_accounts(struct node *node)
 {
     const struct auth *auth = node_options(node)->auth;
 
+    follow_idle_time(node);
     if (auth != NULL && !accounts_configure(&node->broker.accounts, auth))
         log_event(LOG_ERROR, "accounts.missing",
                   "reason=\"out of memory, or more than %d accounts\"", ACCOUNTS_MAX);
@@ -379,6 +420,7 @@ void node_stop(struct node *node)
     leaf_io_stop(&node->leaf_io);
     pressure_stop(&node->pressure, node->workers[0].loop);
     balance_stop(&node->balance);
+    ev_timer_stop(node->workers[0].loop, &node->idle_timer);
     password_verifier_stop(&node->password_verifier);
     stop_workers(node);
     loaded_accounts_stop(&node->loaded_accounts);

@@ -12,6 +12,7 @@
 #include "lib/process/file_watch.h"
 #include "node/broker/operator/loaded_accounts.h"
 #include "node/broker/options.h"
+#include "node/broker/session/idle_accounts.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/system_account/system_account.h"
 #include "node/monitor/monitor.h"
@@ -56,6 +57,8 @@ struct node {
     struct pressure pressure;
     struct meter meter;
     struct monitor monitor;
+    struct idle_accounts idle_accounts;
+    ev_timer idle_timer; /* for their next step; it repeats after account_idle_time */
     bool is_leaving;
     bool is_flushing;            /* waits for the answers to cluster_flush() */
     bool has_left_cluster;       /* its routes have been closed */

@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "tests/threads/clients.h"
 #include "tests/threads/nodes.h"
+#include "tests/threads/nomads.h"
 #include "tests/threads/proxy.h"
 #include "tests/threads/require.h"
 #include "tests/threads/traffic.h"
@@ -248,6 +249,8 @@ int main(void)
     lost_at_start = nodes_count_lost().total;
     for (unsigned long long i = 0; i < cycles; i++) {
         open_lanes();
+        if (i == 0)
+            nomads_wander(run_round);
         traffic_flood();
         run_rounds(FEW_ROUNDS);
         wait_for_messages();

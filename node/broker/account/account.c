@@ -5,6 +5,7 @@
 #include "node/auth/imports.h"
 #include "node/auth/key_rules.h"
 #include "node/auth/mappings.h"
+#include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
 
 #include <stddef.h>
@@ -12,20 +13,30 @@
 
 static const struct account_limits unlimited = {-1, -1, -1, -1};
 
-bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks)
+void account_clear(struct account *account, const struct lock_callbacks *locks)
 {
-    *account = (struct account){
-        .name = bytes_dup(name), .name_len = (uint32_t)name.len, .lock.callbacks = locks};
-    if (account->name == NULL)
-        return false;
-    if (!interest_init(&account->interest, offsetof(struct subscription, text))) {
-        free(account->name);
-        *account = (struct account){0};
-        return false;
-    }
+    *account = (struct account){.lock.callbacks = locks};
     local_interest_init(&account->local_interest);
     account_set_limits(account, &unlimited);
+}
+
+bool account_set_name(struct account *account, struct bytes name)
+{
+    char *copy = bytes_dup(name);
+
+    if (copy == NULL || !interest_init(&account->interest, offsetof(struct subscription, text))) {
+        free(copy);
+        return false;
+    }
+    account->name = copy;
+    account->name_len = (uint32_t)name.len;
     return true;
+}
+
+bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks)
+{
+    account_clear(account, locks);
+    return account_set_name(account, name);
 }
 
 void account_fini(struct account *account)
@@ -100,8 +111,7 @@ static void list_if_changed(struct account *account)
     account->next_changed = atomic_load_explicit(&changes->first, memory_order_relaxed);
     while (!atomic_compare_exchange_weak(&changes->first, &account->next_changed, account))
         continue;
-    atomic_store_explicit(&account->interest_count, account->interest_count + 1,
-                          memory_order_release);
+    atomic_store_explicit(&account->interest_count, ++account->listings, memory_order_release);
 }
 
 /* Of this node's clients. */
@@ -308,10 +318,19 @@ static void tell_work_queues(struct account *account, struct subscription *sub, 
         hooks->note_subscription(account, sub, is_added);
 }
 
+static void count_subscription(const struct account *account, const struct interest_source *source,
+                               int change)
+{
+    if (!source->is_node && account->all != NULL)
+        atomic_fetch_add_explicit(&account->all->subscriptions, (uint64_t)change,
+                                  memory_order_relaxed);
+}
+
 static void remove_interest(struct account *account, struct subscription *sub,
                             const struct interest_source *source)
 {
     tell_work_queues(account, sub, false);
+    count_subscription(account, source, -1);
     interest_remove(&account->interest, &sub->entry);
     if (subscription_is_plain(sub) || !table_remove(&account->unannounced, hash_of(sub), sub))
         withdraw(account, sub, source);
@@ -329,6 +348,8 @@ enum status account_add_from(struct account *account, struct subscription *sub,
         return STATUS_OUT_OF_MEMORY;
     }
     tell_work_queues(account, sub, true);
+    count_subscription(account, source, 1);
+    account_note_use(account);
     list_if_changed(account);
     return STATUS_OK;
 }

@@ -24,6 +24,7 @@
 
 struct account;
 struct account_claims;
+struct accounts;
 struct client;
 struct event;
 struct import_change;
@@ -166,11 +167,12 @@ struct work_hooks {
 struct account {
     char *name;
     uint32_t name_len;
-    uint32_t index;           /* accounts are numbered in the order of creation */
+    uint32_t index;           /* its place in accounts.h; a later account may get it again */
     struct interest interest; /* subscriptions of this node's clients and of other nodes */
     struct local_interest local_interest; /* what other nodes are told */
     bool has_cluster;                /* the node may have routes, so maintain <local_interest> */
-    _Atomic uint64_t interest_count; /* how often it was listed in <changes>: see cluster/lane.h */
+    _Atomic uint64_t interest_count; /* <listings> after its last one, or 0: see cluster/lane.h */
+    uint64_t listings;               /* in <changes>, of all accounts that have had its index */
     struct leaf_interest leaf_interest; /* what leaf nodes and hubs are told */
     struct account_lock lock;
 
@@ -233,21 +235,27 @@ struct account {
     struct table unannounced; /* subscriptions: see account_set_announced() */
 
     _Atomic uint32_t holds; /* see account_hold() */
-    _Atomic(struct account *) next;
-    struct account *next_in_bucket;
+    _Atomic bool is_idle;   /* it has not been used since the last look of idle_accounts.h */
+    _Atomic uint8_t sets;   /* one bit for each enum account_set */
+    struct accounts *all;   /* NULL: it belongs to no node */
+    struct account *next_in_bucket;  /* or the next vacant one */
     struct account_changes *changes; /* NULL: changes are not listed */
     struct account *next_changed;
     struct account *next_locked; /* these two are for accounts_lock_several() */
     bool is_locked;
-    bool is_listed;     /* is in <changes>, or was just taken from there; under <lock> */
-    bool is_owned;      /* accounts_fini() frees it */
-    bool is_configured; /* for accounts_configure(): it is in the configuration */
+    bool is_listed;             /* is in <changes>, or was just taken from there; under <lock> */
+    bool is_owned;              /* accounts_fini() frees it */
+    _Atomic bool is_configured; /* it is in the configuration: see accounts_configure() */
 };
 
-/* Returns false if memory runs out; the account is then zeroed, and account_fini() is safe. <locks> may be NULL,
+/* Returns false if memory runs out; account_fini() is then not needed, but safe. <locks> may be NULL,
  * and must outlive the account. */
 bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks);
 void account_fini(struct account *account); /* call it after all clients have left */
+
+/* The two halves of account_init(). Until the second has succeeded, the account has no name and no interest. */
+void account_clear(struct account *account, const struct lock_callbacks *locks);
+bool account_set_name(struct account *account, struct bytes name);
 
 /* Memory that the account causes, as far as it is known. Any thread. */
 static inline uint64_t account_memory_bytes(const struct account *account)

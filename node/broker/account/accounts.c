@@ -7,22 +7,21 @@
 #include <stdlib.h>
 
 static_assert(AUTH_ACCOUNT_NAME_MAX <= ACCOUNT_NAME_MAX, "configured names are valid");
-static_assert(AUTH_ACCOUNTS_MAX + ACCOUNTS_REMOTE_MAX <= ACCOUNTS_MAX,
-              "configured accounts always have room");
+static_assert(AUTH_ACCOUNTS_MAX <= ACCOUNTS_MAX / 4, "configured accounts always have room");
 
 void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks)
 {
     *accounts =
         (struct accounts){.lock.callbacks = locks,
+                          .count_max = ACCOUNTS_MAX,
+                          .pages = {&accounts->first_page},
                           .last_values = {.due_ns = UINT64_MAX, .presence_due_ns = UINT64_MAX}};
 }
 
 void accounts_fini(struct accounts *accounts)
 {
-    struct account *account = accounts->first;
-
-    while (account != NULL) {
-        struct account *next = accounts_next(account);
+    for (uint32_t i = 0; i < accounts->count; i++) {
+        struct account *account = accounts_at(accounts, i);
 
         last_values_fini(account);
         if (account->work != NULL)
@@ -31,35 +30,54 @@ void accounts_fini(struct accounts *accounts)
             account_fini(account);
             free(account);
         }
-        account = next;
     }
+    for (size_t i = 1; i < ACCOUNTS_MAX / ACCOUNTS_A_PAGE; i++)
+        free(accounts->pages[i]);
+    free(accounts->more_buckets);
     accounts_init(accounts, NULL);
 }
 
 /* --- lookup ---------------------------------------------------------------------------------- */
 
-static uint32_t bucket_of(struct bytes name)
+struct account *accounts_next_in(const struct account *account, enum account_set set)
 {
-    return bytes_hash(name) % ACCOUNTS_BUCKETS;
+    const struct accounts *accounts = account->all;
+
+    for (uint32_t i = account->index + 1; i < atomic_load(&accounts->count); i = (i | 63) + 1) {
+        const struct account_page *page = accounts->pages[i / ACCOUNTS_A_PAGE];
+        uint64_t bits = atomic_load(&page->sets[set][i % ACCOUNTS_A_PAGE / 64]) >> i % 64;
+
+        if (bits != 0)
+            return accounts_at(accounts, i + (uint32_t)__builtin_ctzll(bits));
+    }
+    return NULL;
 }
 
 uint64_t accounts_count_clients(const struct accounts *accounts)
 {
     uint64_t count = 0;
 
-    for (const struct account *a = accounts->first; a != NULL; a = accounts_next(a))
+    for (const struct account *a = accounts->first; a != NULL; a = accounts_next_local(a))
         count += atomic_load_explicit(&a->logged_in, memory_order_relaxed);
     return count;
 }
 
-struct account *accounts_find(const struct accounts *accounts, struct bytes name)
+static struct account *find_in_bucket(struct account *account, struct bytes name)
 {
-    struct account *account =
-        atomic_load_explicit(&accounts->buckets[bucket_of(name)], memory_order_acquire);
-
     while (account != NULL && !bytes_equal(account_name(account), name))
         account = account->next_in_bucket;
     return account;
+}
+
+/* Each account has its bucket for good, so no table is ever rebuilt under a reader. */
+struct account *accounts_find(const struct accounts *accounts, struct bytes name)
+{
+    uint32_t hash = bytes_hash(name);
+    struct account *account = find_in_bucket(accounts->buckets[hash % ACCOUNTS_BUCKETS], name);
+
+    if (account != NULL || accounts->more_buckets == NULL)
+        return account;
+    return find_in_bucket(accounts->more_buckets[hash % ACCOUNTS_MORE_BUCKETS], name);
 }
 
 bool account_name_is_good(struct bytes name)
@@ -69,61 +87,151 @@ bool account_name_is_good(struct bytes name)
 
 /* --- creation -------------------------------------------------------------------------------- */
 
-/* Publishes the account last, so that lookups without a lock only see complete accounts. */
-static void add_account(struct accounts *accounts, struct account *account)
+static _Atomic uint64_t *word_of(const struct account *account, enum account_set set)
 {
-    _Atomic(struct account *) *bucket = &accounts->buckets[bucket_of(account_name(account))];
+    return &account->all->pages[account->index / ACCOUNTS_A_PAGE]
+                ->sets[set][account->index % ACCOUNTS_A_PAGE / 64];
+}
 
+static void join_set(struct account *account, enum account_set set)
+{
+    if ((atomic_fetch_or(&account->sets, (uint8_t)(1u << set)) >> set & 1) == 0)
+        account->all->sizes[set]++;
+    atomic_fetch_or(word_of(account, set), UINT64_C(1) << account->index % 64);
+}
+
+void account_add_to(struct account *account, enum account_set set)
+{
+    if (!account_is_in(account, ACCOUNTS_ALL) || account_is_in(account, set))
+        return;
+    if (set == ACCOUNTS_LOCAL)
+        account_lock_write(&account->all->lock);
+    join_set(account, set);
+    if (set == ACCOUNTS_LOCAL)
+        account_lock_write_end(&account->all->lock);
+}
+
+static _Atomic(struct account *) *bucket_of(const struct account *account)
+{
+    uint32_t hash = bytes_hash(account_name(account));
+
+    return account->index < ACCOUNTS_A_PAGE
+               ? &account->all->buckets[hash % ACCOUNTS_BUCKETS]
+               : &account->all->more_buckets[hash % ACCOUNTS_MORE_BUCKETS];
+}
+
+/* Gives the account the next index, whose page must exist. */
+static void add_place(struct accounts *accounts, struct account *account)
+{
+    account->all = accounts;
     account->index = atomic_load(&accounts->count);
+    accounts->pages[account->index / ACCOUNTS_A_PAGE]->items[account->index % ACCOUNTS_A_PAGE] =
+        account;
+    atomic_fetch_add(&accounts->count, 1);
+}
+
+/* Publishes the account last, so that lookups without a lock only see complete accounts. */
+static void publish_account(struct accounts *accounts, struct account *account)
+{
+    _Atomic(struct account *) *bucket = bucket_of(account);
+
     account->has_cluster = accounts->has_cluster;
     account->leaf_interest.is_kept = accounts->has_leafnodes;
     account->changes = &accounts->changes;
     account->all_last_values = &accounts->last_values;
-    account->next_in_bucket = atomic_load_explicit(bucket, memory_order_relaxed);
-    atomic_store_explicit(bucket, account, memory_order_release);
-    if (accounts->last == NULL)
-        accounts->first = account;
-    else
-        atomic_store_explicit(&accounts->last->next, account, memory_order_release);
-    accounts->last = account;
-    atomic_fetch_add(&accounts->count, 1);
+    account->next_in_bucket = atomic_load(bucket);
+    join_set(account, ACCOUNTS_ALL);
+    atomic_store(bucket, account);
 }
 
 void accounts_adopt(struct accounts *accounts, struct account *account)
 {
-    add_account(accounts, account);
+    if (accounts->first == NULL)
+        accounts->first = account;
+    add_place(accounts, account);
+    publish_account(accounts, account);
+    join_set(account, ACCOUNTS_LOCAL);
+    join_set(account, ACCOUNTS_TROUBLED);
 }
 
-static struct account *account_new(struct bytes name, const struct lock_callbacks *locks)
+static void leave_vacant(struct accounts *accounts, struct account *account)
 {
-    struct account *account = malloc(sizeof *account);
-
-    if (account == NULL)
-        return NULL;
-    if (!account_init(account, name, locks)) {
-        free(account);
-        return NULL;
-    }
     account->is_owned = true;
-    return account;
+    account->next_in_bucket = accounts->vacant;
+    accounts->vacant = account;
+}
+
+/* False at the limit, or when out of memory. */
+static bool add_vacant(struct accounts *accounts)
+{
+    struct account_page **page;
+    struct account *account;
+
+    if (accounts->count >= accounts->count_max)
+        return false;
+    page = &accounts->pages[accounts->count / ACCOUNTS_A_PAGE];
+    if (*page == NULL && accounts->more_buckets == NULL)
+        accounts->more_buckets = calloc(ACCOUNTS_MORE_BUCKETS, sizeof *accounts->more_buckets);
+    if (*page == NULL && accounts->more_buckets != NULL)
+        *page = calloc(1, sizeof **page);
+    if (*page == NULL || (account = malloc(sizeof *account)) == NULL)
+        return false;
+    account_clear(account, accounts->lock.callbacks);
+    leave_vacant(accounts, account);
+    add_place(accounts, account);
+    return true;
 }
 
 struct account *accounts_take(struct accounts *accounts, struct bytes name)
 {
     struct account *account = accounts_find(accounts, name);
 
-    if (account != NULL || !account_name_is_good(name))
-        return account;
-    account_lock_write(&accounts->lock);
-    account = accounts_find(accounts, name); /* another shard may have created it */
-    if (account == NULL && atomic_load(&accounts->count) < ACCOUNTS_MAX) {
-        account = account_new(name, accounts->lock.callbacks);
-        if (account != NULL)
-            add_account(accounts, account);
+    if (account == NULL && account_name_is_good(name)) {
+        account_lock_write(&accounts->lock);
+        account = accounts_find(accounts, name); /* another shard may have created it */
+        if (account == NULL && (accounts->vacant != NULL || add_vacant(accounts)) &&
+            account_set_name(accounts->vacant, name)) {
+            account = accounts->vacant;
+            accounts->vacant = account->next_in_bucket;
+            publish_account(accounts, account);
+        }
+        account_lock_write_end(&accounts->lock);
     }
-    account_lock_write_end(&accounts->lock);
+    if (account != NULL)
+        account_note_use(account);
     return account;
 }
+
+void accounts_free(struct accounts *accounts, struct account *account)
+{
+    struct account *before;
+    uint32_t index = account->index;
+    uint64_t listings = account->listings;
+
+    account_configure(account, NULL);
+    if (accounts->on_free != NULL)
+        accounts->on_free(accounts->on_free_arg, account);
+    before = atomic_load(bucket_of(account));
+    while (before != account && before->next_in_bucket != account)
+        before = before->next_in_bucket;
+    if (before == account)
+        atomic_store(bucket_of(account), account->next_in_bucket);
+    else
+        before->next_in_bucket = account->next_in_bucket;
+    for (enum account_set set = 0; set < ACCOUNT_SETS; set++) {
+        accounts->sizes[set] -= account_is_in(account, set);
+        atomic_fetch_and(word_of(account, set), ~(UINT64_C(1) << index % 64));
+    }
+    account_fini(account);
+    account_clear(account, accounts->lock.callbacks);
+    account->all = accounts;
+    account->index = index;
+    account->listings = listings;
+    leave_vacant(accounts, account);
+    accounts->freed++;
+}
+
+/* --- configuration --------------------------------------------------------------------------- */
 
 bool account_configure(struct account *account, const struct auth_account *configured)
 {
@@ -132,6 +240,8 @@ bool account_configure(struct account *account, const struct auth_account *confi
 
     if (configured == NULL)
         configured = &none;
+    else
+        account_make_local(account);
     account_set_limits(account,
                        &(struct account_limits){.max_connections = configured->max_connections,
                                                 .max_subscriptions = configured->max_subscriptions,
@@ -158,7 +268,7 @@ static bool pass_on_new_streams(struct accounts *accounts)
 {
     bool is_passed = false;
 
-    for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
+    for (struct account *a = accounts->first; a != NULL; a = accounts_next_local(a)) {
         const struct imports *imports = atomic_load(&a->imports);
         size_t count = imports == NULL ? 0 : imports->of[IMPORT_STREAM].count;
 
@@ -178,7 +288,7 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
 {
     bool is_complete = true;
 
-    for (struct account *a = accounts->first; a != NULL; a = accounts_next(a))
+    for (struct account *a = accounts->first; a != NULL; a = accounts_next_local(a))
         a->is_configured = false;
     for (size_t i = 0; i < auth->account_count; i++) {
         const struct auth_account *configured = &auth->accounts[i];
@@ -190,7 +300,7 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
         account->is_configured = true;
         is_complete &= account_configure(account, configured);
     }
-    for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
+    for (struct account *a = accounts->first; a != NULL; a = accounts_next_local(a)) {
         if (!a->is_configured && !a->is_loaded)
             is_complete &= account_configure(a, NULL);
     }
@@ -254,7 +364,8 @@ void accounts_check(const struct accounts *accounts)
     uint32_t listed = 0;
 
     for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
-        assert(a->index == count++);
+        assert(accounts_at(accounts, a->index) == a);
+        count++;
         assert(accounts_find(accounts, account_name(a)) == a);
         assert(!a->is_locked && a->changes == &accounts->changes);
         assert(a->is_listed || !a->has_cluster || !local_interest_has_changed(&a->local_interest));
@@ -262,10 +373,14 @@ void accounts_check(const struct accounts *accounts)
         local_interest_check(&a->local_interest);
         leaf_interest_check(&a->leaf_interest);
         last_values_check(a);
+        assert(account_is_in(a, ACCOUNTS_LOCAL) || a->connections + a->leafnodes == 0);
         listed += a->is_listed;
     }
     for (struct account *a = atomic_load(&accounts->changes.first); a != NULL; a = a->next_changed)
         listed--;
     assert(listed == 0);
+    assert(count == atomic_load(&accounts->sizes[ACCOUNTS_ALL]));
+    for (struct account *a = accounts->vacant; a != NULL; a = a->next_in_bucket, count++)
+        assert(a->sets == 0 && a->holds == 0 && a->connections == 0 && a->name == NULL);
     assert(count == atomic_load(&accounts->count));
 }

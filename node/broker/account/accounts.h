@@ -2,16 +2,17 @@
  *
  * An account is created when it is first named: by the configuration, or by another node that has subscribers
  * in it. So a node already knows the interest of other nodes when the first client of an account connects.
- * Accounts stay until the node stops: plans, interest and messages between shards point to them, on every
- * shard.
+ *
+ * session/idle_accounts.h frees accounts that are unused. Their structs stay, vacant, and the next new accounts take
+ * them, with their indexes. So a walk may pause at an account that is freed meanwhile. It must then ask
+ * account_is_in(), and can go on from there. Everybody else who keeps a pointer must hold the account.
  *
  * Ownership  Owns all accounts except those given to accounts_adopt().
  * Threads    Any shard may look up an account, and walk through all, without a lock. <lock> is only for creating an
- *            account, and for accounts_lock_several(). The list of changed accounts has no lock.
- * Cost       About 11 kB for an account without interest.
- * Limits     ACCOUNTS_MAX. No accounts are created for other nodes beyond ACCOUNTS_REMOTE_MAX, so that
- *            configured accounts always have room. The interest of other nodes in further accounts is ignored
- *            and counted. */
+ *            account, for making it local, and for accounts_lock_several(). The list of changed accounts has no lock.
+ * Cost       About 1.1 kB for an account without interest, and 1 MB for a node with more than ACCOUNTS_A_PAGE.
+ * Limits     <count_max>. No accounts are created for other nodes beyond three quarters of that, so that the node's own
+ *            always have room. The interest of other nodes in further accounts is ignored and counted. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_ACCOUNTS_H
 #define NATTER_NODE_BROKER_ACCOUNT_ACCOUNTS_H
 
@@ -23,35 +24,62 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ACCOUNTS_MAX 4096
-#define ACCOUNTS_REMOTE_MAX 1024
+#define ACCOUNTS_MAX 262144
 
 /* Names are sent as one word on routes. Length in bytes. */
 #define ACCOUNT_NAME_MAX 255
 
-#define ACCOUNTS_BUCKETS 256
+#define ACCOUNTS_A_PAGE 512
+#define ACCOUNTS_BUCKETS 256 /* for the first page */
+#define ACCOUNTS_MORE_BUCKETS (ACCOUNTS_MAX / 2)
 
 struct auth;
 struct auth_account;
+
+/* Most accounts of a large cluster have nothing here but the interest of other nodes. So frequent walks take only a
+ * part of the accounts. An account stays in its sets until it is freed. The first account is in all sets. */
+enum account_set {
+    ACCOUNTS_ALL,      /* it is not vacant */
+    ACCOUNTS_LOCAL,    /* it has had a connection, a configuration or a plan on this node */
+    ACCOUNTS_TROUBLED, /* it has lost messages, caused heavy work, or been throttled */
+    ACCOUNT_SETS
+};
+
+struct account_page {
+    _Atomic uint64_t sets[ACCOUNT_SETS][ACCOUNTS_A_PAGE / 64]; /* one bit for each item */
+    struct account *items[ACCOUNTS_A_PAGE];
+};
 
 struct accounts {
     struct account_lock lock;
     struct account *locked; /* see accounts_lock_several(); linked by <next_locked> */
     bool has_cluster;
-    bool has_leafnodes; /* accounts that are added keep their leaf_interest from the start */
-    _Atomic uint32_t count;
+    bool has_leafnodes;     /* accounts that are added keep their leaf_interest from the start */
+    uint32_t count_max;     /* ACCOUNTS_MAX; tests may lower it */
+    _Atomic uint32_t count; /* with vacant ones: all indexes are below it */
+    _Atomic uint32_t sizes[ACCOUNT_SETS];
+    uint64_t freed;           /* since the start */
     _Atomic uint64_t ignored; /* names from other nodes, because there are too many accounts */
-    struct account *first;    /* linked by <next>, in order of creation */
-    struct account *last;
+    struct account *first;
+    struct account *vacant;         /* linked by <next_in_bucket> */
+    _Atomic uint64_t subscriptions; /* in all accounts, without the interest of other nodes */
     struct account_changes changes;
     struct last_values last_values;
+    uint32_t
+        readers; /* home shard: pages that keep pointers to any accounts. None is freed meanwhile */
     bool has_new_options; /* the home shard has yet to apply <work_queues> of the accounts */
     /* Optional: called just before an unused account is freed, on the home shard while all other shards are stopped.
      * The account still has its name, and no longer points into what account_configure() gave it. The function may
      * free that, and release other accounts. accounts_fini() does not call it. */
     void (*on_free)(void *arg, struct account *account);
-    void *on_free_arg;
+    /* Optional: called in the same way before some local accounts with <is_idle> are freed. It may save any of them
+     * with account_note_use(). */
+    void (*on_sweep)(void *arg);
+    void *on_free_arg;                                   /* for both */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
+    _Atomic(struct account *) *_Atomic more_buckets;     /* NULL until there is a second page */
+    struct account_page *pages[ACCOUNTS_MAX / ACCOUNTS_A_PAGE];
+    struct account_page first_page;
 };
 
 void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks);
@@ -63,9 +91,18 @@ void accounts_adopt(struct accounts *accounts, struct account *account);
 /* Returns NULL if there is no such account. */
 struct account *accounts_find(const struct accounts *accounts, struct bytes name);
 
-/* Returns the account, and creates it if needed. Returns NULL if there are ACCOUNTS_MAX, if memory
+/* Returns the account, and creates it if needed. Returns NULL if there are <count_max>, if memory
  * runs out, or if the name is invalid (account_name_is_good()). */
 struct account *accounts_take(struct accounts *accounts, struct bytes name);
+
+/* Frees an account that nothing uses or holds. Only while all shards are stopped: see session/idle_accounts.h. */
+void accounts_free(struct accounts *accounts, struct account *account);
+
+/* Begins the idle time of the account again. Any shard. */
+static inline void account_note_use(struct account *account)
+{
+    atomic_store_explicit(&account->is_idle, false, memory_order_relaxed);
+}
 
 /* An account that has been unused for the option account_idle_time is freed, unless it is in the configuration. That
  * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until
@@ -74,6 +111,7 @@ struct account *accounts_take(struct accounts *accounts, struct bytes name);
 static inline void account_hold(struct account *account)
 {
     atomic_fetch_add(&account->holds, 1);
+    account_note_use(account);
 }
 
 static inline void account_release(struct account *account)
@@ -87,10 +125,38 @@ bool account_name_is_good(struct bytes name);
 /* The number of clients that have logged in. Other connections may be anybody's. Any thread. */
 uint64_t accounts_count_clients(const struct accounts *accounts);
 
-/* Iterates over all accounts, beginning with accounts->first. Any thread. */
+static inline bool account_is_in(const struct account *account, enum account_set set)
+{
+    return (atomic_load(&account->sets) >> set & 1) != 0;
+}
+
+/* Adds an account to a set, unless it is vacant. ACCOUNTS_LOCAL takes <lock> the first time, so the caller must hold no
+ * lock. Therefore no account becomes local between accounts_lock_several() and its end. Any shard. */
+void account_add_to(struct account *account, enum account_set set);
+
+static inline void account_make_local(struct account *account)
+{
+    if (!account_is_in(account, ACCOUNTS_LOCAL))
+        account_add_to(account, ACCOUNTS_LOCAL);
+}
+
+/* Iterate over a set in the order of the indexes, beginning with accounts->first. NULL at the end. Any shard. */
+struct account *accounts_next_in(const struct account *account, enum account_set set);
+
 static inline struct account *accounts_next(const struct account *account)
 {
-    return atomic_load_explicit(&account->next, memory_order_acquire);
+    return accounts_next_in(account, ACCOUNTS_ALL);
+}
+
+static inline struct account *accounts_next_local(const struct account *account)
+{
+    return accounts_next_in(account, ACCOUNTS_LOCAL);
+}
+
+/* Returns the account with an index below <count>. It may be vacant. */
+static inline struct account *accounts_at(const struct accounts *accounts, uint32_t index)
+{
+    return accounts->pages[index / ACCOUNTS_A_PAGE]->items[index % ACCOUNTS_A_PAGE];
 }
 
 /* Locks several accounts for writing, for rare changes that the plans of all of them depend on. Call the first function
@@ -107,8 +173,7 @@ void accounts_unlock_several(struct accounts *accounts);
 bool account_configure(struct account *account, const struct auth_account *configured);
 
 /* At the start and for a reload: creates the accounts of the configuration, and calls account_configure() for each
- * account of the node. Returns false if accounts are missing, because memory ran out or more than ACCOUNTS_MAX have
- * been created since the node started. */
+ * account of the node. Returns false if accounts are missing, because memory ran out or there are <count_max>. */
 bool accounts_configure(struct accounts *accounts, const struct auth *auth);
 
 /* From now on, maintain local_interest for other nodes. Call it before any shard runs. */

@@ -91,7 +91,8 @@ static void note_change(const struct importer *importer, const struct stream_imp
         exporter->import_changes = calloc(INTEREST_COUNTERS, sizeof *exporter->import_changes);
     if (exporter->import_changes == NULL)
         return;
-    exporter->import_changes[interest_counter_of(subscription_pattern(imported->sub))] =
+    exporter->import_changes[interest_counter_of(&exporter->interest,
+                                                 subscription_pattern(imported->sub))] =
         (struct import_change){.importer = importer->account,
                                .number = ++exporter->import_change_count,
                                .at_ns = importer->now_ns};
@@ -115,7 +116,7 @@ struct account *stream_import_who_changed(struct account *exporter, struct inter
         }
     }
     account_read_end(exporter);
-    return importer;
+    return importer != NULL && account_is_in(importer, ACCOUNTS_ALL) ? importer : NULL;
 }
 
 /* --- adding ---------------------------------------------------------------------------------- */

@@ -65,7 +65,7 @@ bool lane_follow_interest(struct route *link, const struct account *account, str
 {
     uint64_t count = atomic_load(&account->interest_count);
     struct shard *shard = link->peer.shard;
-    char line[sizeof "LANE AFTER  \r\n" + (size_t)2 * BYTES_U64_MAX];
+    char line[sizeof "LANE AFTER+  \r\n" + (size_t)2 * BYTES_U64_MAX];
     size_t len;
 
     if (count == link->lane->announced[account->index])
@@ -73,8 +73,8 @@ bool lane_follow_interest(struct route *link, const struct account *account, str
     link->lane->announced[account->index] = count;
     if (accounts_have_changed(&shard->broker->accounts))
         shard_messages_send_interest_changed(shard, SHARD_HOME);
-    len = (size_t)snprintf(line, sizeof line, "LANE AFTER %u %llu\r\n", account->index,
-                           (unsigned long long)count);
+    len = (size_t)snprintf(line, sizeof line, "LANE AFTER%s %u %llu\r\n", lane_verb_suffix(account),
+                           account->index, (unsigned long long)count);
     *bytes += len;
     return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
 }
@@ -158,7 +158,7 @@ enum status lane_on_line(struct route *link, struct bytes args)
     bool is_last = bytes_equal_str(verb, "LAST");
     bool receives = lane->way == LANE_IN && lane->stage <= LANE_ACTIVE;
 
-    if (bytes_equal_str(verb, "AFTER"))
+    if (bytes_equal_str(verb, "AFTER") || bytes_equal_str(verb, "AFTER+"))
         return receives ? on_after(link, args) : STATUS_PROTOCOL_ORDER;
     if (is_last || bytes_equal_str(verb, "BARRIER"))
         return receives ? on_barrier(link, args, is_last) : STATUS_PROTOCOL_ORDER;

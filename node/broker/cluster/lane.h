@@ -87,6 +87,12 @@ static inline uint64_t lane_work(uint64_t messages, uint64_t bytes)
     return messages + bytes / 256;
 }
 
+/* Older nodes refuse MARK and AFTER with a higher index, but ignore MARK+ and AFTER+. */
+static inline const char *lane_verb_suffix(const struct account *account)
+{
+    return account->index < 4096 ? "" : "+";
+}
+
 /* Returns the lane that carries this shard's messages to the route <cid>, or NULL. */
 struct route *lane_find(const struct shard *shard, uint64_t cid);
 

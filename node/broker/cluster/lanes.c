@@ -372,7 +372,7 @@ static void pass_on_drops(struct route *route)
     uint64_t missed = atomic_exchange(&route->lanes->shared.missed_accounts, 0);
 
     for (struct account *a = broker->accounts.first; a != NULL && missed != 0;
-         a = accounts_next(a)) {
+         a = accounts_next_local(a)) {
         if ((missed & route_queue_account_bit(a)) != 0 && route->link.values.link != NULL)
             broker->value_exchanges.missed(&route->link, a, bytes_of("", 0));
     }
@@ -420,7 +420,7 @@ void lanes_leave(struct cluster *cluster)
 
 bool lanes_mark_interest(struct route *route, const struct account *account, uint64_t count)
 {
-    enum { ROOM = sizeof "LANE MARK  \r\n" + (size_t)2 * BYTES_U64_MAX };
+    enum { ROOM = sizeof "LANE MARK+  \r\n" + (size_t)2 * BYTES_U64_MAX };
     struct writer *writer = &route->peer.shard->writer;
     char *line;
     size_t len;
@@ -430,8 +430,8 @@ bool lanes_mark_interest(struct route *route, const struct account *account, uin
     if (!route_queue_write_interest(&route->queue, &route->peer) ||
         (line = writer_reserve(writer, ROOM)) == NULL)
         return false;
-    len = (size_t)snprintf(line, ROOM, "LANE MARK %u %llu\r\n", account->index,
-                           (unsigned long long)count);
+    len = (size_t)snprintf(line, ROOM, "LANE MARK%s %u %llu\r\n", lane_verb_suffix(account),
+                           account->index, (unsigned long long)count);
     if (!route_queue_add_interest(&route->queue, &route->peer, account, bytes_of(line, len)))
         return false;
     writer_commit(writer, len);
@@ -521,7 +521,7 @@ enum status lanes_on_line(struct route *route, struct bytes args)
 
     if (lanes == NULL)
         return STATUS_OK;
-    if (bytes_equal_str(verb, "MARK"))
+    if (bytes_equal_str(verb, "MARK") || bytes_equal_str(verb, "MARK+"))
         return on_mark(lanes, args);
     if (bytes_equal_str(verb, "BARRIER"))
         return on_barrier(lanes, args);

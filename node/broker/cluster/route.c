@@ -80,7 +80,8 @@ bool route_ensure_account(struct route *route, struct bytes name, struct account
     *out = route_account(route, name);
     if (*out != NULL)
         return true;
-    if (!account_name_is_good(name) || atomic_load(&accounts->count) >= ACCOUNTS_REMOTE_MAX) {
+    if (!account_name_is_good(name) ||
+        atomic_load(&accounts->sizes[ACCOUNTS_ALL]) >= accounts->count_max / 4 * 3) {
         ignore_account(route, name);
         return true;
     }

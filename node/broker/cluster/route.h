@@ -71,6 +71,7 @@ struct route {
     struct route_queue queue;     /* messages that do not fit into the outbox yet */
     struct server_info info;      /* of the other node; its strings are NULL until INFO arrives */
     struct account *last_account; /* the account in the last line; NULL: none yet */
+    uint64_t freed_accounts; /* accounts.freed, when <last_account> was last known to be valid */
     bool has_logged_excess_interest; /* in the system account; logged once */
     /* too much interest in the system account: see route_has_room_again() */
     bool has_refused_interest;

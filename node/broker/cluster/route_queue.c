@@ -1,7 +1,7 @@
 #include "node/broker/cluster/route_queue.h"
 
 #include "lib/base/list.h"
-#include "node/broker/account/account.h"
+#include "node/broker/account/accounts.h"
 #include "node/broker/cluster/pending_interest.h"
 #include "node/broker/shard/shard.h"
 
@@ -13,7 +13,7 @@ struct account_queue {
     struct account_queue *newer;
     struct account_queue *next; /* of similar length */
     struct account_queue **back;
-    const struct account *account;
+    struct account *account;          /* held */
     struct pending_interest interest; /* sent before the messages */
     struct outbox messages;
     size_t before_pong; /* bytes at its front: see struct route_queue */
@@ -73,11 +73,12 @@ static struct account_queue *begin_waiting(struct route_queue *queue, const stru
 
     if (waiting == NULL)
         return NULL;
-    waiting->account = account;
+    waiting->account = (struct account *)(uintptr_t)account;
     if (!table_add(&queue->accounts, account->index, waiting)) {
         free(waiting);
         return NULL;
     }
+    account_hold(waiting->account);
     QUEUE_ADD(queue, waiting);
     add_by_length(queue, waiting);
     return waiting;
@@ -226,6 +227,7 @@ static void end_waiting(struct route_queue *queue, struct account_queue *waiting
 {
     remove_by_length(queue, waiting);
     table_remove(&queue->accounts, waiting->account->index, waiting);
+    account_release(waiting->account);
     free(waiting);
 }
 

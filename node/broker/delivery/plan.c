@@ -773,7 +773,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     cache->match_count = 0;
     cache->serial++;
     cache->built++;
-    p->stamp = interest_stamp(&account->interest, p->stamp_at);
+    p->stamp_at = interest_stamp_at(&account->interest, plan_subject(p), p->hash);
+    p->stamp = interest_stamp(p->stamp_at);
     p->import_change_count = atomic_load(&account->import_change_count);
     if (!collect_matches(&builder, account))
         return false;
@@ -811,7 +812,6 @@ static bool plan_set_subject(struct plan *p, struct account *account, struct byt
     p->subject_len = (uint32_t)subject.len;
     p->left_accounts_len = (uint32_t)left_accounts.len;
     p->hash = hash;
-    p->stamp_at = interest_stamp_at(subject, hash);
     p->account = account;
     return true;
 }
@@ -871,7 +871,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
 
 bool plan_is_current(const struct plan *p)
 {
-    return interest_stamp(&p->account->interest, p->stamp_at) == p->stamp;
+    return interest_stamp(p->stamp_at) == p->stamp;
 }
 
 static inline bool plan_is_for(const struct plan *p, const struct account *account,
@@ -933,6 +933,7 @@ __attribute__((noinline)) static bool build_for_payer(struct plan *p, struct sha
     if (is_outdated && !is_cheap &&
         atomic_load(&account->import_change_count) != p->import_change_count)
         step_set_payer(shard, payer_of_rebuild(p, shard, account));
+    account_make_local(account);
     account_read(account);
     is_built = plan_build(p, shard, account, is_cheap);
     account_read_end(account);

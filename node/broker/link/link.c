@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "node/broker/account/accounts.h"
 #include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -34,6 +35,8 @@ void link_fini(struct link *link)
 {
     leave_unauthenticated(link);
     peer_fini(&link->peer);
+    if (link->account != NULL)
+        account_release(link->account);
 }
 
 void link_limit_unauthenticated(struct link *link, struct unauthenticated_links *others, size_t max)
@@ -61,6 +64,10 @@ void link_register(struct link *link, struct account *account, const struct inte
     link->is_registered = true;
     link->account = account;
     link->source = *source;
+    if (account != NULL) {
+        account_make_local(account);
+        account_hold(account);
+    }
 }
 
 uint64_t link_ping(struct link *link)

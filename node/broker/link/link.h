@@ -102,6 +102,7 @@ struct link {
     struct interest_source source; /* what all of it has in common */
     struct table *interest;        /* by account index; with <account>, only one table */
     uint32_t interest_cap;         /* number of tables */
+    uint64_t interest_count;       /* in all of them */
     struct table stream_imports;   /* with <account>: see stream_import.h */
     uint64_t subscription_bytes;   /* charged to <account> */
     bool is_gone;                  /* see link_is_gone() */

@@ -1,5 +1,6 @@
 #include "node/broker/link/link_interest.h"
 
+#include "lib/base/array.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/shard/broker.h"
@@ -44,27 +45,20 @@ const struct table *link_interest(const struct link *link, const struct account 
 
 uint64_t link_interest_count(const struct link *link)
 {
-    uint64_t count = 0;
-
-    for (uint32_t i = 0; i < link->interest_cap; i++)
-        count += table_count(&link->interest[i]);
-    return count;
+    return link->interest_count;
 }
 
 /* Returns the table for this account, created if needed. NULL when out of memory. */
 static struct table *ensure_table(struct link *link, const struct account *account)
 {
     uint32_t index = table_index(link, account);
+    uint32_t known = link->interest_cap;
 
-    if (index >= link->interest_cap) {
-        struct table *bigger = realloc(link->interest, ((size_t)index + 1) * sizeof *bigger);
-
-        if (bigger == NULL)
-            return NULL;
-        link->interest = bigger;
-        while (link->interest_cap <= index)
-            table_init(&bigger[link->interest_cap++]);
-    }
+    if (!array_grow(&link->interest, &link->interest_cap, (size_t)index + 1,
+                    sizeof *link->interest))
+        return NULL;
+    while (known < link->interest_cap)
+        table_init(&link->interest[known++]);
     return &link->interest[index];
 }
 
@@ -97,6 +91,7 @@ static void remove_interest(struct link *link, struct account *account, struct s
 {
     struct interest_source source = link_interest_source(sub);
 
+    link->interest_count--;
     count_bytes(link, -(int64_t)subscription_bytes(sub));
     account_remove_from(account, sub, &source);
     subscription_free(sub);
@@ -114,7 +109,7 @@ static struct importer importer_of(struct link *link)
                              .now_ns = link->peer.shard->now_ns};
 }
 
-/* Call it after accounts_lock_several(). */
+/* Call it after accounts_lock_several(). Accounts that are not local have no plans, and get none meanwhile. */
 static void lock_accounts_of(struct link *link)
 {
     struct accounts *accounts = &link->peer.shard->broker->accounts;
@@ -125,7 +120,7 @@ static void lock_accounts_of(struct link *link)
     for (uint32_t at = 0; (imported = table_next(&link->stream_imports, &at)) != NULL;)
         accounts_lock_too(accounts, imported->account);
     for (struct account *a = link->account == NULL ? accounts->first : NULL;
-         a != NULL && a->index < link->interest_cap; a = accounts_next(a)) {
+         a != NULL && a->index < link->interest_cap; a = accounts_next_local(a)) {
         if (table_count(&link->interest[a->index]) > 0)
             accounts_lock_too(accounts, a);
     }
@@ -211,6 +206,7 @@ static enum status add_interest(struct link *link, struct account *account,
         subscription_free(sub);
         return st;
     }
+    link->interest_count++;
     count_bytes(link, (int64_t)subscription_bytes(sub));
     if (link->account != NULL) {
         struct importer importer = importer_of(link);
@@ -266,20 +262,30 @@ static struct account *first_account(const struct link *link)
     return link->account != NULL ? link->account : link->peer.shard->broker->accounts.first;
 }
 
+void link_forget_account(struct link *link, struct account *account)
+{
+    struct subscription *sub;
+    struct table *table;
+
+    if (table_count(link_interest(link, account)) == 0)
+        return;
+    table = &link->interest[table_index(link, account)];
+    account_write(account);
+    for (uint32_t at = 0; (sub = table_next(table, &at)) != NULL;)
+        remove_interest(link, account, sub);
+    account_write_end(account);
+    table_fini(table);
+}
+
 static void remove_all_interest(struct link *link)
 {
-    struct account *account = first_account(link);
     struct importer importer = importer_of(link);
-    struct subscription *sub;
 
     stream_import_remove_all(&importer);
-    for (uint32_t i = 0; i < link->interest_cap; i++, account = accounts_next(account)) {
-        if (table_count(&link->interest[i]) > 0) {
-            account_write(account);
-            for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
-                remove_interest(link, account, sub);
-            account_write_end(account);
-        }
+    for (uint32_t i = 0; i < link->interest_cap; i++) {
+        if (table_count(&link->interest[i]) > 0)
+            link_forget_account(link, link->account != NULL ? link->account
+                                                            : accounts_at(importer.accounts, i));
         table_fini(&link->interest[i]);
     }
     free(link->interest);
@@ -324,6 +330,8 @@ bool link_shed(struct peer *p)
     while (link->shed_account != NULL) {
         if (table_count(link_interest(link, link->shed_account)) == 0) {
             link->shed_account = link->account != NULL ? NULL : accounts_next(link->shed_account);
+            if (link->shed_account != NULL && step_is_over(p->shard, 1))
+                return false;
             continue;
         }
         p->shard->has_new_interest = true;
@@ -340,13 +348,15 @@ void link_interest_check(const struct peer *p)
 {
     const struct link *link = (const struct link *)p;
     const struct subscription *sub;
+    uint64_t count = 0;
 
     for (uint32_t i = 0; i < link->interest_cap; i++) {
         table_check(&link->interest[i]);
+        count += table_count(&link->interest[i]);
         for (uint32_t at = 0; (sub = table_next(&link->interest[i], &at)) != NULL;)
             assert(sub->peer == p && sub->weight > 0);
     }
     stream_import_check(&link->stream_imports, p);
-    assert(link->interest_cap <= atomic_load(&p->shard->broker->accounts.count));
+    assert(count == link->interest_count);
     assert(link->interest_cap == 0 || link->is_gone || (link->is_registered && !p->is_closing));
 }

@@ -314,10 +314,21 @@ static enum status on_route_other(struct link *link, const struct route_event *e
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
 
+static size_t read_input(struct peer *p, struct bytes in, struct block *holder)
+{
+    struct route *route = (struct route *)p;
+
+    if (route->freed_accounts != p->shard->broker->accounts.freed) {
+        route->freed_accounts = p->shard->broker->accounts.freed;
+        route->last_account = NULL;
+    }
+    return link_session_input(p, in, holder);
+}
+
 static size_t route_session_input(struct peer *p, struct bytes in, struct block *holder)
 {
     if (!route_of(p)->is_held)
-        return link_session_input(p, in, holder);
+        return read_input(p, in, holder);
     peer_suspend(p);
     return 0;
 }
@@ -486,7 +497,7 @@ static size_t lane_session_input(struct peer *p, struct bytes in, struct block *
 {
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
-    size_t taken = link_session_input(p, in, holder);
+    size_t taken = read_input(p, in, holder);
 
     p->shard->stats.lane_in_msgs += p->in_msgs - msgs_before;
     p->shard->stats.lane_in_bytes += p->in_bytes - bytes_before;

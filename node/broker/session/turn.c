@@ -288,7 +288,7 @@ void turn_set_options(struct shard *shard, const struct options *options)
         membership_options_changed(cluster, shard->now_ns);
     system_account_options_changed(shard);
     for (struct account *a = shard->index == SHARD_HOME ? shard->broker->accounts.first : NULL;
-         a != NULL; a = accounts_next(a))
+         a != NULL; a = accounts_next_local(a))
         last_values_note_reload(a, shard->now_ns);
     for (struct peer *p = shard->peers; p != NULL; p = p->next)
         p->kind->options_changed(p);

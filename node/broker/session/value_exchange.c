@@ -838,7 +838,7 @@ void value_exchange_options_changed(struct link *link, bool has_new_permissions)
         return;
     }
     for (struct account *a = link->peer.shard->broker->accounts.first; a != NULL;
-         a = accounts_next(a))
+         a = accounts_next_local(a))
         follow_option(link, a, has_new_permissions);
 }
 

@@ -28,10 +28,11 @@ bool broker_init(struct broker *broker, const struct options *options,
         bytes_dup(bytes_of_str(has_name ? options->server_name : broker->server_id));
     broker->lock.callbacks = locks;
     broker->has_system = system != NULL;
-    is_complete = broker->server_name != NULL &&
-                  account_init(&broker->global, bytes_of_str("$G"), locks) &&
-                  account_init(&broker->system,
-                               bytes_of_str(system == NULL ? AUTH_SYSTEM_ACCOUNT : system), locks);
+    is_complete =
+        broker->server_name != NULL && account_init(&broker->global, bytes_of_str("$G"), locks) &&
+        account_init(&broker->system, bytes_of_str(system == NULL ? AUTH_SYSTEM_ACCOUNT : system),
+                     locks) &&
+        interest_split(&broker->global.interest) && interest_split(&broker->system.interest);
     if (!is_complete) {
         broker_fini(broker);
         return false;

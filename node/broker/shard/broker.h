@@ -126,7 +126,7 @@ bool broker_init(struct broker *broker, const struct options *options,
                  const struct lock_callbacks *locks);
 void broker_fini(struct broker *broker);
 
-/* Returns the account, and creates it if needed. It lives until broker_fini(). Returns NULL if
+/* Returns the account, and creates it if needed. See account_hold() for how long it lives. Returns NULL if
  * there is no room or the name is invalid: see accounts_take(). Any thread. */
 struct account *broker_account(struct broker *broker, struct bytes name);
 

@@ -30,7 +30,10 @@ static void add(_Atomic uint64_t *counter, uint64_t count)
 
 static struct losses *losses_of(struct shard *shard, struct account *account)
 {
-    return account != NULL ? &account->losses : &shard->broker->losses_without_account;
+    if (account == NULL)
+        return &shard->broker->losses_without_account;
+    account_add_to(account, ACCOUNTS_TROUBLED);
+    return &account->losses;
 }
 
 static void count_and_log(struct shard *shard, const struct lost *lost)
@@ -122,6 +125,8 @@ void lost_take_unsent(struct peer *p, struct unsent *out)
                            .cid = p->cid,
                            .out_msgs = p->out_msgs,
                            .unconfirmed = p->out_msgs - p->confirmed_msgs};
+    if (out->account != NULL)
+        account_hold(out->account);
     p->outbox = (struct outbox){0};
     p->confirmed_msgs = p->pinged_msgs = p->out_msgs; /* so that nothing is counted twice */
 }
@@ -143,6 +148,9 @@ static void drop_unsent(struct shard *shard, struct unsent *unsent, const struct
     }
     shard_discard(shard, &unsent->outbox);
     unsent->unconfirmed = 0;
+    if (unsent->account != NULL)
+        account_release(unsent->account);
+    unsent->account = NULL;
 }
 
 void lost_drop_unsent(struct shard *shard, struct unsent *unsent)

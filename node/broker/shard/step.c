@@ -42,7 +42,8 @@ static void log_pauses(struct shard *shard, const struct account *account,
 
 void step_flush_log(struct shard *shard, uint64_t now_ns)
 {
-    for (struct account *a = shard->broker->accounts.first; a != NULL; a = accounts_next(a)) {
+    for (struct account *a = shard->broker->accounts.first; a != NULL;
+         a = accounts_next_in(a, ACCOUNTS_TROUBLED)) {
         log_pauses(shard, a, &a->work_budget, now_ns);
         log_pauses(shard, a, &a->link_budget, now_ns);
     }
@@ -53,6 +54,7 @@ void step_log_pause(struct shard *shard, struct account *account, uint64_t work_
 {
     struct work_budget *budget = step_budget_of(shard, account);
 
+    account_add_to(account, ACCOUNTS_TROUBLED);
     atomic_fetch_add(&budget->unlogged.work_ns, work_ns);
     atomic_fetch_add(&budget->unlogged.pause_ns, pause_ns);
     atomic_fetch_add(&budget->unlogged.count, 1);
@@ -82,6 +84,7 @@ void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
     struct work_budget *budget = step_budget_of(shard, account);
     uint64_t now_ns = step_now_ns(shard);
 
+    account_add_to(account, ACCOUNTS_TROUBLED);
     if (account == &shard->broker->system || !work_budget_charge(budget, now_ns, work_ns))
         return;
     shard->step.is_over |= account == shard->step.payer;

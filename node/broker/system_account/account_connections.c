@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "lib/base/log.h"
 #include "lib/nats/server_request.h"
+#include "node/auth/auth.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -35,7 +36,7 @@ static void count_traffic(struct system_account *system, struct account_sums *tr
         return;
     system->callbacks.add_traffic(system->callbacks.arg, traffic->items, traffic->count);
     for (struct account *a = broker->accounts.first; a != NULL && a->index < traffic->count;
-         a = accounts_next(a))
+         a = accounts_next_local(a))
         usage_add(&traffic->items[a->index], &a->past);
 }
 
@@ -114,8 +115,8 @@ static uint64_t read_interest_stamp(const struct broker *broker)
 {
     struct bytes subject = bytes_of_str("$SYS.SERVER.ACCOUNT.any.CONNS");
 
-    return interest_stamp(&broker->system.interest,
-                          interest_stamp_at(subject, bytes_hash(subject)));
+    return interest_stamp(
+        interest_stamp_at(&broker->system.interest, subject, bytes_hash(subject)));
 }
 
 /* A nats-server publishes its numbers only when they change, and every 30 seconds. natter nodes also do it for new
@@ -213,7 +214,7 @@ static void on_report_due(struct deadline *deadline, uint64_t now_ns)
         begin_report(system, now_ns);
     do {
         events = report_account(system, report->next);
-        report->next = accounts_next(report->next);
+        report->next = accounts_next_local(report->next);
     } while (report->next != NULL &&
              !step_is_over(system->home, events > 0 ? STEP_VISITS_A_READING : 1));
     if (report->next == NULL)
@@ -250,9 +251,10 @@ void account_connections_forget(struct route *route)
 {
     struct accounts *accounts = &route->peer.shard->broker->accounts;
 
-    for (struct account *a = accounts->first; a != NULL && a->index < route->connections_cap;
-         a = accounts_next(a))
-        set_remote(route, a, 0);
+    for (uint32_t i = 0; i < route->connections_cap; i++) {
+        if (route->connections[i] > 0)
+            set_remote(route, accounts_at(accounts, i), 0);
+    }
 }
 
 /* Returns how many clients of <account> are too many on all nodes together. */
@@ -312,13 +314,14 @@ static void on_surplus_due(struct deadline *deadline, uint64_t now_ns)
     const struct broker *broker = system->home->broker;
 
     (void)now_ns;
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a))
+    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next_local(a))
         close_surplus(system, a);
 }
 
 void account_connections_receive(struct system_account *system, struct bytes payload)
 {
     struct broker *broker = system->home->broker;
+    const struct auth *auth = system->home->options->auth;
     struct server_connections event;
     struct route *route;
     struct account *account;
@@ -328,7 +331,12 @@ void account_connections_receive(struct system_account *system, struct bytes pay
         return;
     route = cluster_find(broker->cluster, event.server_id);
     account = accounts_find(&broker->accounts, bytes_of_str(event.account));
-    if (route == NULL || account == NULL || route->is_lookupd)
+    if (route == NULL || route->is_lookupd)
+        return;
+    /* In operator mode, the limit of an account is unknown until its first login here. */
+    if (event.connections > 0 && auth != NULL && auth->trust != NULL)
+        (void)route_ensure_account(route, bytes_of_str(event.account), &account);
+    if (account == NULL)
         return;
     set_remote(route, account, route->info.ldm || route->has_left ? 0 : event.connections);
     if (count_surplus(broker, account) > 0 && !timer_is_set(&system->connections.surplus.timer))
@@ -343,7 +351,7 @@ static bool has_limited_account(const struct broker *broker)
     struct account *a = broker->accounts.first;
 
     while (a != NULL && atomic_load(&a->max_connections) < 0)
-        a = accounts_next(a);
+        a = accounts_next_local(a);
     return a != NULL;
 }
 
@@ -374,7 +382,7 @@ void account_connections_options_changed(struct system_account *system)
 {
     struct broker *broker = system->home->broker;
 
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a))
+    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next_local(a))
         a->tolerated_connections = (uint32_t)count_excess(a);
     update_subscriptions(system);
 }

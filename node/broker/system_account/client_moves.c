@@ -86,7 +86,7 @@ static void move_clients(struct system_account *system, uint64_t total, bool is_
     if (numbers == NULL)
         return; /* the daemon asks again */
     for (const struct account *a = accounts->first; a != NULL && a->index < count;
-         a = accounts_next(a)) {
+         a = accounts_next_local(a)) {
         uint32_t here = atomic_load(&a->logged_in);
         uint32_t elsewhere = is_drained ? 0 : average_elsewhere(system->home, a);
 

@@ -14,22 +14,6 @@
 
 /* --- STATSZ: the load of this node ------------------------------------------------------------ */
 
-/* The table also contains the interest of routes. */
-uint64_t system_count_subscriptions(const struct broker *broker)
-{
-    const struct route *routes = broker->cluster == NULL ? NULL : broker->cluster->routes;
-    uint64_t count = 0;
-
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a)) {
-        account_read(a);
-        count += a->interest.entry_count;
-        account_read_end(a);
-    }
-    for (const struct route *r = routes; r != NULL; r = r->next)
-        count -= link_interest_count(&r->link);
-    return count;
-}
-
 static uint64_t subtract(uint64_t sum, uint64_t part)
 {
     return sum > part ? sum - part : 0;
@@ -58,7 +42,7 @@ static uint64_t count_active_accounts(const struct broker *broker)
 {
     uint64_t count = 0;
 
-    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next(a))
+    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next_local(a))
         count += a == &broker->global || atomic_load(&a->connections) > 0 ||
                  atomic_load(&a->leafnodes) > 0;
     return count;
@@ -112,7 +96,7 @@ char *system_account_write_statsz(struct system_account *system)
         .connections = accounts_count_clients(&broker->accounts),
         .total_connections = atomic_load(&broker->total_connections),
         .active_accounts = count_active_accounts(broker),
-        .subscriptions = system_count_subscriptions(broker),
+        .subscriptions = atomic_load(&broker->accounts.subscriptions),
         .sent = {usage.sum.out_msgs, usage.sum.out_bytes},
         .received = {usage.sum.in_msgs, usage.sum.in_bytes},
         .sent_to_clients = {of_clients.out_msgs, of_clients.out_bytes},

@@ -86,9 +86,6 @@ void system_account_say_statsz(struct system_account *system);
 /* Returns the load of this node as JSON. NULL when out of memory. */
 char *system_account_write_statsz(struct system_account *system);
 
-/* Counts the subscriptions of this node's clients in all accounts. Call it on the home shard. */
-uint64_t system_count_subscriptions(const struct broker *broker);
-
 /* The clients' part of the messages and bytes in <sum>, the counters of all shards. Only the home shard's thread. */
 struct shard_stats system_client_traffic(const struct broker *broker,
                                          const struct shard_stats *sum);

@@ -76,7 +76,8 @@ struct request_kind {
 static char *answer_statsz(struct system_account *system, struct waiting_request *request,
                            uint64_t *took_ns)
 {
-    *took_ns = atomic_load(&system->home->broker->accounts.count) * ANSWER_NS_A_LOOK;
+    *took_ns =
+        atomic_load(&system->home->broker->accounts.sizes[ACCOUNTS_LOCAL]) * ANSWER_NS_A_LOOK;
     if (request->reply.len > 0)
         return system_account_write_statsz(system);
     system_account_say_statsz(system);
@@ -106,8 +107,9 @@ static char *answer_conns(struct system_account *system, struct waiting_request 
         atomic_load(&account->connections) + atomic_load(&account->leafnodes) == 0 ||
         server_request_is_from(request->payload, broker->server_id))
         return NULL;
-    *took_ns = (atomic_load(&broker->accounts.count) + atomic_load(&broker->connections)) *
-               ANSWER_NS_A_LOOK;
+    *took_ns =
+        (atomic_load(&broker->accounts.sizes[ACCOUNTS_LOCAL]) + atomic_load(&broker->connections)) *
+        ANSWER_NS_A_LOOK;
     return account_connections_write(system, account);
 }
 

@@ -439,7 +439,7 @@ void work_queues_turn_end(struct shard *home)
     bool has_new_rank;
 
     for (struct account *a = broker->accounts.has_new_options ? broker->accounts.first : NULL;
-         a != NULL; a = accounts_next(a)) {
+         a != NULL; a = accounts_next_local(a)) {
         if ((a->work_queues != NULL || a->work != NULL) && !apply_rules(home, a))
             log_event(LOG_ERROR, "work_queue.missing", "account=%s reason=\"out of memory\"",
                       a->name);
@@ -506,7 +506,8 @@ bool work_queues_stop(struct shard *home)
 
 void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void *arg)
 {
-    for (const struct account *a = home->broker->accounts.first; a != NULL; a = accounts_next(a)) {
+    for (const struct account *a = home->broker->accounts.first; a != NULL;
+         a = accounts_next_local(a)) {
         for (struct work_queue *q = a->work == NULL ? NULL : a->work->queues; q != NULL;
              q = q->next) {
             const struct job *oldest = q->waiting.oldest;

@@ -270,7 +270,7 @@ bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bo
         return false;
     memset(end->counted + before, 0, (end->counted_cap - before) * sizeof *end->counted);
     for (struct account *a = accounts->first; a != NULL && a->index < end->counted_cap;
-         a = accounts_next(a)) {
+         a = accounts_next_local(a)) {
         atomic_fetch_sub(&a->client_bytes, end->counted[a->index]);
         end->counted[a->index] = 0;
         if (is_wanted)
@@ -296,7 +296,7 @@ static void sample_accounts(struct pressure_end *end, struct worker *worker)
         return;
     end->sampled_ns = is_short ? shard->now_ns : 0;
     end->most_bytes = 0;
-    for (struct account *a = shard->broker->accounts.first; a != NULL; a = accounts_next(a)) {
+    for (struct account *a = shard->broker->accounts.first; a != NULL; a = accounts_next_local(a)) {
         if (account_memory_bytes(a) > end->most_bytes)
             end->most_bytes = account_memory_bytes(a);
     }

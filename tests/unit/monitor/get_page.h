@@ -48,7 +48,7 @@ static inline void fill_facts(void *arg, struct monitor_facts *out)
     out->usage.wall_ns = WALL_NS + fixture.now_ns;
     out->shards = fixture.shard_count;
     out->connections = atomic_load(&fixture.broker.connections);
-    out->subscriptions = system_count_subscriptions(&fixture.broker);
+    out->subscriptions = fixture.broker.accounts.subscriptions;
     out->leafnodes = leafnodes_count(fixture.broker.leafnodes);
     for (unsigned i = 0; i < fixture.shard_count; i++) {
         const struct shard_stats *stats = &fixture.shards[i]->stats;

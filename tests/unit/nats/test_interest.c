@@ -24,6 +24,7 @@ static struct test_subscription subscriptions[SUBSCRIPTIONS_MAX];
 static void init_table(void)
 {
     cr_assert(interest_init(&table, offsetof(struct test_subscription, pattern)));
+    interest_split(&table);
 }
 
 static void free_table(void)
@@ -102,7 +103,7 @@ static uint64_t stamp_of(const char *subject)
 {
     struct bytes b = bytes_of_str(subject);
 
-    return interest_stamp(&table, interest_stamp_at(b, bytes_hash(b)));
+    return interest_stamp(interest_stamp_at(&table, b, bytes_hash(b)));
 }
 
 /* True if adding and removing <pattern> both change the stamp of <subject>. */
@@ -363,12 +364,31 @@ Test(interest, leading_wildcard_changes_all_stamps)
     cr_expect(stamp_changes("logs", ">"));
 }
 
+Test(interest, small_table_has_one_counter_and_its_stamps_only_grow)
+{
+    struct test_subscription *other;
+    struct interest_stamp_at early;
+    uint64_t before;
+
+    interest_fini(&table);
+    cr_assert(interest_init(&table, offsetof(struct test_subscription, pattern)));
+    other = subscribe("other");
+    while (table.changes == NULL) {
+        early = interest_stamp_at(&table, bytes_of_str("a"), bytes_hash(bytes_of_str("a")));
+        before = interest_stamp(early);
+        cr_assert_leq(table.early_changes, INTEREST_SPLIT_CHANGES);
+        interest_touch(&table, &other->entry);
+        cr_assert_gt(interest_stamp(early), before, "also the split invalidates results");
+        cr_assert_gt(stamp_of("a"), before);
+    }
+}
+
 /* A client could cause this many changes within minutes. */
 Test(interest, stamp_does_not_wrap_after_many_changes)
 {
     uint64_t before = stamp_of("orders.paid");
 
-    for (int i = 0; i < INTEREST_STAMPS_FULL; i++)
+    for (int i = 1; i <= INTEREST_STAMPS_FULL; i++)
         table.changes[i] += UINT64_C(1) << 32;
     cr_expect_neq(stamp_of("orders.paid"), before);
 }

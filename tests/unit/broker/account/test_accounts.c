@@ -8,6 +8,9 @@
 
 /* Accounts keep messages apart: on one shard, between shards and over routes. */
 
+#define FEW_MAX 2048 /* instead of ACCOUNTS_MAX */
+#define FEW_REMOTE_MAX (FEW_MAX / 4 * 3)
+
 static void open_one_shard(void)
 {
     fixture_open(1);
@@ -70,7 +73,8 @@ Test(accounts, number_of_accounts_is_limited)
 {
     char name[16];
 
-    for (int i = 2; i < ACCOUNTS_MAX; i++) {
+    fixture.broker.accounts.count_max = FEW_MAX;
+    for (int i = 2; i < FEW_MAX; i++) {
         snprintf(name, sizeof name, "a%d", i);
         cr_assert_not_null(get_account(name));
     }
@@ -321,20 +325,22 @@ Test(accounts_over_routes, lost_route_removes_its_interest_in_all_accounts)
 
 Test(accounts_over_routes, other_nodes_can_create_a_limited_number_of_accounts)
 {
-    for (int i = 0; i < ACCOUNTS_REMOTE_MAX + 5; i++)
+    fixture.broker.accounts.count_max = FEW_MAX;
+    for (int i = 0; i < FEW_REMOTE_MAX + 5; i++)
         fake_route_sayf(b, "RS+ a%d foo\r\n", i);
     cr_expect_eq(fake_route_status(b), STATUS_OK);
-    cr_expect_eq(atomic_load(&fixture.broker.accounts.count), ACCOUNTS_REMOTE_MAX);
+    cr_expect_eq(atomic_load(&fixture.broker.accounts.count), FEW_REMOTE_MAX);
     cr_expect_eq(atomic_load(&fixture.broker.accounts.ignored), 7);
     cr_expect_not_null(get_account("shop"), "configured accounts have room");
     fake_route_say(b, "RS+ shop foo\r\n");
-    cr_expect_eq(link_interest_count(&b->route->link), ACCOUNTS_REMOTE_MAX - 2 + 1);
+    cr_expect_eq(link_interest_count(&b->route->link), FEW_REMOTE_MAX - 2 + 1);
     fake_route_leaves(b);
 }
 
 Test(accounts_over_routes, reload_requests_interest_that_was_ignored)
 {
-    for (int i = 0; i < ACCOUNTS_REMOTE_MAX; i++)
+    fixture.broker.accounts.count_max = FEW_MAX;
+    for (int i = 0; i < FEW_REMOTE_MAX; i++)
         fake_route_sayf(b, "RS+ a%d foo\r\n", i);
     fake_route_say(b, "RS+ shop foo\r\n");
     fake_route_heard(b);

@@ -266,6 +266,33 @@ Test(lanes, message_waits_for_the_mark_of_its_account)
     cr_assert_str_eq(heard(subscriber), "MSG in 1 reply 0\r\n\r\n");
 }
 
+Test(lanes, accounts_beyond_the_limit_of_older_nodes_have_verbs_of_their_own)
+{
+    struct fake_route *out = open_outgoing();
+    struct account *account;
+    struct client *c = join(publisher->peer.shard->index);
+
+    do
+        account = broker_account(&fixture.broker,
+                                 bytes_of_str(text_of("a%u", fixture.broker.accounts.count)));
+    while (account->index < 4096);
+    cr_assert_eq(client_join(c, account), STATUS_OK);
+    fake_route_say(b, "RS+ a4096 out\r\n");
+    say(c, "SUB reply 1\r\nPUB out 0\r\n\r\n");
+    cr_assert_str_eq(fake_route_heard(b), "RS+ a4096 reply\r\nLANE MARK+ 4096 1\r\n");
+    cr_assert_str_eq(fake_route_heard(out), "LANE AFTER+ 4096 1\r\nRMSG a4096 out 0\r\n\r\n");
+}
+
+Test(lanes, message_waits_for_the_mark_of_an_account_with_a_high_number)
+{
+    struct fake_route *lane = open_incoming();
+
+    fake_route_say(lane, "LANE AFTER+ 262143 1\r\n");
+    cr_assert(lane->route->peer.is_suspended);
+    fake_route_say(b, "LANE MARK+ 262143 1\r\n");
+    cr_assert_not(lane->route->peer.is_suspended);
+}
+
 Test(lanes, flood_of_interest_ends_the_lanes)
 {
     struct fake_route *lane = open_outgoing();
