@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "node/auth/auth.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/operator/resolver.h"
 #include "node/broker/system_account/system_account.h"
 #include "node/runtime/node.h"
 #include "node/runtime/settings/settings_table.h"
@@ -39,6 +40,8 @@ static const char *find_unreadiness(struct node *node)
         return admission_explain(&node->cluster_io.cluster.admission);
     if (atomic_load(&broker->is_drained))
         return "the node is drained";
+    if (!resolver_is_ready(node->loaded_accounts.resolver))
+        return "the resolver is copying the accounts of another server";
     if (!has_room(node))
         return "the node has max_connections clients";
     return NULL;

@@ -424,6 +424,7 @@ void node_stop(struct node *node)
     password_verifier_stop(&node->password_verifier);
     stop_workers(node);
     loaded_accounts_stop(&node->loaded_accounts);
+    resolver_io_close(&node->resolver_io);
     system_account_close(&node->system_account);
     add_shard_stats(node, &sum);
     log_event(LOG_INFO, "node.stopped",

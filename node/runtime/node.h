@@ -26,6 +26,7 @@
 #include "node/runtime/loop/shard_rings.h"
 #include "node/runtime/loop/shared_lock.h"
 #include "node/runtime/loop/worker.h"
+#include "node/runtime/resolver_io.h"
 #include "node/runtime/stop_the_world.h"
 #include "node/runtime/system/meter.h"
 
@@ -44,6 +45,7 @@ struct node {
     struct balance balance;
     struct password_verifier password_verifier;
     struct key_sources key_sources;
+    struct resolver_io resolver_io;
     struct worker *workers;
     unsigned worker_count;
     struct client_port client_ports[PORT_KINDS];

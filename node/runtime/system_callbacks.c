@@ -351,8 +351,10 @@ static void change_shards(void *arg, void (*visit)(void *context, struct shard *
 
 bool system_callbacks_open(struct node *node)
 {
-    const struct loaded_callbacks of_accounts = {
-        .arg = node, .visit_shards = change_shards, .free_closing = worker_free_peer};
+    const struct loaded_callbacks of_accounts = {.arg = node,
+                                                 .visit_shards = change_shards,
+                                                 .free_closing = worker_free_peer,
+                                                 .resolver = &node->resolver_io.callbacks};
     const struct system_callbacks callbacks = {.arg = node,
                                                .wall_ns = clock_wall_ns,
                                                .measure = measure,
@@ -364,5 +366,7 @@ bool system_callbacks_open(struct node *node)
                                                .close_newest = close_newest};
 
     system_account_open(&node->system_account, &node->workers[0].shard, &callbacks);
-    return loaded_accounts_open(&node->loaded_accounts, &node->workers[0].shard, &of_accounts);
+    return resolver_io_open(&node->resolver_io, node->workers[0].loop, node_options(node),
+                            node->broker.system.name) &&
+           loaded_accounts_open(&node->loaded_accounts, &node->workers[0].shard, &of_accounts);
 }

@@ -43,5 +43,7 @@ foreach(name system_account trace jetstream jetstream_accounts jetstream_leafnod
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
         ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_${name}.test.js)
 endforeach()
+natter_interop_run(resolver SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
+    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_resolver.test.js)
 natter_interop_run(confirm SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
     NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_confirm.test.js)

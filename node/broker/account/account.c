@@ -188,12 +188,14 @@ static void count_configured(struct leaf_interest *in, struct bytes pattern, boo
      * nothing that comes from a node. */
     struct interest_source source = {
         .is_configured = true, .is_node = is_from_system, .members = 1};
+    struct bytes queue = pattern;
 
+    pattern = bytes_take_until(&queue, ' ');
     if (is_from_system && !bytes_equal_str(pattern, JETSTREAM_API))
         return;
     if (!is_added) {
-        leaf_interest_remove(in, pattern, bytes_of("", 0), &source);
-    } else if (!leaf_interest_add(in, pattern, bytes_of("", 0), &source)) {
+        leaf_interest_remove(in, pattern, queue, &source);
+    } else if (!leaf_interest_add(in, pattern, queue, &source)) {
         in->is_incomplete = true;
         for (struct leaf_view *view = in->views; view != NULL; view = view->next)
             leaf_interest_rewind(in, view);
@@ -415,9 +417,10 @@ void account_unsubscribe(struct account *account, struct subscription *sub)
 
 bool account_announce(struct account *account, struct bytes pattern)
 {
-    struct interest_change what = {.pattern = pattern, .weight = 1};
+    struct interest_change what = {.queue = pattern, .weight = 1};
     bool is_done;
 
+    what.pattern = bytes_take_until(&what.queue, ' ');
     account_write(account);
     is_done = account->has_cluster && local_interest_add(&account->local_interest, &what);
     list_if_changed(account);

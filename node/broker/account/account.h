@@ -223,7 +223,8 @@ struct account {
     struct import_change *import_changes; /* INTEREST_COUNTERS of them; NULL until the first */
     _Atomic uint64_t import_change_count;
 
-    /* Patterns of the requests that the node answers itself, ended by NULL; or NULL. Set before the shards run. */
+    /* Patterns of the requests that the node answers itself, ended by NULL; or NULL. Set before the shards run. A
+     * blank and a queue group may follow a pattern, also in account_announce(). */
     const char *const *node_services;
 
     _Atomic(struct last_value_store *) last_values; /* NULL until it has that option */

@@ -18,6 +18,7 @@
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/delivery/system_service.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/leafnode/leaf.h"
@@ -599,7 +600,11 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
         !begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : holder))
         return false;
     if (shard->delivery->current.plan->crosses_accounts && source_rule_of(from)->plain != 0) {
-        delivery_publish_at_once(shard, from, m, holder);
+        struct source rest = *from;
+
+        if (from->queues.len > 0 && system_service_receive_pack(shard, from, m))
+            rest.queues.len = 0;
+        delivery_publish_at_once(shard, &rest, m, holder);
         return false;
     }
     if (queue_reroute_is_needed(shard->delivery->current.plan, from->queues))

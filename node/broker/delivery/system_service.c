@@ -3,6 +3,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
@@ -34,6 +35,16 @@ static bool is_for_node(struct bytes subject)
              ends_with(subject, ".LAMEDUCK")));
 }
 
+static bool is_for_resolver(struct bytes subject)
+{
+    if (bytes_skip(&subject, "$SYS.REQ.ACCOUNT.") || bytes_skip(&subject, "$SYS.ACCOUNT.") ||
+        bytes_skip(&subject, "$SYS._INBOX."))
+        bytes_take_until(&subject, '.');
+    else if (!bytes_skip(&subject, "$SYS.REQ."))
+        return false;
+    return begins_with(subject, "CLAIMS.");
+}
+
 static bool is_about_own_account(struct bytes subject)
 {
     return bytes_equal_str(subject, "$SYS.REQ.SERVER.PING.CONNZ") ||
@@ -54,19 +65,58 @@ enum system_service system_service_find(const struct broker *broker, const struc
         return SYSTEM_SERVICE_NONE;
     if (bytes_equal_str(subject, USER_INFO))
         return SYSTEM_SERVICE_USER;
+    if (account == &broker->system && broker->system_hooks.resolver != NULL &&
+        is_for_resolver(subject))
+        return SYSTEM_SERVICE_CLAIMS;
     if (account == &broker->system)
         return is_for_node(subject) ? SYSTEM_SERVICE_NODE : SYSTEM_SERVICE_NONE;
     return is_about_own_account(subject) ? SYSTEM_SERVICE_ACCOUNT : SYSTEM_SERVICE_NONE;
+}
+
+/* The node's own messages are not for its resolver. Neither are requests that another server has imported. */
+static bool pass_to_resolver(struct shard *shard, const struct source *from, const struct event *e)
+{
+    return from->peer != NULL && from->kind != SOURCE_RESPONSE &&
+           !begins_with(e->reply, SERVICE_REPLY_PREFIX) &&
+           (!tracing_note_node(shard) || shard->broker->system_hooks.receive_claims(shard, e));
+}
+
+/* The node is no member of the queue group in its own plans. It answers its clients if there is no other. */
+static bool is_pack_for_others(struct shard *shard, const struct source *from, struct bytes subject)
+{
+    const struct plan *plan;
+
+    if (!bytes_equal_str(subject, SYSTEM_PACK_SUBJECT))
+        return false;
+    plan = from->kind == SOURCE_CLIENT
+               ? plan_find(shard, from->account, subject, from->left_accounts)
+               : NULL;
+    return plan == NULL || plan_find_queue(plan, bytes_of_str(SYSTEM_PACK_QUEUE)) != NULL;
+}
+
+bool system_service_receive_pack(struct shard *shard, const struct source *from,
+                                 const struct event *event)
+{
+    struct bytes names = from->queues;
+    struct bytes name;
+
+    return bytes_equal_str(event->subject, SYSTEM_PACK_SUBJECT) && bytes_take_word(&names, &name) &&
+           bytes_equal_str(name, SYSTEM_PACK_QUEUE) && !bytes_take_word(&names, &name) &&
+           system_service_find(shard->broker, from->account, event->subject) ==
+               SYSTEM_SERVICE_CLAIMS &&
+           pass_to_resolver(shard, from, event);
 }
 
 uint32_t system_service_receive(struct shard *shard, const struct source *from,
                                 const struct event *event)
 {
     const struct system_hooks *hooks = &shard->broker->system_hooks;
+    enum system_service service = system_service_find(shard->broker, from->account, event->subject);
 
-    return shard->index == SHARD_HOME &&
-           system_service_find(shard->broker, from->account, event->subject) ==
-               SYSTEM_SERVICE_NODE &&
+    if (service == SYSTEM_SERVICE_CLAIMS)
+        return !is_pack_for_others(shard, from, event->subject) &&
+               pass_to_resolver(shard, from, event);
+    return shard->index == SHARD_HOME && service == SYSTEM_SERVICE_NODE &&
            (!tracing_note_node(shard) || hooks->receive(hooks->arg, event));
 }
 

@@ -23,6 +23,7 @@ struct task {
     uint64_t network;                   /* of the peer that causes the work */
     _Atomic bool is_abandoned;          /* nobody waits for the result, so work() is skipped */
     bool is_refused;                    /* work() was skipped, because too many tasks wait */
+    bool uses_disk; /* work() runs on a thread for such tasks, which has no limit */
     uint64_t of_runtime[TASK_RUNTIME_WORDS];
 };
 

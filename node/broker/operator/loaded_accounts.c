@@ -300,10 +300,9 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
 
 static void fetch(struct loaded_account *entry, uint64_t network)
 {
-    (void)network;
     if (entry->claims != NULL || entry->is_fetching)
         return;
-    entry->is_fetching = resolver_fetch(entry->all->resolver, bytes_of_str(entry->key));
+    entry->is_fetching = resolver_fetch(entry->all->resolver, bytes_of_str(entry->key), network);
     if (entry->is_fetching)
         begin_use(entry);
 }

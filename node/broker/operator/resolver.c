@@ -1,72 +1,749 @@
 #include "node/broker/operator/resolver.h"
 
+#include "lib/base/clock.h"
+#include "lib/base/list.h"
+#include "lib/base/log.h"
+#include "lib/json/put.h"
 #include "node/auth/operator/account_claims.h"
-#include "node/auth/operator/operator.h"
-#include "node/broker/login/task.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/storable.h"
+#include "node/broker/delivery/system_service.h"
+#include "node/broker/operator/resolver_job.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
+#include "node/broker/system_account/system_event.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
-struct account_resolver {
-    struct shard *home;
-    struct resolver_listener listener;
+#define SYNC_LOOK_NS (500 * CLOCK_NS_A_MS)     /* for new servers and expired tokens */
+#define SYNC_RETRY_NS (10 * CLOCK_NS_A_SECOND) /* after a sync that was not complete */
+
+/* The pause between two steps of an answer to PACK. It grows with each byte that waits for the receiver. */
+#define PACK_PAUSE_NS (8 * CLOCK_NS_A_MS)
+#define PACK_PAUSE_NS_A_BYTE 100
+
+/* These take turns on the thread, so a sync hardly delays logins. Each keeps its order. */
+enum { FOR_LOGINS, FOR_REQUESTS, FOR_SYNC };
+
+/* Sets of enum resolver_type. */
+enum { ANY = 15, FULL = 1 << RESOLVER_FULL, DIRECTORY = FULL | 1 << RESOLVER_CACHE };
+
+/* The subjects of nats-server. A "*" is the key of an account. */
+static const struct request_subject {
+    const char *pattern;
+    enum job_kind kind;
+    unsigned types;
+} subjects[] = {{"$SYS.REQ.ACCOUNT.*.CLAIMS.UPDATE", JOB_UPDATE, ANY},
+                {"$SYS.ACCOUNT.*.CLAIMS.UPDATE", JOB_UPDATE, ANY},
+                {"$SYS.REQ.CLAIMS.UPDATE", JOB_UPDATE, DIRECTORY},
+                {"$SYS.REQ.CLAIMS.LIST", JOB_LIST, DIRECTORY},
+                {"$SYS.REQ.CLAIMS.DELETE", JOB_DELETE, DIRECTORY},
+                {"$SYS.REQ.ACCOUNT.*.CLAIMS.LOOKUP", JOB_LOOKUP, FULL},
+                {SYSTEM_PACK_SUBJECT " " SYSTEM_PACK_QUEUE, JOB_PACK, FULL},
+                {NULL, JOB_ANSWER, DIRECTORY}}; /* the resolver's <inbox> */
+
+#define SUBJECTS (sizeof subjects / sizeof subjects[0])
+
+struct job_queue {
+    struct resolver_job *oldest, *newest;
+    uint32_t count;
 };
 
-struct fetch {
-    struct task task; /* first */
-    struct account_resolver *resolver;
-    char key[NKEY_TEXT_LEN + 1];
+struct account_resolver {
+    /* constant, so any thread may read them */
+    struct shard *home;
+    const struct resolver_callbacks *callbacks;
+    struct operator_trust trust; /* a reload frees the original */
+    char operator_key[NKEY_TEXT_LEN + 1];
+    char inbox[SYSTEM_SUBJECT_SIZE];    /* "$SYS._INBOX.<id>.CLAIMS.*": a key, or "PACK" */
+    const char *patterns[8 + SUBJECTS]; /* all node_services of the system account */
+
+    _Atomic size_t backlog_bytes;
+    _Atomic bool has_dropped; /* tokens of a sync */
+
+    struct resolver_listener listener;
+    struct job_queue asking;   /* fetches from other servers or the URL */
+    struct job_queue pausing;  /* all other jobs that are on no thread */
+    struct fair_queue waiting; /* the fetches among them, until there is room in <asking> */
+    struct resolver_job *packs[RESOLVER_PACKS_MAX];
+    uint64_t ready_ns;   /* see resolver_is_ready() */
+    uint64_t sync_ns;    /* when the last sync began */
+    bool is_synced;      /* it has ended, and is complete */
+    uint64_t responders; /* see sum_responders() */
+    /* MEMORY: the token of each account that was ever needed. A push must outlast the time when it is not loaded. */
+    json_t *used;
 };
+
+static bool is_type(const struct account_resolver *r, unsigned types)
+{
+    return (types >> r->trust.resolver.type & 1) != 0;
+}
+
+/* --- tokens: any thread ------------------------------------------------------------------------ */
+
+const char *resolver_job_peek(struct resolver_job *job, struct bytes token, struct nats_jwt *jwt)
+{
+    const char *error = nats_jwt_peek(jwt, token, NATS_JWT_ACCOUNT);
+
+    if (error != NULL)
+        return error;
+    if (job->key[0] == '\0')
+        snprintf(job->key, sizeof job->key, "%s", jwt->subject);
+    if (strcmp(job->key, jwt->subject) != 0)
+        return "subject does not match jwt content";
+    if (operator_trusts(job->trust, jwt->issuer))
+        return NULL;
+    return strcmp(jwt->issuer, job->trust->key) == 0
+               ? "operator requires issuer to be a signing key"
+               : "the issuer of the account is not trusted";
+}
+
+bool resolver_job_read(struct resolver_job *job, struct bytes token)
+{
+    struct account_claims_error error;
+    struct nats_jwt jwt;
+
+    job->error = resolver_job_peek(job, token, &jwt);
+    nats_jwt_fini(&jwt);
+    if (job->error != NULL || (job->claims = account_claims_read(token, &error)) != NULL)
+        return job->error == NULL;
+    job->is_invalid = error.is_invalid;
+    job->error = "the token of the account is invalid";
+    buffer_fini(&job->out);
+    buffer_put_str(&job->out, error.text);
+    log_ratelimited(LOG_WARN, "resolver.invalid", "account=%s reason=\"%s\"", job->key, error.text);
+    return error.is_invalid;
+}
+
+static void work(struct task *task)
+{
+    struct resolver_job *job = (struct resolver_job *)task;
+    const struct account_resolver *r = job->resolver;
+
+    if (job->in.has_failed)
+        job->error = "the token is too large, or memory has run out";
+    else if (is_type(r, DIRECTORY))
+        r->callbacks->work(r->callbacks->arg, job);
+    else if (job->in.len > 0 || job->kind == JOB_UPDATE)
+        resolver_job_read(job, buffer_bytes(&job->in));
+}
+
+/* --- the life of a job ------------------------------------------------------------------------- */
+
+static void on_worked(struct task *task, struct shard *shard);
+
+static void free_job(struct task *task)
+{
+    struct resolver_job *job = (struct resolver_job *)task;
+
+    buffer_fini(&job->in);
+    buffer_fini(&job->out);
+    account_claims_unref(job->claims);
+    free(job);
+}
+
+static void end_job(struct resolver_job *job)
+{
+    job->resolver->backlog_bytes -= job->bytes;
+    free_job(&job->task);
+}
+
+/* <queue> may be NULL. Cancels the job's deadline. */
+static void move_job(struct resolver_job *job, struct job_queue *queue)
+{
+    timers_cancel(&job->resolver->home->timers, &job->deadline.timer);
+    fair_queue_remove(&job->resolver->waiting, &job->item);
+    if (job->queue != NULL) {
+        QUEUE_REMOVE(job->queue, job);
+        job->queue->count--;
+    }
+    job->queue = queue;
+    if (queue != NULL) {
+        QUEUE_ADD(queue, job);
+        queue->count++;
+    }
+}
+
+static void send_job(struct resolver_job *job)
+{
+    move_job(job, NULL);
+    job->task.work = work;
+    job->task.done = on_worked;
+    job->is_unfinished = job->is_invalid = false;
+    job->error = NULL;
+    task_send(job->resolver->home, &job->task, SHARD_HOME);
+}
+
+static struct resolver_job *job_of(struct fair_item *item)
+{
+    return (struct resolver_job *)((char *)item - offsetof(struct resolver_job, item));
+}
+
+static void on_due(struct deadline *deadline, uint64_t now_ns)
+{
+    (void)now_ns;
+    send_job((struct resolver_job *)((char *)deadline - offsetof(struct resolver_job, deadline)));
+}
+
+static void send_job_later(struct resolver_job *job, struct job_queue *queue, uint64_t wait_ns)
+{
+    struct shard *home = job->resolver->home;
+
+    move_job(job, queue);
+    if (!timers_set(&home->timers, &job->deadline.timer, home->now_ns + wait_ns))
+        send_job(job);
+}
+
+/* Any thread. NULL when out of memory. */
+static struct resolver_job *new_job(struct account_resolver *r, enum job_kind kind,
+                                    struct bytes key, struct bytes in, struct bytes reply)
+{
+    struct resolver_job *job = calloc(1, sizeof *job + reply.len + 1);
+
+    if (job == NULL)
+        return NULL;
+    *job = (struct resolver_job){.task = {.discard = free_job, .uses_disk = true},
+                                 .trust = &r->trust,
+                                 .kind = kind,
+                                 .resolver = r,
+                                 .deadline.act = on_due};
+    if (key.len > 0)
+        snprintf(job->key, sizeof job->key, "%.*s", key.len > NKEY_TEXT_LEN ? 1 : (int)key.len,
+                 key.data);
+    if (reply.len > 0)
+        memcpy(job->reply, reply.data, reply.len);
+    buffer_init(&job->in, NATS_JWT_BYTES_MAX);
+    buffer_init(&job->out, SIZE_MAX);
+    buffer_put(&job->in, in);
+    return job;
+}
+
+/* Starts a job for the node itself. <token> may be NULL. */
+static bool begin_job(struct account_resolver *r, enum job_kind kind, const char *key,
+                      const json_t *token, uint64_t network)
+{
+    struct resolver_job *job =
+        new_job(r, kind, bytes_of_str(key),
+                bytes_of(json_string_value(token), json_string_length(token)), bytes_of("", 0));
+
+    if (job == NULL)
+        return false;
+    job->network = network;
+    job->task.network = kind == JOB_SYNC ? FOR_SYNC : FOR_LOGINS;
+    send_job(job);
+    return true;
+}
+
+/* --- messages ---------------------------------------------------------------------------------- */
+
+/* Returns the bytes that wait for the receiver, as far as this shard knows them; SIZE_MAX if there is no receiver. */
+static size_t publish(struct account_resolver *r, const char *subject, const char *reply,
+                      struct bytes payload)
+{
+    struct delivery_results *results = &r->home->delivery->results;
+    struct event event = {.kind = EVENT_PUBLISH,
+                          .subject = bytes_of_str(subject),
+                          .reply = bytes_of_str(reply),
+                          .payload = payload};
+    struct source node = {.account = &r->home->broker->system,
+                          .kind = SOURCE_RESPONSE,
+                          .left_accounts = storable_mark_for(event.subject)};
+    size_t pending = SIZE_MAX;
+
+    if (subject[0] != '\0' && delivery_publish_at_once(r->home, &node, &event, NULL) > 0)
+        pending = results->least_pending == SIZE_MAX ? 0 : results->least_pending;
+    results->least_pending = SIZE_MAX; /* it slows down no publisher */
+    results->receiver_shards = 0;
+    return pending;
+}
+
+static void request(struct account_resolver *r, const char *subject, const char *about,
+                    struct bytes payload)
+{
+    char reply[SYSTEM_SUBJECT_SIZE];
+
+    snprintf(reply, sizeof reply, "%.*s%s", (int)strlen(r->inbox) - 1, r->inbox, about);
+    publish(r, subject, reply, payload);
+}
+
+/* NULL if the node has no system account, or memory runs out. */
+static const struct plan *find_receivers(struct account_resolver *r, const char *subject)
+{
+    delivery_flush(r->home);
+    return r->home->broker->system_hooks.resolver == NULL
+               ? NULL
+               : plan_find(r->home, &r->home->broker->system, bytes_of_str(subject),
+                           bytes_of("", 0));
+}
+
+/* Answers with job->out as the data, or else with a status in the form of nats-server. */
+static void answer(struct resolver_job *job, const char *account, const char *status)
+{
+    char cluster[CLUSTER_NAME_MAX + 1];
+    struct event_source source = broker_event_source(job->resolver->home, cluster);
+    struct buffer text;
+
+    buffer_init(&text, SIZE_MAX);
+    json_put_open(&text, NULL, '{');
+    server_event_put_source(&text, "server", &source);
+    if (status == NULL) {
+        json_put_raw(&text, "data", buffer_bytes(&job->out));
+    } else {
+        json_put_open(&text, job->error == NULL ? "data" : "error", '{');
+        json_put_str_if(&text, "account", account);
+        json_put_number(&text, "code", job->error == NULL ? 200 : 500);
+        json_put_str(&text, job->error == NULL ? "message" : "description", status);
+        json_put_close(&text, '}');
+    }
+    json_put_close(&text, '}');
+    if (!text.has_failed)
+        publish(job->resolver, job->reply, "", buffer_bytes(&text));
+    buffer_fini(&text);
+}
+
+/* --- fetching ---------------------------------------------------------------------------------- */
+
+void resolver_job_answer(struct resolver_job *job, struct bytes token)
+{
+    job->get = NULL;
+    buffer_put(&job->in, token);
+    send_job(job);
+}
+
+/* Only servers with a full resolver subscribe. Behind a leaf connection or a client there may be any number of them. */
+static void look_up(struct account_resolver *r, struct resolver_job *job)
+{
+    char subject[SYSTEM_SUBJECT_SIZE];
+    const struct plan *plan;
+
+    system_event_subject("$SYS.REQ.ACCOUNT.", job->key, ".CLAIMS.LOOKUP", subject);
+    plan = find_receivers(r, subject);
+    if (plan == NULL || plan->is_empty) {
+        send_job(job);
+        return;
+    }
+    job->awaited = plan->plain_node_count > 0 && plan->plain_node_count == plan->plain_link_count
+                       ? plan->plain_node_count
+                       : UINT32_MAX;
+    request(r, subject, job->key, bytes_of("", 0));
+    send_job_later(job, &r->asking, (uint64_t)r->trust.resolver.timeout_ns);
+}
+
+static void ask_for_waiting(struct account_resolver *r)
+{
+    bool has_url = r->trust.resolver.type == RESOLVER_URL;
+
+    while (r->waiting.count > 0 &&
+           r->asking.count < (has_url ? RESOLVER_GETS_MAX : RESOLVER_LOOKUPS_MAX)) {
+        struct resolver_job *job = job_of(fair_queue_take(&r->waiting));
+
+        move_job(job, &r->asking);
+        if (!has_url)
+            look_up(r, job);
+        else if ((job->get = r->callbacks->get(r->callbacks->arg, job)) == NULL)
+            send_job(job);
+    }
+}
+
+/* The first token ends the wait, and so does the last empty answer. */
+static void take_answer(struct account_resolver *r, const struct resolver_job *answer)
+{
+    struct resolver_job *job = r->asking.oldest;
+
+    while (job != NULL && strcmp(job->key, answer->key) != 0)
+        job = job->newer;
+    if (job != NULL && (answer->in.len > 0 || --job->awaited == 0))
+        resolver_job_answer(job, buffer_bytes(&answer->in));
+}
+
+/* Each continue_...() returns true if the job goes on. */
+static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
+{
+    const char *reason = job->error != NULL ? job->error : "the resolver does not know the account";
+    bool is_gone = r->used != NULL && json_object_get(r->used, job->key) == NULL;
+
+    if (job->claims == NULL && r->used == NULL && !job->has_asked) {
+        job->has_asked = true;
+        send_job_later(job, &r->pausing, (uint64_t)r->trust.resolver.timeout_ns);
+        if (job->queue != NULL && fair_queue_add(&r->waiting, &job->item, job->network, 0) &&
+            r->waiting.count > RESOLVER_FETCHES_MAX)
+            send_job(job_of(fair_queue_take_last(&r->waiting)));
+        return true;
+    }
+    r->listener.fetched(r->listener.arg, job->key, is_gone ? NULL : job->claims, reason);
+    return false;
+}
+
+bool resolver_fetch(struct account_resolver *r, struct bytes key, uint64_t network)
+{
+    char text[NKEY_TEXT_LEN + 1];
+    uint8_t decoded[NKEY_BYTES];
+    json_t *token = NULL;
+
+    if (!nkey_decode(NKEY_ACCOUNT, key, decoded))
+        return false;
+    snprintf(text, sizeof text, "%.*s", BYTES_ARG(key));
+    if (r->used != NULL && (token = json_object_get(r->used, text)) == NULL) {
+        token = json_object_get(r->home->options->auth->trust->preload, text);
+        if (token != NULL && json_object_set(r->used, text, token) != 0)
+            return false;
+    }
+    return begin_job(r, JOB_FETCH, text, token, network);
+}
+
+/* --- the exchange of all tokens ---------------------------------------------------------------- */
+
+/* An empty message ends the answer. */
+static bool continue_pack(struct account_resolver *r, struct resolver_job *job)
+{
+    struct bytes rest = buffer_bytes(&job->out);
+    size_t pending = 0;
+
+    while (rest.len > 0 && pending != SIZE_MAX && !job->out.has_failed)
+        pending = publish(r, job->reply, "", bytes_take_until(&rest, '\0'));
+    if (job->out.has_failed || job->error != NULL)
+        pending = SIZE_MAX; /* the receiver must not take a part for all */
+    buffer_fini(&job->out);
+    if (job->is_unfinished && pending != SIZE_MAX) {
+        send_job_later(job, &r->pausing, PACK_PAUSE_NS + pending * PACK_PAUSE_NS_A_BYTE);
+        return true;
+    }
+    if (pending != SIZE_MAX)
+        publish(r, job->reply, "", bytes_of("", 0));
+    for (size_t i = 0; i < RESOLVER_PACKS_MAX; i++)
+        r->packs[i] = r->packs[i] == job ? NULL : r->packs[i];
+    return false;
+}
+
+/* False if there are too many, or the sender's last request is still being answered. */
+static bool add_pack(struct account_resolver *r, struct resolver_job *job)
+{
+    struct resolver_job **place = NULL;
+
+    for (size_t i = 0; i < RESOLVER_PACKS_MAX; i++) {
+        if (r->packs[i] == NULL)
+            place = &r->packs[i];
+        else if (strcmp(r->packs[i]->reply, job->reply) == 0)
+            return false;
+    }
+    if (place != NULL)
+        *place = job;
+    return place != NULL;
+}
+
+/* Returns a number that changes with the other servers that have a full resolver. 0: there are none. */
+static uint64_t sum_responders(struct account_resolver *r)
+{
+    const struct plan *plan = is_type(r, FULL) ? find_receivers(r, SYSTEM_PACK_SUBJECT) : NULL;
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; plan != NULL && plan->queue_count > 0 && i < plan->link_count; i++)
+        sum += plan->links[i].cid;
+    return sum;
+}
+
+bool resolver_is_ready(struct account_resolver *r)
+{
+    return r == NULL || r->home->now_ns >= r->ready_ns || sum_responders(r) == 0;
+}
+
+static void end_sync(struct account_resolver *r)
+{
+    r->is_synced = !atomic_exchange(&r->has_dropped, false);
+    if (r->is_synced && r->ready_ns != 0) {
+        r->ready_ns = 0;
+        log_event(LOG_INFO, "resolver.synced", "took_ms=%llu",
+                  (unsigned long long)((r->home->now_ns - r->sync_ns) / CLOCK_NS_A_MS));
+    }
+}
+
+/* Sends the hash to one other server after each interval, and whenever there are other servers than before. */
+static bool continue_sync(struct account_resolver *r, struct resolver_job *job)
+{
+    uint64_t responders = sum_responders(r);
+    uint64_t since_ns = r->home->now_ns - r->sync_ns;
+
+    if (responders != 0 &&
+        (responders != r->responders || since_ns >= (uint64_t)r->trust.resolver.interval_ns ||
+         (!r->is_synced && since_ns >= SYNC_RETRY_NS))) {
+        r->sync_ns = r->home->now_ns;
+        r->is_synced = false;
+        request(r, SYSTEM_PACK_SUBJECT, "PACK", buffer_bytes(&job->out));
+    }
+    r->responders = responders;
+    buffer_fini(&job->out);
+    send_job_later(job, &r->pausing, SYNC_LOOK_NS);
+    return true;
+}
+
+/* --- changes ----------------------------------------------------------------------------------- */
+
+/* A valid token applies even if it could not be stored: it may revoke a user. */
+static void end_update(struct account_resolver *r, struct resolver_job *job)
+{
+    const char *cache = r->trust.resolver.type == RESOLVER_CACHE ? " cache" : "";
+    struct bytes reason =
+        job->out.len > 0 || job->error == NULL ? buffer_bytes(&job->out) : bytes_of_str(job->error);
+    char status[512];
+
+    if (r->used != NULL)
+        job->is_skipped = json_object_get(r->used, job->key) == NULL;
+    if (job->claims != NULL && !job->is_skipped) {
+        if (r->used != NULL &&
+            json_object_set_new(r->used, job->key, json_string(job->claims->token)) != 0)
+            job->error = "out of memory";
+        r->listener.changed(r->listener.arg, job->claims);
+    }
+    if (job->error == NULL)
+        snprintf(status, sizeof status, job->is_skipped ? "jwt update%s skipped" : "jwt updated%s",
+                 cache);
+    else if (job->is_invalid)
+        snprintf(status, sizeof status, "jwt%s validation failed - validation errors: [%.*s]",
+                 cache[0] != '\0' ? " update cache" : "", BYTES_ARG(reason));
+    else
+        snprintf(status, sizeof status, "jwt update%s resulted in error - %.*s", cache,
+                 BYTES_ARG(reason));
+    if (job->error != NULL)
+        log_ratelimited(LOG_WARN, "resolver.refused", "account=\"%s\" reason=\"%s\"", job->key,
+                        job->error);
+    if (job->reply[0] != '\0')
+        answer(job, job->key[0] != '\0' ? job->key : "n/a", status);
+}
+
+static void end_delete(struct account_resolver *r, struct resolver_job *job)
+{
+    size_t count = job->out.len / NKEY_TEXT_LEN;
+    char status[256];
+
+    for (size_t i = 0; i < count; i++) {
+        snprintf(status, sizeof status, "%.*s", NKEY_TEXT_LEN, job->out.data + i * NKEY_TEXT_LEN);
+        r->listener.removed(r->listener.arg, status, true);
+    }
+    if (job->error == NULL)
+        snprintf(status, sizeof status, "deleted %zu accounts", count);
+    else if (job->failures > 0)
+        snprintf(status, sizeof status, "deleted %zu accounts, failed for %u - %s",
+                 count - job->failures, job->failures, job->error);
+    else
+        snprintf(status, sizeof status, "delete accounts request by %s failed - %s", job->key,
+                 job->error);
+    log_event(job->error == NULL ? LOG_INFO : LOG_WARN, "resolver.delete", "result=\"%s\"", status);
+    answer(job, "", status);
+}
+
+static void on_worked(struct task *task, struct shard *shard)
+{
+    struct resolver_job *job = (struct resolver_job *)task;
+    struct account_resolver *r = job->resolver;
+    bool goes_on = false;
+
+    (void)shard;
+    if (task->is_refused)
+        job->error = "out of memory or threads";
+    if (job->kind == JOB_PACK)
+        goes_on = continue_pack(r, job);
+    else if ((goes_on = job->is_unfinished))
+        send_job(job);
+    else if (job->kind == JOB_FETCH)
+        goes_on = continue_fetch(r, job);
+    else if (job->kind == JOB_SYNC)
+        goes_on = continue_sync(r, job);
+    else if (job->kind == JOB_SYNC_END)
+        end_sync(r);
+    else if (job->kind == JOB_DELETE)
+        end_delete(r, job);
+    else if (job->kind == JOB_MERGE || job->kind == JOB_UPDATE)
+        end_update(r, job);
+    else if (job->kind == JOB_LOOKUP && !job->out.has_failed)
+        publish(r, job->reply, "", buffer_bytes(&job->out));
+    else if (job->error == NULL && !job->out.has_failed)
+        answer(job, NULL, NULL);
+    if (!goes_on)
+        end_job(job);
+    ask_for_waiting(r);
+}
+
+void resolver_reload(struct account_resolver *r)
+{
+    json_t *preload = r->home->options->auth->trust->preload;
+    const char *key;
+    json_t *token;
+    void *next;
+
+    json_object_foreach_safe(r->used, next, key, token)
+    {
+        if (json_object_get(preload, key) != NULL)
+            continue;
+        r->listener.removed(r->listener.arg, key, false);
+        json_object_del(r->used, key);
+    }
+    json_object_foreach(preload, key, token)
+    {
+        const json_t *before = json_object_get(r->used, key);
+        bool is_needed =
+            r->used == NULL || (before != NULL ? !json_equal(before, token)
+                                               : r->listener.is_in_use(r->listener.arg, key));
+
+        if (is_needed && ((r->used != NULL && json_object_set(r->used, key, token) != 0) ||
+                          !begin_job(r, JOB_MERGE, key, token, 0)))
+            log_ratelimited(LOG_ERROR, "resolver.preload_failed",
+                            "account=%s reason=\"out of memory\"", key);
+    }
+}
+
+/* --- receiving --------------------------------------------------------------------------------- */
+
+static void on_received(struct task *task, struct shard *shard)
+{
+    struct resolver_job *job = (struct resolver_job *)task;
+    struct account_resolver *r = job->resolver;
+
+    (void)shard;
+    if (job->kind == JOB_UPDATE && !is_type(r, FULL)) {
+        struct nats_jwt jwt = {0};
+
+        if (job->key[0] == '\0') /* the thread finds the same faults again */
+            resolver_job_peek(job, buffer_bytes(&job->in), &jwt);
+        nats_jwt_fini(&jwt);
+        job->is_skipped = !r->listener.is_in_use(r->listener.arg, job->key);
+    }
+    if (job->kind == JOB_ANSWER)
+        take_answer(r, job);
+    if (job->kind == JOB_ANSWER || (job->kind == JOB_PACK && !add_pack(r, job)))
+        end_job(job);
+    else
+        send_job(job);
+}
+
+static bool fits_pattern(const char *pattern, struct bytes subject, struct bytes *key)
+{
+    struct bytes rest = bytes_of(pattern, strcspn(pattern, " "));
+
+    *key = bytes_of("", 0);
+    while (rest.len > 0 && subject.len > 0) {
+        struct bytes wanted = bytes_take_until(&rest, '.');
+        struct bytes token = bytes_take_until(&subject, '.');
+
+        if (bytes_equal_str(wanted, "*"))
+            *key = token;
+        else if (!bytes_equal(wanted, token))
+            return false;
+    }
+    return rest.len == 0 && subject.len == 0;
+}
+
+/* Any shard. */
+static bool receive(struct shard *shard, const struct event *message)
+{
+    struct account_resolver *r = shard->broker->system_hooks.resolver;
+    struct bytes in = bytes_after(message->payload, message->header_len);
+    const struct request_subject *s = subjects;
+    size_t room = RESOLVER_BACKLOG_BYTES_MAX;
+    struct resolver_job *job = NULL;
+    enum job_kind kind;
+    struct bytes key;
+
+    while (!is_type(r, s->types) ||
+           !fits_pattern(s->pattern != NULL ? s->pattern : r->inbox, message->subject, &key)) {
+        if (++s == subjects + SUBJECTS)
+            return false;
+    }
+    kind = s->kind;
+    if (kind == JOB_ANSWER && is_type(r, FULL) && bytes_equal_str(key, "PACK")) {
+        kind = in.len > 0 ? JOB_MERGE : JOB_SYNC_END;
+        key = bytes_take_until(&in, '|');
+        room -= room / 5;
+    }
+    if (r->backlog_bytes < room)
+        job = new_job(r, kind, key, in, message->reply);
+    if (job == NULL) {
+        if (kind == JOB_MERGE)
+            r->has_dropped = true;
+        lost_count(shard, &(struct lost){.reason = LOSS_SYSTEM_BUSY,
+                                         .count = 1,
+                                         .account = &shard->broker->system,
+                                         .subject = message->subject});
+        return true;
+    }
+    job->bytes = sizeof *job + job->in.cap + message->reply.len;
+    r->backlog_bytes += job->bytes;
+    job->task.network = kind != s->kind ? FOR_SYNC : FOR_REQUESTS;
+    job->task.done = on_received;
+    task_send(shard, &job->task, SHARD_HOME);
+    return true;
+}
+
+/* --- start and end ----------------------------------------------------------------------------- */
+
+static bool subscribe(struct account_resolver *r, struct broker *broker)
+{
+    size_t count = 0;
+
+    system_event_subject("$SYS._INBOX.", broker->server_id, ".CLAIMS.*", r->inbox);
+    for (; broker->system.node_services[count] != NULL; count++)
+        r->patterns[count] = broker->system.node_services[count];
+    for (const struct request_subject *s = subjects; s < subjects + SUBJECTS; s++) {
+        if (!is_type(r, s->types))
+            continue;
+        r->patterns[count] = s->pattern != NULL ? s->pattern : r->inbox;
+        if (broker->cluster != NULL &&
+            !account_announce(&broker->system, bytes_of_str(r->patterns[count])))
+            return false;
+        count++;
+    }
+    broker->system.node_services = r->patterns;
+    broker->system_hooks.resolver = r;
+    broker->system_hooks.receive_claims = receive;
+    return true;
+}
 
 struct account_resolver *resolver_open(struct shard *home, const struct resolver_listener *listener,
                                        const struct resolver_callbacks *callbacks)
 {
-    struct account_resolver *resolver = malloc(sizeof *resolver);
-
-    (void)callbacks;
-    if (resolver != NULL)
-        *resolver = (struct account_resolver){.home = home, .listener = *listener};
-    return resolver;
-}
-
-void resolver_close(struct account_resolver *resolver)
-{
-    free(resolver);
-}
-
-static void free_fetch(struct task *task)
-{
-    free(task);
-}
-
-static void read_preload(struct task *task, struct shard *home)
-{
-    struct fetch *f = (struct fetch *)task;
     const struct operator_trust *trust = home->options->auth->trust;
-    struct account_claims_error error;
-    struct account_claims *claims =
-        account_claims_read(bytes_of_str(json_read_text(trust->preload, f->key)), &error);
-    bool is_good = claims != NULL && operator_trusts(trust, claims->issuer);
+    struct account_resolver *r = calloc(1, sizeof *r);
 
-    f->resolver->listener.fetched(f->resolver->listener.arg, f->key, is_good ? claims : NULL,
-                                  "no valid token");
-    account_claims_unref(claims);
-    free(f);
+    if (r == NULL)
+        return NULL;
+    r->home = home;
+    r->listener = *listener;
+    r->ready_ns = home->now_ns + RESOLVER_READY_NS;
+    r->callbacks = callbacks;
+    r->trust = (struct operator_trust){
+        .keys = json_incref(trust->keys), .key = r->operator_key, .resolver = trust->resolver};
+    snprintf(r->operator_key, sizeof r->operator_key, "%s", trust->key);
+    if ((trust->resolver.type == RESOLVER_MEMORY && (r->used = json_object()) == NULL) ||
+        (home->broker->system_hooks.arg != NULL && !subscribe(r, home->broker)) ||
+        (is_type(r, DIRECTORY) && !begin_job(r, JOB_SYNC, "", NULL, 0))) {
+        resolver_close(r);
+        return NULL;
+    }
+    if (is_type(r, DIRECTORY))
+        resolver_reload(r);
+    return r;
 }
 
-bool resolver_fetch(struct account_resolver *resolver, struct bytes key)
+static void free_jobs(struct account_resolver *r, struct job_queue *queue)
 {
-    struct fetch *f = key.len == NKEY_TEXT_LEN ? malloc(sizeof *f) : NULL;
-
-    if (f == NULL)
-        return false;
-    *f =
-        (struct fetch){.task = {.done = read_preload, .discard = free_fetch}, .resolver = resolver};
-    memcpy(f->key, key.data, key.len);
-    task_send(resolver->home, &f->task, SHARD_HOME);
-    return true;
+    for (struct resolver_job *job = queue->oldest, *newer; job != NULL; job = newer) {
+        newer = job->newer;
+        if (job->get != NULL)
+            r->callbacks->cancel(job->get);
+        move_job(job, NULL);
+        free_job(&job->task);
+    }
 }
 
-void resolver_reload(struct account_resolver *resolver)
+void resolver_close(struct account_resolver *r)
 {
-    (void)resolver;
+    if (r == NULL)
+        return;
+    r->home->broker->system.node_services = NULL;
+    r->home->broker->system_hooks.resolver = NULL;
+    free_jobs(r, &r->asking);
+    free_jobs(r, &r->pausing);
+    json_decref(r->used);
+    json_decref(r->trust.keys);
+    free(r);
 }

@@ -26,6 +26,7 @@
 /* URLs in INFO. More would exceed the line length that clients accept. */
 #define CLIENT_URLS_MAX 512
 
+struct account_resolver;
 struct client;
 struct cluster;
 struct event;
@@ -42,6 +43,9 @@ struct system_hooks {
     bool (*receive)(void *arg, const struct event *message);
     /* Any shard: returns the answer to $SYS.REQ.USER.INFO on the heap. NULL when out of memory. */
     char *(*describe_client)(const struct client *client);
+    struct account_resolver *resolver; /* NULL outside operator mode */
+    /* Any shard: takes a message to the resolver. False: it has no such subject. */
+    bool (*receive_claims)(struct shard *shard, const struct event *message);
 };
 
 /* URLs for clients, as "host:port". */

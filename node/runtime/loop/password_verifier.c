@@ -268,7 +268,9 @@ static void send_task(void *arg, struct shard *from, struct task *task, unsigned
     struct password_check *check = memcpy(task->of_runtime, &c, sizeof c);
 
     if (task->work != NULL) {
-        if (password_thread_add(&c.verifier->token_thread, check, task->network))
+        if (password_thread_add(task->uses_disk ? &c.verifier->disk_thread
+                                                : &c.verifier->token_thread,
+                                check, task->network))
             return;
         check->result = PASSWORD_REFUSED;
     }
@@ -290,6 +292,7 @@ void password_verifier_init(struct password_verifier *password_verifier)
     *password_verifier = (struct password_verifier){.is_stopped = false};
     password_thread_init(&password_verifier->thread, PASSWORD_VERIFIER_QUEUE_MAX, 0);
     password_thread_init(&password_verifier->token_thread, PASSWORD_VERIFIER_TOKENS_MAX, 0);
+    password_thread_init(&password_verifier->disk_thread, UINT32_MAX, 0);
 }
 
 void password_verifier_forget(struct password_verifier *password_verifier)
@@ -302,6 +305,7 @@ void password_verifier_stop(struct password_verifier *password_verifier)
     password_verifier->is_stopped = true;
     password_thread_stop(&password_verifier->thread);
     password_thread_stop(&password_verifier->token_thread);
+    password_thread_stop(&password_verifier->disk_thread);
 }
 
 void password_verifier_fini(struct password_verifier *password_verifier)
@@ -309,6 +313,7 @@ void password_verifier_fini(struct password_verifier *password_verifier)
     struct password_check *check;
 
     while ((check = password_thread_take(&password_verifier->thread)) != NULL ||
+           (check = password_thread_take(&password_verifier->disk_thread)) != NULL ||
            (check = password_thread_take(&password_verifier->token_thread)) != NULL) {
         if (check->verify == work_on_task)
             discard_later((struct carrier *)check);
@@ -324,4 +329,5 @@ void password_verifier_fini(struct password_verifier *password_verifier)
     }
     password_thread_fini(&password_verifier->thread);
     password_thread_fini(&password_verifier->token_thread);
+    password_thread_fini(&password_verifier->disk_thread);
 }

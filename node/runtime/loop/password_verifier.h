@@ -29,6 +29,7 @@ struct command;
 struct password_verifier {
     struct password_thread thread;
     struct password_thread token_thread;
+    struct password_thread disk_thread; /* for the tasks that may wait for a disk */
     _Atomic bool is_stopped;
     _Atomic(struct command *) discarded; /* tasks that were sent or have arrived since then */
 };
