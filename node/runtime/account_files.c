@@ -149,7 +149,7 @@ static bool read_file(struct account_files *files, const char *key)
     return len == 0;
 }
 
-/* Reads the token of job->key into files->text. NULL: there is no trusted one. The file may have been changed by hand. */
+/* Reads the token of job->key into files->text. NULL: there is no trusted one. Others may change the file. */
 static struct stored *load(struct account_files *files, struct resolver_job *job, bool verifies)
 {
     struct stored *stored = find(files, job->key);
