@@ -9,6 +9,18 @@ static void put_text(struct buffer *out, const char *name, const char *text)
         json_put_exact(out, name, text);
 }
 
+void user_labels_put(struct buffer *out, const struct user_labels *labels, const char *name_tag)
+{
+    put_text(out, "issuer_key", labels->issuer_key);
+    put_text(out, "name_tag", name_tag);
+    if (json_array_size(labels->tags) == 0)
+        return;
+    json_put_open(out, "tags", '[');
+    for (size_t i = 0; i < json_array_size(labels->tags); i++)
+        json_put_str(out, NULL, json_string_value(json_array_get(labels->tags, i)));
+    json_put_close(out, ']');
+}
+
 char *request_info_write(const struct request_info *info)
 {
     struct buffer out;
@@ -28,6 +40,8 @@ char *request_info_write(const struct request_info *info)
     json_put_number_if(&out, "rtt", info->rtt_ns);
     put_text(&out, "server", info->server);
     put_text(&out, "cluster", info->cluster);
+    if (info->labels.issuer_key != NULL)
+        user_labels_put(&out, &info->labels, info->labels.name);
     put_text(&out, "kind", info->kind);
     put_text(&out, "client_type", info->client_type);
     json_put_close(&out, '}');

@@ -10,12 +10,24 @@
 #ifndef NATTER_LIB_NATS_REQUEST_INFO_H
 #define NATTER_LIB_NATS_REQUEST_INFO_H
 
-#include "lib/base/bytes.h"
+#include "lib/base/buffer.h"
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #define REQUEST_INFO_HEADER "Nats-Request-Info"
+
+/* In operator mode, this is shown of a user's token. nats-server also shows the token, but a bearer token is a secret.
+ * Each member may be NULL. */
+struct user_labels {
+    const char *name;
+    const char *issuer_key;
+    const json_t *tags; /* a list of texts */
+};
+
+/* Writes "issuer_key", "name_tag" and "tags", unless they are empty. */
+void user_labels_put(struct buffer *out, const struct user_labels *labels, const char *name_tag);
 
 /* Fields that are NULL, empty or 0 are left out. */
 struct request_info {
@@ -31,6 +43,7 @@ struct request_info {
     uint64_t rtt_ns;
     const char *server;
     const char *cluster;
+    struct user_labels labels;
     const char *kind;
     const char *client_type;
 };

@@ -218,7 +218,8 @@ char *server_event_write_client(const struct event_source *source,
         json_put_number_if(&out, "rtt", client->rtt_ns);
         json_put_time(&out, "stop", source->wall_ns);
     }
-    json_put_str(&out, "name_tag", client->account);
+    user_labels_put(&out, &client->labels,
+                    client->name_tag != NULL ? client->name_tag : client->account);
     json_put_str(&out, "kind", client->type == NULL ? "Leafnode" : "Client");
     json_put_str_if(&out, "client_type", client->type);
     json_put_close(&out, '}');
@@ -253,7 +254,7 @@ char *server_event_write_connections(const struct event_source *source,
 
     begin_advisory(&out, source, "account_connections", of->event_id);
     json_put_str(&out, "acc", of->account);
-    json_put_str(&out, "name", of->account);
+    json_put_str(&out, "name", of->name_tag != NULL ? of->name_tag : of->account);
     json_put_number(&out, "conns", of->connections);
     json_put_number(&out, "leafnodes", of->leafnodes);
     json_put_number(&out, "total_conns", of->connections + of->leafnodes);

@@ -12,6 +12,7 @@
 #define NATTER_LIB_NATS_SERVER_EVENT_H
 
 #include "lib/base/buffer.h"
+#include "lib/nats/request_info.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -69,7 +70,9 @@ struct event_client {
     const char *host; /* its address */
     uint64_t cid;
     const char *account;
+    const char *name_tag; /* of the account; NULL: the same as <account> */
     const char *user;
+    struct user_labels labels;
     const char *name;
     const char *lang;
     const char *version;
@@ -84,6 +87,7 @@ struct event_client {
 struct event_connections {
     const char *event_id;
     const char *account;
+    const char *name_tag; /* as in struct event_client */
     uint64_t connections; /* of clients */
     uint64_t leafnodes;   /* connections to leaf nodes and hubs */
     uint64_t subscriptions;

@@ -46,12 +46,11 @@ static void put_account_detail(struct request *request, const char *name, struct
     count_interest(account, &interest);
     page_open(page, name, '{');
     page_str(page, "account_name", account->name);
-    page_str(page, "name_tag", account->name);
+    page_str(page, "name_tag", account_name_tag(account));
     page_wall_time(page, "update_time", request->facts.configured_wall_ns);
     if (broker->has_system && account == &broker->system)
         page_flag(page, "is_system", true);
-    page_flag(page, "expired", false);
-    page_flag(page, "complete", true);
+    put_token(page, request->facts.options, account);
     page_flag(page, "jetstream_enabled", false);
     page_number(page, "leafnode_connections", atomic_load(&account->leafnodes));
     page_number(page, "client_connections", atomic_load(&account->connections));
@@ -211,7 +210,7 @@ static void put_account(struct request *request, struct account *account,
     count_interest(account, &interest);
     page_open(page, NULL, '{');
     page_str(page, "acc", account->name);
-    page_str(page, "name", account->name);
+    page_str(page, "name", account_name_tag(account));
     page_number(page, "conns", connections);
     page_number(page, "leafnodes", leafnodes);
     page_number(page, "total_conns", (uint64_t)connections + leafnodes);

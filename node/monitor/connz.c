@@ -220,7 +220,9 @@ static void put_user(const struct connz_query *query, struct page *page,
         page_str(page, "authorized_user", facts->user);
     if (strcmp(facts->account, global) != 0)
         page_str(page, "account", facts->account);
-    page_str(page, "name_tag", facts->account);
+    page_str_if(page, "issuer_key", &facts->issuer_key);
+    page_str(page, "name_tag", facts->name_tag[0] != '\0' ? facts->name_tag : facts->account);
+    page_texts(page, "tags", facts->tags);
 }
 
 /* Writes everything but the subscriptions. */

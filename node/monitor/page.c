@@ -4,6 +4,7 @@
 #include "lib/json/put.h"
 
 #include <assert.h>
+#include <jansson.h>
 #include <stdio.h>
 
 #define SECONDS_A_MINUTE UINT64_C(60)
@@ -82,6 +83,16 @@ void page_text(struct page *page, const char *name, struct bytes text)
 void page_str(struct page *page, const char *name, const char *text)
 {
     json_put_str(begin_value(page, name), NULL, text);
+}
+
+void page_texts(struct page *page, const char *name, const json_t *list)
+{
+    if (json_array_size(list) == 0)
+        return;
+    page_open(page, name, '[');
+    for (size_t i = 0; i < json_array_size(list); i++)
+        page_str(page, NULL, json_string_value(json_array_get(list, i)));
+    page_close(page, ']');
 }
 
 void page_number(struct page *page, const char *name, uint64_t number)

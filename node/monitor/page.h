@@ -15,6 +15,8 @@
 
 #include "lib/base/buffer.h"
 
+struct json_t;
+
 struct page {
     struct buffer *out;
     unsigned depth;          /* number of open brackets */
@@ -41,6 +43,8 @@ void page_paste(struct page *page, struct bytes json);
 
 void page_str(struct page *page, const char *name, const char *text); /* NULL is written as "" */
 void page_text(struct page *page, const char *name, struct bytes text);
+void page_texts(struct page *page, const char *name,
+                const struct json_t *list); /* skips an empty list */
 void page_number(struct page *page, const char *name, uint64_t number);
 void page_real(struct page *page, const char *name, double number);
 void page_flag(struct page *page, const char *name, bool flag);

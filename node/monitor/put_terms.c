@@ -1,11 +1,14 @@
 #include "node/monitor/put_terms.h"
 
 #include "lib/base/conf.h"
+#include "lib/nats_jwt/nats_jwt.h"
 #include "node/auth/auth.h"
 #include "node/auth/imports.h"
+#include "node/auth/operator/account_claims.h"
 #include "node/broker/account/account.h"
 #include "node/broker/options.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -178,10 +181,91 @@ static void put_limits(struct page *page, const struct conf_value *limits)
     page_close(page, '}');
 }
 
+/* --- operator mode ----------------------------------------------------------------------------- */
+
+/* The claims are valid, so no member has a wrong type. */
+static void put_claimed_mappings(struct page *page, json_t *mappings)
+{
+    const char *error = NULL;
+    const char *source;
+    json_t *list;
+
+    if (json_object_size(mappings) == 0)
+        return;
+    page_open(page, "mappings", '{');
+    json_object_foreach(mappings, source, list)
+    {
+        page_open(page, source, '[');
+        for (size_t i = 0; i < json_array_size(list); i++) {
+            const json_t *to = json_array_get(list, i);
+            const char *cluster = nats_jwt_text(to, "cluster", &error);
+            int64_t weight = nats_jwt_number(to, "weight", &error);
+
+            page_open(page, NULL, '{');
+            page_str_if(page, "cluster", &cluster);
+            page_str(page, "subject", nats_jwt_text(to, "subject", &error));
+            page_number(page, "weight", weight == 0 ? 100 : (uint64_t)weight);
+            page_close(page, '}');
+        }
+        page_close(page, ']');
+    }
+    page_close(page, '}');
+}
+
+static void put_claimed_terms(struct page *page, const struct account_claims *claims)
+{
+    static const char *const limits[] = {"conn", "leaf", "subs", "payload"};
+    const char *error = NULL;
+
+    put_claimed_mappings(page, nats_jwt_member(claims->nats, "mappings"));
+    page_open(page, "exports", '[');
+    for (const struct export *e = claims->exports;
+         e != NULL && e < claims->exports + claims->export_count; e++) {
+        page_open(page, NULL, '{');
+        page_str(page, "subject", e->subject);
+        page_str(page, "type", e->kind == IMPORT_SERVICE ? "service" : "stream");
+        page_flag(page, "token_req", e->restriction != NULL);
+        page_close(page, '}');
+    }
+    page_close(page, ']');
+    page_open(page, "limits", '{');
+    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+        int64_t limit = nats_jwt_number(nats_jwt_member(claims->nats, "limits"), limits[i], &error);
+        char text[32];
+
+        snprintf(text, sizeof text, "%lld", (long long)limit);
+        if (limit >= 0)
+            page_str(page, limits[i], text);
+    }
+    page_close(page, '}');
+}
+
+void put_token(struct page *page, const struct options *options, const struct account *account)
+{
+    const struct account_claims *claims = atomic_load(&account->claims);
+    bool needs_token = options->auth != NULL && options->auth->trust != NULL &&
+                       nkey_is_valid(NKEY_ACCOUNT, account->name);
+
+    page_flag(page, "expired", false);
+    page_flag(page, "complete", claims != NULL || !needs_token);
+    if (claims == NULL)
+        return;
+    page_str(page, "issuer_key", claims->issuer);
+    page_texts(page, "tags", claims->tags);
+    page_open(page, "decoded_jwt", '{');
+    page_str(page, "jti", claims->id);
+    page_i64_at(page, "iat", &claims->issued_s);
+    page_i64_at(page, "exp", &claims->expires_s);
+    page_close(page, '}');
+}
+
 void put_terms(struct page *page, const struct options *options, const struct account *account)
 {
     const struct conf_value *block = find_block(options, account->name);
+    const struct account_claims *claims = atomic_load(&account->claims);
 
+    if (claims != NULL)
+        put_claimed_terms(page, claims);
     put_mappings(page, find_mappings(options, account->name, block));
     put_exports(page, block == NULL ? NULL : conf_find(block, "exports"));
     put_imports(page, atomic_load(&account->imports));

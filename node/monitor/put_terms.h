@@ -14,4 +14,7 @@ struct options;
 /* Writes "mappings", "exports", "imports" and "limits". Leaves out those that are empty. */
 void put_terms(struct page *page, const struct options *options, const struct account *account);
 
+/* Writes "expired" and "complete". In operator mode, also writes the issuer, tags and times of the account's token. */
+void put_token(struct page *page, const struct options *options, const struct account *account);
+
 #endif

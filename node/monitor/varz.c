@@ -1,6 +1,7 @@
 /* /varz: the node's identity, options and counters. */
 #include "lib/base/clock.h"
 #include "lib/nats/version.h"
+#include "node/auth/operator/operator.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/gossip.h"
@@ -293,6 +294,18 @@ static void put_unsupported(struct page *page)
     }
 }
 
+static void put_operator(struct page *page, const struct auth *auth)
+{
+    if (auth == NULL || auth->trust == NULL || auth->trust->key[0] == '\0')
+        return;
+    page_open(page, "trusted_operators_claim", '[');
+    page_open(page, NULL, '{');
+    page_str(page, "name", auth->trust->name);
+    page_str(page, "sub", auth->trust->key);
+    page_close(page, '}');
+    page_close(page, ']');
+}
+
 /* Lookup daemons report these as problems: see lookupd/registry/members/condition.h. */
 static void put_condition(struct page *page, const struct monitor_facts *facts)
 {
@@ -347,6 +360,7 @@ void varz_write(struct request *request)
     put_by_kind(page, "stale_connection_stats", sum->stale, sum->stale_routes, sum->stale_leafs);
     put_requests(request);
     put_condition(page, facts);
+    put_operator(page, facts->options->auth);
     if (broker->has_system)
         page_str(page, "system_account", broker->system.name);
     request_end(request);

@@ -5,6 +5,7 @@
 #include "node/auth/imports.h"
 #include "node/auth/key_rules.h"
 #include "node/auth/mappings.h"
+#include "node/auth/operator/account_claims.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
 
@@ -450,4 +451,12 @@ void account_unsubscribe_all(struct account *account, struct table *subs)
     list_if_changed(account);
     account_write_end(account);
     table_fini(subs);
+}
+
+const char *account_name_tag(const struct account *account)
+{
+    const struct account_claims *claims = atomic_load(&account->claims);
+    size_t len = claims == NULL ? 0 : strnlen(claims->name, AUTH_ACCOUNT_NAME_MAX + 1);
+
+    return len > 0 && len <= AUTH_ACCOUNT_NAME_MAX ? claims->name : account->name;
 }

@@ -273,6 +273,10 @@ static inline struct bytes account_name(const struct account *account)
     return bytes_of(account->name, account->name_len);
 }
 
+/* The name for people: in operator mode the one in its token, if that has at most ACCOUNT_NAME_MAX bytes. Otherwise its
+ * name. Any shard; it is valid until the turn ends. */
+const char *account_name_tag(const struct account *account);
+
 /* Sets the limits, which are unlimited at first. Existing clients stay even if they exceed them. Any thread. */
 void account_set_limits(struct account *account, const struct account_limits *limits);
 

@@ -22,6 +22,8 @@ static const char *or_empty(const char *text)
 void client_get_facts(const struct client *client, struct client_facts *out)
 {
     const struct peer *p = &client->peer;
+    const struct user_labels labels = login_user_labels(&client->login);
+    const char *name_tag = account_name_tag(client->account);
 
     *out = (struct client_facts){
         .cid = p->cid,
@@ -48,6 +50,9 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .version = or_empty(client->connect.version),
         .user = login_user_name(&client->login),
         .account = client->account->name,
+        .name_tag = name_tag == client->account->name ? "" : name_tag,
+        .issuer_key = or_empty(labels.issuer_key),
+        .tags = labels.tags,
         .slow_rule = waiting_rule_text(client),
     };
 }
@@ -70,6 +75,8 @@ static const struct {
     {offsetof(struct client_facts, version), CLOSED_CLIENT_TEXT_MAX},
     {offsetof(struct client_facts, user), CLIENT_USER_MAX},
     {offsetof(struct client_facts, account), ACCOUNT_NAME_MAX},
+    {offsetof(struct client_facts, name_tag), ACCOUNT_NAME_MAX},
+    {offsetof(struct client_facts, issuer_key), NKEY_TEXT_LEN},
     {offsetof(struct client_facts, slow_rule), SLOW_RULE_TEXT_SIZE},
 };
 
@@ -88,6 +95,7 @@ static struct closed_client *copy_facts(const struct client *client, uint64_t no
 
     client_get_facts(client, &facts);
     facts.stopped_ns = now_ns;
+    facts.tags = NULL;
     for (size_t i = 0; i < TEXT_FIELDS; i++)
         len += strnlen(*text_field(&facts, i), text_fields[i].max) + 1;
     copy = malloc(sizeof *copy + len);

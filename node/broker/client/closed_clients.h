@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 struct client;
+struct json_t;
 
 #define CLIENT_USER_MAX 1024 /* bytes in a user name */
 
@@ -52,7 +53,10 @@ struct client_facts {
     const char *version;
     const char *user; /* see login_user_name() */
     const char *account;
-    const char *slow_rule; /* see waiting_rule_text() */
+    const char *name_tag;      /* see account_name_tag(); empty without a token */
+    const char *issuer_key;    /* of the user's token */
+    const struct json_t *tags; /* the same; NULL if there are none, or the client has closed */
+    const char *slow_rule;     /* see waiting_rule_text() */
 };
 
 /* Fills <out>. Its strings are valid until the client sends something or disconnects. */

@@ -145,6 +145,7 @@ static void describe_client(const struct client *c, bool is_shared, struct reque
     if (!is_shared)
         return;
     info->user = c->login.user == NULL ? NULL : login_user_name(&c->login);
+    info->labels = login_user_labels(&c->login);
     info->name = c->connect.name;
     info->lang = c->connect.lang;
     info->version = c->connect.version;

@@ -1,4 +1,5 @@
 #include "node/broker/login/login.h"
+#include "node/auth/operator/user_claims.h"
 #include "node/broker/account/stream_import.h"
 
 #include "lib/nats/connect.h"
@@ -472,4 +473,12 @@ void login_end(struct peer *p)
     login_leave_node(p);
     user_unref(login->user);
     *login = (struct login){0};
+}
+
+struct user_labels login_user_labels(const struct login *login)
+{
+    const struct user_token_facts *facts = user_claims_facts(login->user);
+
+    return facts == NULL ? (struct user_labels){0}
+                         : (struct user_labels){facts->name, facts->issuer, facts->tags};
 }

@@ -21,6 +21,7 @@
 #define NATTER_NODE_BROKER_LOGIN_LOGIN_H
 
 #include "lib/base/log.h"
+#include "lib/nats/request_info.h"
 #include "node/auth/user.h"
 #include "node/broker/shard/peer.h"
 
@@ -81,6 +82,9 @@ static inline const char *login_user_name(const struct login *login)
         return "";
     return login->user->name[0] != '\0' ? login->user->name : login->user->nkey;
 }
+
+/* For monitoring and events. All members are NULL unless the user has a token of operator mode. */
+struct user_labels login_user_labels(const struct login *login);
 
 /* --- before CONNECT --- */
 

@@ -60,6 +60,7 @@ static char *write_event(struct system_account *system, struct account *account,
     struct event_source source = broker_event_source(system->home, cluster);
     struct event_connections connections = {.event_id = id,
                                             .account = account->name,
+                                            .name_tag = account_name_tag(account),
                                             .connections = atomic_load(&account->logged_in),
                                             .leafnodes = atomic_load(&account->leafnodes)};
 

@@ -39,7 +39,9 @@ static char *write_event(struct client *c, const char *account, const char *user
                                   .host = facts.ip,
                                   .cid = facts.cid,
                                   .account = account,
+                                  .name_tag = c->is_logged_in ? account_name_tag(c->account) : NULL,
                                   .user = user,
+                                  .labels = login_user_labels(&c->login),
                                   .name = facts.name,
                                   .lang = facts.lang,
                                   .version = facts.version,
@@ -168,9 +170,12 @@ char *client_events_describe(const struct client *c)
     json_put_open(&data, NULL, '{');
     json_put_str(&data, "user", shown_user(c));
     json_put_str(&data, "account", c->account->name);
-    json_put_str(&data, "account_name", c->account->name);
+    json_put_str(&data, "account_name", account_name_tag(c->account));
+    json_put_str_if(&data, "user_name", login_user_labels(&c->login).name);
     if (c->login.permissions != NULL)
         put_permissions(&data, c->login.permissions);
+    if (c->login.user != NULL && c->login.user->expires_wall_ns > source.wall_ns)
+        json_put_number(&data, "expires", c->login.user->expires_wall_ns - source.wall_ns);
     json_put_close(&data, '}');
     if (!data.has_failed)
         text = server_event_write_data(&source, buffer_bytes(&data));

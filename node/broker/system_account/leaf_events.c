@@ -21,20 +21,22 @@ static char *write_event(struct leaf *leaf, const char *reason)
     system_event_make_id(shard, id);
     return server_event_write_client(
         &source,
-        &(struct event_client){.event_id = id,
-                               .started_wall_ns = source.wall_ns - age_ns,
-                               .host = p->ip,
-                               .cid = p->cid,
-                               .account = leaf->link.account == NULL ? AUTH_GLOBAL_ACCOUNT
-                                                                     : leaf->link.account->name,
-                               .user = refused == NULL         ? login_user_name(&leaf->login)
-                                       : refused->user != NULL ? refused->user
-                                                               : refused->nkey,
-                               .name = refused == NULL ? leaf->name : refused->name,
-                               .rtt_ns = p->rtt_ns,
-                               .sent = {p->in_msgs, p->in_bytes},
-                               .received = {p->out_msgs, p->out_bytes},
-                               .reason = reason});
+        &(struct event_client){
+            .event_id = id,
+            .started_wall_ns = source.wall_ns - age_ns,
+            .host = p->ip,
+            .cid = p->cid,
+            .account = leaf->link.account == NULL ? AUTH_GLOBAL_ACCOUNT : leaf->link.account->name,
+            .name_tag = leaf->link.account == NULL ? NULL : account_name_tag(leaf->link.account),
+            .labels = login_user_labels(&leaf->login),
+            .user = refused == NULL         ? login_user_name(&leaf->login)
+                    : refused->user != NULL ? refused->user
+                                            : refused->nkey,
+            .name = refused == NULL ? leaf->name : refused->name,
+            .rtt_ns = p->rtt_ns,
+            .sent = {p->in_msgs, p->in_bytes},
+            .received = {p->out_msgs, p->out_bytes},
+            .reason = reason});
 }
 
 /* The subject consists of <before>, <name> and <after>. */
