@@ -16,6 +16,9 @@ bool http_login_trusts_page(const struct origin_policy *origins, const struct ht
     return origin_is_own(request) && !(origins->is_encrypted && bytes_skip(&origin, "http:"));
 }
 
+/* {"typ":"JWT","alg":"ed25519 in base64: the libraries of NATS begin each user JWT like this, and nobody else does. */
+#define NATS_JWT_START "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"
+
 /* The value of the first cookie with this name, or nothing (RFC 6265, 4.2). */
 static struct bytes find_cookie(const struct http_request *request, const char *name)
 {
@@ -44,7 +47,9 @@ static enum http_login put_authorization(const struct origin_policy *origins,
 
     /* Signed tokens are often longer than HTTP_CREDENTIAL_MAX. */
     if (http_authorization_take_bearer(&header) && header.len > 0) {
-        json_put_text(out, "auth_token", header);
+        json_put_text(out,
+                      bytes_start_with(header, bytes_of_str(NATS_JWT_START)) ? "jwt" : "auth_token",
+                      header);
         return HTTP_LOGIN_READ;
     }
     if (!http_login_trusts_page(origins, request))

@@ -55,6 +55,7 @@ static const struct field fields[] = {
     FIELD(export, PERMISSIONS, false),
     FIELD(import, PERMISSIONS, false),
     FIELD(zone, TEXT, false),
+    FIELD(system_account, TEXT, false),
     FIELD(lookupd, FLAG, false),
     FIELD(unready, FLAG, false),
     FIELD(stopping, FLAG, false),
@@ -316,6 +317,7 @@ static bool has_short_names(const struct server_info *info)
            is_at_most(info->cluster, SERVER_INFO_NAME_MAX) &&
            is_at_most(info->host, SERVER_INFO_NAME_MAX) &&
            is_at_most(info->version, SERVER_INFO_NAME_MAX) &&
+           is_at_most(info->system_account, SERVER_INFO_NAME_MAX) &&
            is_at_most(info->zone, SERVER_INFO_ZONE_MAX);
 }
 

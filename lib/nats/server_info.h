@@ -94,14 +94,15 @@ struct server_info {
     /* routes: fields of newer nats-servers and of natter */
     bool lnoc;  /* knows which cluster of leaf nodes a message comes from: LMSG, LS+ */
     bool lnocu; /* the same for the end of interest: LS- */
-    const char *route_account; /* the connection serves only this account */
-    int64_t route_pool_size;   /* number of connections the server would open to a peer */
-    int64_t route_pool_idx;    /* index of this connection among them */
-    const char *export;        /* JSON object; see SERVER_INFO_EXPORT_NOTHING */
-    const char *domain;        /* of JetStream, from a hub that is a nats-server */
-    const char *import;        /* leaf nodes: JSON object like <export> */
-    const char *zone;          /* natter only: the node's zone */
-    bool lookupd;              /* natter only: it is a lookup daemon, which receives no messages */
+    const char *route_account;  /* the connection serves only this account */
+    int64_t route_pool_size;    /* number of connections the server would open to a peer */
+    int64_t route_pool_idx;     /* index of this connection among them */
+    const char *export;         /* JSON object; see SERVER_INFO_EXPORT_NOTHING */
+    const char *domain;         /* of JetStream, from a hub that is a nats-server */
+    const char *import;         /* leaf nodes: JSON object like <export> */
+    const char *zone;           /* natter only: the node's zone */
+    const char *system_account; /* natter only, to lookup daemons; NULL: "$SYS" */
+    bool lookupd;               /* natter only: it is a lookup daemon, which receives no messages */
     bool unready;         /* natter only: the node takes no clients yet, even if it names URLs */
     bool stopping;        /* natter only: the node is about to close its routes and end */
     int64_t ready_nodes;  /* natter only: see admission_count_ready(); 0: unknown */

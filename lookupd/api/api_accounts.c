@@ -1,9 +1,11 @@
 /* /accounts: accounts with subscriptions, and how many subjects and nodes each has. */
 #include "lib/json/put.h"
+#include "lib/nats/nkey.h"
 #include "lookupd/api/call.h"
 #include "lookupd/api/endpoints.h"
 #include "lookupd/api/member_set.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 struct found {
@@ -27,11 +29,27 @@ static bool note_overlap(void *arg, struct subject *subject)
     return false;
 }
 
-/* Finds the accounts with subscriptions in <cluster>, sorted by name. One of them must overlap <subject>, unless that
- * is empty. <out> has room for all accounts. */
-static size_t find_accounts(struct subjects *subjects, struct bytes cluster, struct bytes subject,
+static bool is_wanted(const struct api_call *call, struct bytes account, const char *search)
+{
+    char text[CALL_ACCOUNT_SIZE];
+
+    if (search[0] == '\0')
+        return true;
+    snprintf(text, sizeof text, "%.*s", BYTES_ARG(account));
+    /* Any few letters occur in some keys, so only their beginning counts. */
+    return strncasecmp(text, search, strlen(search)) == 0 ||
+           strcasestr(account.len == NKEY_TEXT_LEN ? account_names_get(call->registry, account)
+                                                   : text,
+                      search) != NULL;
+}
+
+/* Finds the wanted accounts with subscriptions in the call's cluster, sorted by name. One subscription must overlap
+ * <subject>, unless that is empty. <out> has room for all accounts. */
+static size_t find_accounts(const struct api_call *call, const char *search, struct bytes subject,
                             struct found *out)
 {
+    struct subjects *subjects = &call->registry->subjects;
+    struct bytes cluster = bytes_of_str(call->cluster);
     const struct subjects_account *account;
     size_t count = 0;
 
@@ -39,6 +57,9 @@ static size_t find_accounts(struct subjects *subjects, struct bytes cluster, str
         struct found *found = &out[count];
         bool overlaps = subject.len == 0;
 
+        if (!caller_may_see(call->caller, subjects_account_name(account)) ||
+            !is_wanted(call, subjects_account_name(account), search))
+            continue;
         found->scope = (struct subjects_scope){subjects_account_name(account), cluster};
         found->subject_count = subjects_count_with_prefix(subjects, &found->scope, bytes_of("", 0));
         if (!overlaps)
@@ -70,13 +91,16 @@ static bool count_subject(void *arg, struct subject *subject)
     return !counts->nodes.has_failed;
 }
 
-static void put_account(struct buffer *out, struct subjects *subjects, const struct found *found)
+static void put_account(struct api_call *call, const struct found *found)
 {
+    struct subjects *subjects = &call->registry->subjects;
+    struct buffer *out = &call->reply->body;
     struct counts counts = {.internal = 0};
 
     subjects_with_prefix(subjects, &found->scope, bytes_of("", 0), count_subject, &counts);
     json_put_open(out, NULL, '{');
     json_put_text(out, "name", found->scope.account);
+    call_put_name_tag(call, found->scope.account);
     json_put_number(out, "subjects", found->subject_count);
     json_put_number(out, "nodes", member_set_count(&counts.nodes));
     json_put_number(out, "internal_subjects", counts.internal);
@@ -91,13 +115,14 @@ void api_accounts(struct api_call *call)
 {
     struct subjects *subjects = &call->registry->subjects;
     struct buffer *out = &call->reply->body;
-    char cluster[CALL_CLUSTER_SIZE];
+    char search[CALL_ACCOUNT_SIZE];
     char subject[SUBJECTS_WORD_MAX + 1];
     struct found *all;
     struct page page;
     size_t count;
 
-    if (!call_text(call, "cluster", cluster, sizeof cluster) ||
+    if (!call_text(call, "cluster", call->cluster, sizeof call->cluster) ||
+        !call_text(call, "search", search, sizeof search) ||
         !call_text(call, "subject", subject, sizeof subject) || !call_page(call, &page))
         return;
     all = calloc((size_t)table_count(&subjects->accounts) + 1, sizeof *all);
@@ -105,12 +130,12 @@ void api_accounts(struct api_call *call)
         out->has_failed = true;
         return;
     }
-    count = find_accounts(subjects, bytes_of_str(cluster), bytes_of_str(subject), all);
+    count = find_accounts(call, search, bytes_of_str(subject), all);
     json_put_open(out, NULL, '{');
     json_put_open(out, "accounts", '[');
     for (size_t i = 0; i < count; i++) {
-        if (caller_may_see(call->caller, all[i].scope.account) && page_takes(&page))
-            put_account(out, subjects, &all[i]);
+        if (page_takes(&page))
+            put_account(call, &all[i]);
     }
     page_end_subjects(&page, call);
     free(all);

@@ -129,6 +129,7 @@ static void on_page(void *arg, uint32_t tag, struct bytes json)
     struct node *node = &clients->nodes[tag];
     struct client_page page;
 
+    clients->rows.member = registry_find_id(clients->registry, bytes_of_str(node->id));
     clients->rows.hides_users = node->reveals_tokens;
     if (!client_rows_take(&clients->rows, json, node->name, node->id, &page))
         return;

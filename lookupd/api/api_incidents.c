@@ -172,6 +172,7 @@ void api_incidents(struct api_call *call)
             continue;
         describe_incident(incident, words);
         incident_json_begin(out, incident);
+        call_put_name_tag(call, bytes_of_str(incident->texts[INCIDENT_ACCOUNT]));
         json_put_str(out, "text", words);
         json_put_close(out, '}');
     }

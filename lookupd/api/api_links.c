@@ -19,6 +19,7 @@ struct node {
 };
 
 struct links {
+    const struct registry *registry;
     uint64_t max; /* rows of each node */
     struct node *nodes;
     uint32_t node_count;
@@ -44,7 +45,8 @@ static void on_answer(void *arg, uint32_t tag, struct bytes json)
     const struct links *links = arg;
     struct node *node = &links->nodes[tag];
 
-    node->has_answered = link_rows_read(&node->rows, links->max, json, node->name, node->id);
+    node->has_answered =
+        link_rows_read(&node->rows, links->max, json, node->name, node->id, links->registry);
 }
 
 /* For the node with the id <only>, or for all if that is empty. Returns NULL when out of memory. */
@@ -55,6 +57,7 @@ static struct links *new_links(const struct registry *registry, const char *only
 
     if (!is_good)
         return NULL;
+    links->registry = registry;
     links->max = max;
     links->nodes = calloc(registry->member_count + 1, sizeof *links->nodes);
     is_good = links->nodes != NULL;

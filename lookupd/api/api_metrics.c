@@ -281,6 +281,7 @@ struct service_series {
     unsigned statuses;
     bool wants_down;
     uint32_t left; /* for this account */
+    uint32_t count;
 };
 
 /* Leaves out names that ADR-32 does not allow. Two of them could become the same label. */
@@ -295,8 +296,9 @@ static bool put_service_sample(void *arg, const struct service *service)
         strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") !=
             service->name.len)
         return true;
-    if (series->left == 0)
+    if (series->left == 0 || series->count == 2 * SERVICES_MAX)
         return false;
+    series->count++;
     series->left--;
     metrics_put_label(series->out, series->lead, text);
     snprintf(text, sizeof text, "%.*s", BYTES_ARG(service->account));
@@ -307,7 +309,8 @@ static bool put_service_sample(void *arg, const struct service *service)
     return true;
 }
 
-/* The services that are down come first in each account. A daemon that does not know the services writes none. */
+/* The services that are down come first in each account. If there are more accounts than series, the others are left
+ * out. A daemon that does not know the services writes none. */
 static void put_service_samples(const struct directory *directory, struct service_series series)
 {
     const struct directory_account *account;
@@ -323,7 +326,8 @@ static void put_service_samples(const struct directory *directory, struct servic
         series.wants_down = true;
         directory_services(directory, &query, put_service_sample, &series);
         series.wants_down = false;
-        directory_services(directory, &query, put_service_sample, &series);
+        if (table_count(&directory->accounts) <= SERVICES_MAX)
+            directory_services(directory, &query, put_service_sample, &series);
     }
 }
 

@@ -146,7 +146,7 @@ static void check_load(struct problems *problems, const struct member *m)
     snprintf(text, sizeof text,
              "The node does not report its clients, routes and load. Give it the same "
              "system_account as this lookup daemon, which has \"%s\".",
-             problems->registry->options->system_account);
+             member_system_account(m));
     add_problem(problems, &problem, text);
 }
 
@@ -413,6 +413,7 @@ static bool check_service(void *arg, const struct service *service)
                                     .since_wall_ns = service->down_since_wall_ns,
                                     .service = service};
     bool is_global = bytes_equal_str(service->account, REGISTRY_GLOBAL_ACCOUNT);
+    const char *name = account_names_get(problems->registry, service->account);
     char text[SUBJECTS_ACCOUNT_MAX + 256];
 
     if (service->down_since_wall_ns == 0)
@@ -422,10 +423,11 @@ static bool check_service(void *arg, const struct service *service)
     problems->account = service->owner;
     if (problems->count_of_account > SERVICES_OF_ACCOUNT_MAX)
         return true;
-    snprintf(text, sizeof text, "The service '%.*s'%s%.*s has no %s.",
+    snprintf(text, sizeof text, "The service '%.*s'%s%.*s%s%s%s has no %s.",
              (int)(service->name.len < 128 ? service->name.len : 128), service->name.data,
              is_global ? "" : " of account ", is_global ? 0 : (int)service->account.len,
-             service->account.data, broken > 0 ? "healthy instance" : "instance left");
+             service->account.data, name[0] == '\0' ? "" : " (", name, name[0] == '\0' ? "" : ")",
+             broken > 0 ? "healthy instance" : "instance left");
     add_problem(problems, &problem, text);
     return true;
 }

@@ -108,9 +108,30 @@ static void ask_nodes(struct api_call *call, const struct parameters *p)
     buffer_fini(&payload);
 }
 
-static void put_answer(struct buffer *out, const struct traffic *traffic, size_t limit)
+/* Returns <result>. */
+static json_t *add_name_tags(const struct registry *registry, json_t *result)
 {
-    json_t *result = traffic_sum_result(&traffic->sum, limit);
+    const char *key;
+    json_t *rows;
+
+    json_object_foreach(result, key, rows)
+    {
+        for (size_t i = 0; i < json_array_size(rows); i++) {
+            json_t *row = json_array_get(rows, i);
+            const char *name =
+                account_names_get(registry, bytes_of_str(json_read_text(row, "account")));
+
+            if (name[0] != '\0')
+                json_object_set_new(row, "name_tag", json_string(name));
+        }
+    }
+    return result;
+}
+
+static void put_answer(struct api_call *call, const struct traffic *traffic, size_t limit)
+{
+    struct buffer *out = &call->reply->body;
+    json_t *result = add_name_tags(call->registry, traffic_sum_result(&traffic->sum, limit));
     char *text = json_dumps(result, JSON_COMPACT | JSON_EMBED | JSON_REAL_PRECISION(9));
 
     json_put_open(out, NULL, '{');
@@ -137,5 +158,5 @@ void api_traffic(struct api_call *call)
     if (call->later == NULL)
         ask_nodes(call, &parameters);
     else
-        put_answer(&call->reply->body, call->later->state, (size_t)parameters.limit);
+        put_answer(call, call->later->state, (size_t)parameters.limit);
 }

@@ -1,6 +1,7 @@
 #include "lookupd/api/call.h"
 
 #include "lib/json/put.h"
+#include "lib/nats/nkey.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stdio.h>
@@ -107,13 +108,52 @@ bool call_check_names(struct api_call *call, const char *known)
     return true;
 }
 
+/* Whether <text> is what nodes call an account, or stands for several. No name takes the place of such a text. */
+static bool is_account(const struct api_call *call, const char *text)
+{
+    return text[0] == '$' || text[0] == '*' || nkey_is_valid(NKEY_ACCOUNT, text) ||
+           subjects_find_account(&call->registry->subjects, bytes_of_str(text)) != NULL ||
+           (call->caller->account_count > 0 && caller_may_see(call->caller, bytes_of_str(text)));
+}
+
+/* Replaces the name of an account by its key. A limited user learns nothing about the names of others. */
+static bool select_by_name(struct api_call *call, char account[CALL_ACCOUNT_SIZE])
+{
+    bool is_trusted = call->registry->options->trusts_account_names;
+    const char *key = NULL;
+    uint32_t count = account_names_find(call->registry, account, &key);
+
+    if (is_trusted && count == 1)
+        memcpy(account, key, NKEY_TEXT_LEN + 1);
+    else if (call->caller->account_count > 0)
+        return true; /* the caller may not see it */
+    else if (is_trusted && count == 0)
+        call_explain(call, 404, "UNKNOWN_ACCOUNT", "No account of this name is in use.");
+    else if (count > 1)
+        call_explain(call, 409, "AMBIGUOUS_ACCOUNT", "Several accounts have this name. Use a key.");
+    else if (count == 1)
+        call_explain(call, 400, "UNTRUSTED_ACCOUNT_NAME",
+                     "Use the key of this account, or set trust_account_names.");
+    return call->reply->status == 200;
+}
+
 bool call_account(struct api_call *call, char out[CALL_ACCOUNT_SIZE])
 {
-    if (!call_text(call, "account", out, CALL_ACCOUNT_SIZE))
+    out[0] = '\0';
+    if (call->later == NULL && !call_text(call, "account", out, CALL_ACCOUNT_SIZE))
+        return false;
+    if (out[0] != '\0' && !is_account(call, out) && !select_by_name(call, out))
         return false;
     if (out[0] == '\0')
         memcpy(out, call->own_account, CALL_ACCOUNT_SIZE);
+    else
+        memcpy(call->own_account, out, CALL_ACCOUNT_SIZE);
     return true;
+}
+
+void call_put_name_tag(const struct api_call *call, struct bytes account)
+{
+    json_put_str_if(&call->reply->body, "name_tag", account_names_get(call->registry, account));
 }
 
 bool call_text(struct api_call *call, const char *name, char *out, size_t size)

@@ -22,7 +22,7 @@ struct api_call {
     char name[CALL_NAME_SIZE];       /* the decoded path component matched by '*', or "" */
     char account[CALL_ACCOUNT_SIZE]; /* these two are set by call_scope() */
     char cluster[CALL_CLUSTER_SIZE];
-    char own_account[CALL_ACCOUNT_SIZE]; /* of a user who is limited to one account, otherwise "" */
+    char own_account[CALL_ACCOUNT_SIZE]; /* what call_account() returns, and its default */
     struct api_later *later;             /* set when the answers have arrived; see call_wait() */
     uint32_t later_max;                  /* the caller's part of API_LATER_MAX */
 };
@@ -57,9 +57,12 @@ struct api_later *call_wait(struct api_call *call, void *state, void (*free_stat
 /* Checks that each parameter is one of <known>: names that are separated by blanks. NULL allows all. */
 bool call_check_names(struct api_call *call, const char *known);
 
-/* Reads "account". If it is missing, <out> is the only account of a limited user, otherwise "". Never read this
- * parameter with call_text(). */
+/* Reads "account". If it is missing, <out> is the only account of a limited user, otherwise "". A name becomes its
+ * key (account_names.h). Never read this parameter with call_text(). */
 bool call_account(struct api_call *call, char out[CALL_ACCOUNT_SIZE]);
+
+/* Writes "name_tag" if <account> is a key whose name is known. */
+void call_put_name_tag(const struct api_call *call, struct bytes account);
 
 /* "" if the parameter is missing. */
 bool call_text(struct api_call *call, const char *name, char *out, size_t size);

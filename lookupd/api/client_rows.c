@@ -3,6 +3,7 @@
 #include "lib/json/put.h"
 #include "lib/json/read.h"
 #include "lib/nats/subject.h"
+#include "lookupd/registry/members/account_names.h"
 
 #include <stdlib.h>
 
@@ -194,6 +195,9 @@ static void add_connection(struct client_rows *rows, const json_t *connection, c
         return;
     buffer_init(&text, ROW_MAX);
     put_facts(&text, connection, node, node_id);
+    if (rows->member != NULL)
+        json_put_str_if(&text, "name_tag",
+                        account_names_note(rows->member, bytes_of_str(account_of(connection))));
     if (rows->cid != 0 || rows->subject[0] != '\0')
         put_subscriptions(&text, rows, connection);
     json_put_close(&text, '}');

@@ -37,12 +37,15 @@ struct client_row {
     struct bytes json;
 };
 
+struct member;
+
 struct client_rows {
     char search[CLIENT_ROWS_SEARCH_SIZE]; /* part of a name, user or address; "" for all clients */
     char subject
         [CLIENT_ROWS_SUBJECT_SIZE]; /* if not "", rows list the subscriptions that overlap it */
-    uint64_t cid;        /* if not 0, only this client is wanted, with all its subscriptions */
-    const char *account; /* only its clients; "": all */
+    uint64_t cid;          /* if not 0, only this client is wanted, with all its subscriptions */
+    const char *account;   /* only its clients; "": all */
+    struct member *member; /* that sent the next page; NULL: rows get no names of accounts */
     enum client_order order;
     uint32_t max;
     struct client_row *rows;

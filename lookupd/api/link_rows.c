@@ -2,6 +2,7 @@
 
 #include "lib/json/put.h"
 #include "lib/json/read.h"
+#include "lookupd/registry/members/account_names.h"
 
 #include <stdlib.h>
 
@@ -12,6 +13,7 @@ struct reporter {
     const char *node;
     const char *node_id;
     const char *now; /* by its clock */
+    const struct registry *names;
 };
 
 static void begin_row(struct buffer *out, const struct reporter *reporter, const char *state,
@@ -67,6 +69,10 @@ static void put_leaf(struct buffer *out, const json_t *leaf, const struct report
     json_put_number(out, "id", json_read_number(leaf, "id"));
     json_put_str(out, "name", json_read_text(leaf, "name"));
     json_put_str(out, "account", json_read_text(leaf, "account"));
+    if (reporter->names != NULL)
+        json_put_str_if(
+            out, "name_tag",
+            account_names_get(reporter->names, bytes_of_str(json_read_text(leaf, "account"))));
     json_put_str(out, "remote_account", json_read_text(leaf, "remote_account"));
     end_row(out, leaf, reporter);
 }
@@ -81,14 +87,14 @@ static void put_route(struct buffer *out, const json_t *route, const struct repo
 }
 
 bool link_rows_read(struct link_rows *rows, uint64_t max, struct bytes json, const char *node,
-                    const char *node_id)
+                    const char *node_id, const struct registry *names)
 {
     json_t *answer = json_read(json);
     const json_t *data = json_object_get(answer, "data");
     const json_t *leafs = json_object_get(data, "leafs");
     const json_t *down = json_object_get(data, "remotes_down");
     const json_t *routes = json_object_get(data, "routes");
-    const struct reporter reporter = {node, node_id, json_read_text(data, "now")};
+    const struct reporter reporter = {node, node_id, json_read_text(data, "now"), names};
     bool is_good = json_is_object(data);
 
     *rows = (struct link_rows){0};

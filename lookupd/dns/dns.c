@@ -272,9 +272,11 @@ static int resolve(struct lookup *lookup, const struct dns_query *query)
         return ns_r_refused;
     lookup->domain_at = DNS_QUESTION_AT + (size_t)labels_len;
     name = dns_name_read(bytes_of((const char *)query->name, (size_t)labels_len),
-                         lookup->dns->options.accounts);
+                         lookup->dns->registry, lookup->dns->options.accounts);
     if (name.kind == DNS_NAME_UNKNOWN)
         code = ns_r_nxdomain;
+    else if (name.kind == DNS_NAME_TOO_EARLY)
+        code = ns_r_servfail;
     else if (name.kind == DNS_NAME_SERVICE)
         code = find_instances(lookup, &name);
     else if (name.kind == DNS_NAME_NODES)

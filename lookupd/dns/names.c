@@ -28,16 +28,30 @@ static struct bytes take_label(struct labels *labels)
     return labels->count == 0 ? bytes_of("", 0) : labels->items[--labels->count];
 }
 
-/* Empty if the account is not served. */
-static struct bytes find_account(const char *accounts, struct bytes wanted)
+/* Empty if the account is not served. A name counts only if exactly one of the served accounts has it. */
+static struct bytes find_account(const struct registry *registry, const char *accounts,
+                                 struct bytes wanted)
 {
     struct bytes account;
+    struct bytes named = bytes_of("", 0);
+    unsigned count = 0;
 
     for (struct bytes rest = bytes_of_str(accounts); bytes_take_word(&rest, &account);) {
         if (account.len == wanted.len && strncasecmp(account.data, wanted.data, wanted.len) == 0)
             return account;
+        if (registry->options->trusts_account_names &&
+            bytes_equal_nocase(wanted, account_names_get(registry, account))) {
+            named = account;
+            count++;
+        }
     }
-    return bytes_of("", 0);
+    return count == 1 ? named : bytes_of("", 0);
+}
+
+static bool is_learning_names(const struct registry *registry)
+{
+    return registry->options->trusts_account_names && (!directory_is_known(&registry->directory) ||
+                                                       registry->account_names.due.oldest != NULL);
 }
 
 static enum dns_name_kind read_address(struct labels *labels, struct dns_name *name)
@@ -91,8 +105,8 @@ static enum dns_name_kind read_service(struct labels *labels, struct dns_name *n
     return name->service.len == 0 ? DNS_NAME_UNKNOWN : DNS_NAME_SERVICE;
 }
 
-static enum dns_name_kind read_labels(struct labels *labels, const char *accounts,
-                                      struct dns_name *name)
+static enum dns_name_kind read_labels(struct labels *labels, const struct registry *registry,
+                                      const char *accounts, struct dns_name *name)
 {
     bool has_account;
 
@@ -103,10 +117,11 @@ static enum dns_name_kind read_labels(struct labels *labels, const char *account
     has_account = take_word(labels, "account");
     if (labels->count == 0)
         return DNS_NAME_BRANCH;
-    name->account = find_account(accounts, has_account ? take_label(labels)
-                                                       : bytes_of_str(REGISTRY_GLOBAL_ACCOUNT));
+    name->account =
+        find_account(registry, accounts,
+                     has_account ? take_label(labels) : bytes_of_str(REGISTRY_GLOBAL_ACCOUNT));
     if (has_account && name->account.len == 0)
-        return DNS_NAME_UNKNOWN;
+        return is_learning_names(registry) ? DNS_NAME_TOO_EARLY : DNS_NAME_UNKNOWN;
     if (take_word(labels, "zone"))
         name->zone = take_label(labels);
     if (labels->count == 0)
@@ -117,7 +132,8 @@ static enum dns_name_kind read_labels(struct labels *labels, const char *account
                                                                             : DNS_NAME_UNKNOWN;
 }
 
-struct dns_name dns_name_read(struct bytes labels, const char *accounts)
+struct dns_name dns_name_read(struct bytes labels, const struct registry *registry,
+                              const char *accounts)
 {
     struct dns_name name = {.kind = DNS_NAME_UNKNOWN};
     struct labels split = {.count = 0};
@@ -130,6 +146,6 @@ struct dns_name dns_name_read(struct bytes labels, const char *accounts)
         split.items[split.count++] = bytes_of(labels.data + 1, len);
         labels = bytes_after(labels, 1 + len);
     }
-    name.kind = read_labels(&split, accounts, &name);
+    name.kind = read_labels(&split, registry, accounts, &name);
     return name;
 }

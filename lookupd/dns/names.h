@@ -14,8 +14,11 @@
 
 #include "lib/base/buffer.h"
 
+struct registry;
+
 enum dns_name_kind {
     DNS_NAME_UNKNOWN,
+    DNS_NAME_TOO_EARLY, /* the daemon may not have learned the name of its account yet */
     DNS_NAME_DOMAIN,
     DNS_NAME_BRANCH, /* has no records, but names below it have: "service" (RFC 8020) */
     DNS_NAME_SERVICE,
@@ -35,7 +38,8 @@ struct dns_name {
 
 /* <labels> is the part of a valid name in wire format that stands before the domain. Names of services are unknown
  * unless their account is in <accounts>, which are separated by spaces. The result points into both. */
-struct dns_name dns_name_read(struct bytes labels, const char *accounts);
+struct dns_name dns_name_read(struct bytes labels, const struct registry *registry,
+                              const char *accounts);
 
 /* Appends the labels of a DNS_NAME_ADDRESS. */
 void dns_name_put_address(struct buffer *out, struct bytes ip);

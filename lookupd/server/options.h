@@ -30,6 +30,7 @@ struct options {
     /* nodes */
     char *cluster_name;              /* empty: any cluster */
     char *system_account;            /* of the nodes */
+    bool trust_account_names;        /* they may select accounts */
     char *cluster_user;              /* the user that nodes log in as; empty: no login */
     char *cluster_password;          /* one on each line: all are accepted */
     char *cluster_password_file;     /* contains them; empty: none */

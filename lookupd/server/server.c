@@ -58,6 +58,7 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
                                         .user = options->cluster_user,
                                         .password = options->cluster_password,
                                         .system_account = options->system_account,
+                                        .trusts_account_names = options->trust_account_names,
                                         .max_nodes = options->max_nodes,
                                         .max_subjects = options->max_subjects,
                                         .max_subject_bytes = subject_memory_bytes(options),

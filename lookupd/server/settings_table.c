@@ -99,7 +99,15 @@ static const struct option options_table[] = {
              "(../guides/cluster.md#switch-tls-on-or-off)"},
     {"system_account", "system", NULL, NULL, SECTION_NODES, OPTION_TEXT, FIELD(system_account),
      .default_text = "$SYS",
-     .help = "Account in which the nodes exchange messages. It must be the same as on the nodes"},
+     .help =
+         "The system account of the nats-servers that register; in operator mode its public key. "
+         "natter nodes name theirs"},
+    {"trust_account_names", NULL, NULL, NULL, SECTION_NODES, OPTION_BOOL,
+     FIELD(trust_account_names), .is_reloadable = true,
+     .help = "In [operator mode](../guides/operator-mode.md#names-and-keys): the API and DNS also "
+             "accept the "
+             "name of an account in place of its key. Set it only if tenants cannot choose these "
+             "names"},
     {"zones", NULL, NULL, NULL, SECTION_NODES, OPTION_MAP, FIELD(zones), .default_label = "none",
      .check_pair = check_zone, .is_reloadable = true,
      .help = "Zones by network, such as { \"10.1.0.0/16\": \"eu-a\" }. Clients, and nodes without "

@@ -47,7 +47,7 @@ static void check_leafs(struct bytes answer)
     struct link_rows rows;
     struct bytes rest;
 
-    if (!link_rows_read(&rows, 3, answer, "a", "b"))
+    if (!link_rows_read(&rows, 3, answer, "a", "b", NULL))
         return;
     rest = buffer_bytes(&rows.text);
     while (rest.len > 0)

@@ -72,7 +72,8 @@ static void put_metadata_labels(struct buffer *out, const struct instance *insta
 
 static bool put_instance(void *arg, const struct instance *instance)
 {
-    struct buffer *out = arg;
+    const struct api_call *call = arg;
+    struct buffer *out = &call->reply->body;
     char tags[INSTANCE_VALUE_MAX + 3] = "";
 
     if (instance->address.kind == INSTANCE_ADDRESS_NONE || instance->profile.port == 0)
@@ -84,6 +85,8 @@ static bool put_instance(void *arg, const struct instance *instance)
     json_put_text(out, LABEL "service", instance->service->name);
     json_put_text(out, LABEL "id", instance->id);
     json_put_text(out, LABEL "account", instance->service->account);
+    json_put_str_if(out, LABEL "account_name",
+                    account_names_get(call->registry, instance->service->account));
     json_put_text(out, LABEL "cluster", instance->service->cluster);
     json_put_str(out, LABEL "node", instance->node->name);
     json_put_str(out, LABEL "zone", instance->node->zone);
@@ -103,7 +106,7 @@ void api_prometheus_services(struct api_call *call)
     if (!query_read(call, &query) || !query_is_known(call))
         return;
     json_put_open(out, NULL, '[');
-    directory_instances(query.directory, &query.selects, put_instance, out);
+    directory_instances(query.directory, &query.selects, put_instance, call);
     json_put_close(out, ']');
 }
 

@@ -1,5 +1,6 @@
 /* /services: the services and their instances. */
 #include "lib/json/put.h"
+#include "lib/nats/nkey.h"
 #include "lookupd/api/discovery/query.h"
 #include "lookupd/api/endpoints.h"
 
@@ -17,6 +18,9 @@ static bool begin_listing(struct api_call *call, struct listing *listing)
         return false;
     json_put_open(listing->out, NULL, '{');
     json_put_str(listing->out, "index", listing->query.index);
+    if (nkey_is_valid(NKEY_ACCOUNT, call->account))
+        json_put_str(listing->out, "account", call->account);
+    call_put_name_tag(call, listing->query.selects.account);
     return true;
 }
 

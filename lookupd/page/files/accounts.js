@@ -1,12 +1,16 @@
 // accounts: the account whose subjects and services are shown. The address contains it: #/subjects?account=SHOP
 
-import { cluster } from './cluster.js';
-import { whole } from './format.js';
+import { cluster, redraw } from './cluster.js';
+import { h } from './dom.js';
+import { compareNames, plural, whole } from './format.js';
+import { accountText } from './names.js';
 import { addressOf, selectField } from './parts.js';
 import { watchedEvery } from './poll.js';
 
 export const GLOBAL_ACCOUNT = '$G';
 const POLL_MS = 10_000;
+const LISTED_MAX = 1000;
+const SEARCHED_MIN = 50; // accounts
 
 // How much an account has to show in each view.
 const COUNTS = {
@@ -14,10 +18,12 @@ const COUNTS = {
     services: (account) => account.service_instances,
 };
 
-const watch = watchedEvery(POLL_MS);
-const readAccounts = () => watch('accounts?limit=1000');
+let search = ''; // for accounts
 
-// The accounts with subscriptions.
+const watch = watchedEvery(POLL_MS, { isSmooth: true });
+const readAccounts = () => watch(`accounts?${new URLSearchParams({ limit: LISTED_MAX, ...(search && { search }) })}`);
+
+// The accounts with subscriptions. If there are too many: some of those that match the search.
 export const knownAccounts = () => readAccounts().answer?.accounts ?? [];
 
 let last = null; // the account that was shown last, in any view
@@ -40,10 +46,21 @@ export function accountOf(route) {
     return last;
 }
 
+export const byAccountText = (a, b) => compareNames(accountText(a), accountText(b));
+
+// Narrows the list of accounts beside it, if that is long.
+export function accountSearch() {
+    const total = readAccounts().answer?.total ?? 0;
+    return (total >= SEARCHED_MIN || search !== '') && h('label', { key: 'account-search', class: 'select' },
+        h('span', {}, plural(total, 'account')),
+        h('input', { type: 'search', value: search, placeholder: 'Name or key', 'aria-label': 'Search accounts', autocomplete: 'off', spellcheck: 'false', maxlength: 60,
+            oninput: (event) => { search = event.target.value; redraw(); } }));
+}
+
 export function accountField(route, account) {
-    const others = knownAccounts();
-    const options = others.map((other) => [other.name, route.view === 'subjects' ? `${other.name} (${whole(COUNTS.subjects(other))})` : other.name]);
-    if (account !== null && !others.some(({ name }) => name === account)) options.unshift([account, account]);
-    return options.some(([name]) => name !== GLOBAL_ACCOUNT) && selectField({ key: 'account', label: 'Account', value: account, options,
-        onchange: (name) => { location.hash = addressOf(route.view, route.name, { account: name }); } });
+    const others = [...knownAccounts()].sort((a, b) => byAccountText(a.name, b.name));
+    const options = others.map((other) => [other.name, route.view === 'subjects' ? `${accountText(other.name)} (${whole(COUNTS.subjects(other))})` : accountText(other.name)]);
+    if (account !== null && !others.some(({ name }) => name === account)) options.unshift([account, accountText(account)]);
+    return [accountSearch(), options.some(([name]) => name !== GLOBAL_ACCOUNT) && selectField({ key: 'account', label: 'Account', title: account, value: account, options,
+        onchange: (name) => { location.hash = addressOf(route.view, route.name, { account: name }); } })];
 }

@@ -2,6 +2,8 @@
 //
 // The browser adds the login, and asks for it when the daemon wants one.
 
+import { learnNames } from './names.js';
+
 // Browsers refuse requests to addresses that contain a login, as the page's own may.
 const ROOT = Object.assign(new URL('../', document.baseURI), { username: '', password: '' });
 const TIMEOUT_MS = 10_000;
@@ -48,7 +50,7 @@ export async function open(path, { method = 'GET', headers, body, signal } = {})
 export async function get(path, timeoutMs = TIMEOUT_MS) {
     const response = await open(path, { signal: AbortSignal.timeout(timeoutMs) });
     try {
-        return await response.json();
+        return learnNames(await response.json());
     } catch (error) {
         throw new ApiError(0, error.message);
     }

@@ -4,6 +4,7 @@ import { get } from './api.js';
 import { cluster, fullName } from './cluster.js';
 import { h } from './dom.js';
 import { ago, compareNames, duration, milliseconds, plural, short, size, whole } from './format.js';
+import { isKey, showAccount } from './names.js';
 import { addressOf, backLink, facts, icon, linkTo, linkToNode, note, state } from './parts.js';
 import { watched, watchedEvery } from './poll.js';
 import { sortBy, sorted, table } from './table.js';
@@ -98,7 +99,7 @@ const moment = (time) => time && `${dateAndTime.format(new Date(time))} (${ago(t
 
 const about = (client) => h('section', { class: 'card' }, h('h2', {}, 'Connection'), facts([
     ['Node', linkToNode(client.node_id, nodeOf(client))],
-    ['Account', h('a', { href: addressOf('clients', '', { account: client.account }) }, bdi(client.account))], ['User', bdi(client.user)],
+    ['Account', h('a', { href: addressOf('clients', '', { account: client.account }) }, showAccount(client.account))], ['Account key', isKey(client.account) ? client.account : null], ['User', bdi(client.user)],
     ['Address', `${client.ip}:${client.port}`], ['Encryption', client.tls ? `TLS ${client.tls}` : 'none'],
     ['Protocol', typeOf(client)], ['Library', bdi(libraryOf(client))], ['Round trip', client.rtt_ms > 0 ? milliseconds(client.rtt_ms) : null],
     ['Connected', moment(client.connected)], ['Closed', moment(client.closed)], ['Idle', client.closed ? null : duration(client.idle_s)], ['Id on its node', client.cid]]));

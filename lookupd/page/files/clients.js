@@ -2,11 +2,12 @@
 //
 // The address has the filters: #/clients?node=ID&account=SHOP&state=closed&subject=orders.paid&sort=sent
 
-import { GLOBAL_ACCOUNT, knownAccounts } from './accounts.js';
+import { accountSearch, byAccountText, GLOBAL_ACCOUNT, knownAccounts } from './accounts.js';
 import * as client from './client.js';
 import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, compareNames, milliseconds, plural, short, size, whole } from './format.js';
+import { accountText } from './names.js';
 import { addressOf, cardLinks, caution, linkTo, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
 import { watchedEvery } from './poll.js';
 import { table } from './table.js';
@@ -47,7 +48,7 @@ const columns = [
     { key: 'name', title: 'Client', show: (c) => [h('span', { class: 'main' }, linkToClient(c.node_id, c.cid, client.nameOf(c))), sub(`${c.ip}:${c.port}`)] },
     { key: 'state', title: 'State', show: client.stateOf },
     { key: 'reason', title: 'Closed', show: (c) => (c.closed ? [h('span', { class: 'main' }, c.reason), sub(ago(c.closed))] : null) },
-    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main', title: c.user }, c.user || '–'), c.account !== GLOBAL_ACCOUNT && sub(c.account)] },
+    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main', title: c.user }, c.user || '–'), c.account !== GLOBAL_ACCOUNT && sub(accountText(c.account))] },
     { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, client.nodeOf(c)) },
     { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.closed ? null : client.waitingOf(c)) },
     { key: 'rule', title: 'Slow rule', show: (c) => (c.slow_rule ? [h('bdi', { class: 'main', title: c.slow_rule }, c.slow_rule), sub(`${short(c.dropped_msgs)} dropped`)] : null) },
@@ -108,11 +109,12 @@ function filterFields(filters, rows) {
     const field = (name, label, options, value = filters[name]) => selectField({ key: name, label, value,
         options: options.some(([key]) => key === value) ? options : [...options, [value, value]],
         onchange: (chosen) => { location.hash = addressOf('clients', '', { ...filters, [name]: chosen }); } });
-    const accounts = [...new Set([...knownAccounts().map(({ name }) => name), ...rows.map((c) => c.account)])].sort(compareNames);
+    const accounts = [...new Set([...knownAccounts().map(({ name }) => name), ...rows.map((c) => c.account)])].sort(byAccountText);
     return h('div', { key: 'filters', class: 'filters' },
         field('state', 'State', STATES),
         field('node', 'Node', [['', 'All'], ...cluster.nodes.map((node) => [node.id, fullName(node)])]),
-        field('account', 'Account', [['', 'All'], ...accounts.map((name) => [name, name])]),
+        accountSearch(),
+        field('account', 'Account', [['', 'All'], ...accounts.map((name) => [name, accountText(name)])]),
         field('sort', 'Sort by', sortsOf(filters.state), sortOf(filters)),
         filters.subject !== '' && h('p', { class: 'muted' }, 'Only those that receive ', linkTo('subjects', filters.subject, { account: filters.account }), ' · ',
             h('a', { href: addressOf('clients', '', { ...filters, subject: '' }) }, 'Show all')));

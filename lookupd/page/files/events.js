@@ -4,6 +4,7 @@ import { cluster, fullName, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { ago, plural, timeOfDay } from './format.js';
 import { readEvents } from './incidents.js';
+import { accountText } from './names.js';
 import { cardLinks, errorLine, icon, linkTo, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
 import { poll } from './poll.js';
 
@@ -31,7 +32,7 @@ function sentence({ node, client, service, what }) {
 }
 
 const details = ({ account, user, ip }) => h('span', { class: 'more' },
-    [['account ', account], ['user ', user], ['', ip]].filter(([, value]) => value).map(([name, value], i) => [i > 0 && ' · ', name, h('bdi', {}, value)]));
+    [['account ', accountText(account)], ['user ', user], ['', ip]].filter(([, value]) => value).map(([name, value], i) => [i > 0 && ' · ', name, h('bdi', {}, value)]));
 
 // --- the latest, for the overview and the page of a node
 

@@ -4,6 +4,7 @@ import { cluster } from './cluster.js';
 import { h } from './dom.js';
 import { compareNames, whole } from './format.js';
 import { keyOfLink, linkColumns, watchLinks } from './links.js';
+import { showAccount } from './names.js';
 import { linkToNode, state } from './parts.js';
 import { sortBy, sorted, table } from './table.js';
 
@@ -27,7 +28,7 @@ const columns = [
     { key: 'state', title: 'State', show: (row) => state(row.state) },
     { key: 'node', title: 'Node', show: (row) => linkToNode(row.node_id, row.node) },
     { key: 'account', title: 'Account', isLess: true, isOnPhone: true,
-        show: (row) => [h('span', { class: 'main' }, h('bdi', {}, row.account)), row.remote_account && row.remote_account !== row.account && h('span', { class: 'sub' }, `the ${KINDS[row.kind]} calls it `, h('bdi', {}, row.remote_account))] },
+        show: (row) => [h('span', { class: 'main' }, showAccount(row.account)), row.remote_account && row.remote_account !== row.account && h('span', { class: 'sub' }, `the ${KINDS[row.kind]} calls it `, h('bdi', {}, row.remote_account))] },
     ...linkColumns,
 ];
 

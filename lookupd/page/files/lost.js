@@ -4,6 +4,7 @@ import { explain, post } from './api.js';
 import { cluster, fullName, redraw, refresh } from './cluster.js';
 import { h } from './dom.js';
 import { latestEvents } from './events.js';
+import { showAccount } from './names.js';
 import { announce, confirm, note, state } from './parts.js';
 import { problemList } from './problems.js';
 
@@ -45,7 +46,7 @@ export const goneNodes = (isMissing) => problemList(isMissing ? 'Lost nodes' : '
 export function formerNode(name, title) {
     const gone = cluster.tombstones.find((node) => node.id === name || node.name === name);
     const id = gone?.id ?? name;
-    return [h('div', { class: 'heading' }, h('h1', {}, title), gone?.lost && state('lost'), gone?.account && h('p', {}, 'leaf node in the account ', h('bdi', {}, gone.account)), gone?.zone && h('p', {}, 'zone ', h('bdi', {}, gone.zone))),
+    return [h('div', { class: 'heading' }, h('h1', {}, title), gone?.lost && state('lost'), gone?.account && h('p', {}, 'leaf node in the account ', showAccount(gone.account)), gone?.zone && h('p', {}, 'zone ', h('bdi', {}, gone.zone))),
         gone === undefined ? note('No such node is registered.') : problemList('Problems', [problemOf(gone)]),
         cluster.events.some((event) => event.node.id === id) && latestEvents(id)];
 }

@@ -7,6 +7,7 @@ import { explain, get, open } from './api.js';
 import { cluster, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { plural, size, timeOfDay, whole } from './format.js';
+import { showAccount } from './names.js';
 import { addressOf, errorLine, icon, note } from './parts.js';
 
 const SHOWN_MAX = 200;
@@ -41,7 +42,7 @@ const isRefusedLogin = (error) => error.status === 403 && /^(User )?(Authorizati
 
 function explainFailure(error) {
     needsLogin ||= isRefusedLogin(error);
-    if (isRefusedLogin(error)) return `The node refuses the login (${error.message}). Enter a client’s user and password, or a token, under “Credentials”.`;
+    if (isRefusedLogin(error)) return `The node refuses the login (${error.message}). Enter a client’s user and password, or a token or bearer JWT, under “Credentials”.`;
     if (error.message === 'no responders') return 'No responders: nobody subscribes to this subject in the account of your credentials.';
     if (error.status === 504) return `Timeout: no reply within ${TIMEOUT_S} s, although somebody subscribes to this subject.`;
     return explain(error).replace(/^./, (first) => first.toUpperCase());
@@ -127,8 +128,8 @@ function messageRow(message) {
 }
 
 const otherAccount = (mine, account) => h('p', { class: 'error caution', role: 'status' }, icon('warning'), h('span', {},
-    'You listen in the account ', h('a', { href: addressOf('subjects', mine.subject, { account: mine.account }) }, h('bdi', {}, mine.account)),
-    '. To see the messages of ', h('bdi', {}, account), ', enter one of its users under “Credentials”, and press Enter.'));
+    'You listen in the account ', h('a', { href: addressOf('subjects', mine.subject, { account: mine.account }) }, showAccount(mine.account)),
+    '. To see the messages of ', showAccount(account), ', enter one of its users under “Credentials”, and press Enter.'));
 
 function listenPanel(subject, account) {
     const mine = listening?.subject === subject ? listening : null;

@@ -8,6 +8,7 @@ import { redraw } from './cluster.js';
 import { h } from './dom.js';
 import { plural, whole } from './format.js';
 import { stopListening, messagePanels } from './messages.js';
+import { accountText } from './names.js';
 import { addressOf, backLink, icon, incompleteSubjects, isIncomplete, note, searchField } from './parts.js';
 import { poll, watchedEvery } from './poll.js';
 import { subscribersCard } from './subscribers.js';
@@ -257,7 +258,7 @@ function offers() {
     const names = receiving(watchAccounts(accountsPath(subject)).answer).slice(0, OFFERS_MAX);
     return h('ul', { class: 'offers' }, (names.length > 0 ? names : [account]).map((name, i) => h('li', { key: name },
         h('a', { href: addressOf('subjects', subject, { account: name }) }, icon('right'),
-            h('span', {}, 'Open ', h('strong', {}, h('bdi', {}, subject)), (name !== GLOBAL_ACCOUNT || names.length > 1) && [' in ', h('bdi', {}, name)]),
+            h('span', {}, 'Open ', h('strong', {}, h('bdi', {}, subject)), (name !== GLOBAL_ACCOUNT || names.length > 1) && [' in ', h('bdi', {}, accountText(name))]),
             i === 0 && h('kbd', { 'aria-hidden': 'true' }, 'Enter')))));
 }
 

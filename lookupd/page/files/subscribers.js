@@ -4,6 +4,7 @@ import { get } from './api.js';
 import { missingNodes } from './clients.js';
 import { h } from './dom.js';
 import { compareNames, plural, whole } from './format.js';
+import { showAccount } from './names.js';
 import { addressOf, cardLinks, caution, incompleteSubjects, isIncomplete, linkToClient, linkToNode, note } from './parts.js';
 import { watched, watchedEvery } from './poll.js';
 
@@ -41,7 +42,7 @@ const nodeItem = (node, clients) => h('li', { key: node.id },
 function nobody(subject, account) {
     const others = (watchAccounts(`accounts?${new URLSearchParams({ subject, limit: 10 })}`).answer?.accounts ?? []).filter(({ name }) => name !== account);
     return note('Nobody subscribes to this subject', others.length === 0 ? '.' : [' in this account, but in ',
-        others.map(({ name }, i) => [i > 0 && ', ', h('a', { href: addressOf('subjects', subject, { account: name }) }, h('bdi', {}, name))]), '.']);
+        others.map(({ name }, i) => [i > 0 && ', ', h('a', { href: addressOf('subjects', subject, { account: name }) }, showAccount(name))]), '.']);
 }
 
 export function subscribersCard(subject, account) {

@@ -7,6 +7,7 @@ import { nodeOf } from './client.js';
 import { cluster, redraw } from './cluster.js';
 import { h } from './dom.js';
 import { plural, short, size, whole } from './format.js';
+import { accountText } from './names.js';
 import { linkTo, linkToClient, linkToNode, note, segments } from './parts.js';
 import { watched } from './poll.js';
 import { table } from './table.js';
@@ -19,7 +20,7 @@ let sort = 'msgs';
 
 const watch = watched((path) => get(path), { pauseMs: () => Math.max(POLL_MS, cluster.nodes.length * MS_A_NODE), isSmooth: true });
 
-const accountOf = (row) => row.account !== GLOBAL_ACCOUNT && row.account;
+const accountOf = (row) => row.account !== GLOBAL_ACCOUNT && accountText(row.account);
 
 const cell = (link, ...details) => h('span', { class: 'talker' }, h('span', { class: 'main' }, link),
     h('span', { class: 'sub' }, details.filter(Boolean).map((text, i) => [i > 0 && ' · ', h('bdi', {}, text)])));

@@ -13,7 +13,7 @@
  * Cost       A change takes a few look-ups, however many members, groups and accounts there are.
  *            A subject takes about 170 bytes with its first holding, and about 70 for each
  *            further one. A literal subject is matched in all accounts at once, so the search
- *            also pays for matches in others.
+ *            also pays for matches in others. An account with few subjects is searched alone.
  * Memory     <bytes> counts it, with an estimate for the indexes. The caller can set a limit. */
 #ifndef NATTER_LOOKUPD_REGISTRY_CATALOG_SUBJECTS_H
 #define NATTER_LOOKUPD_REGISTRY_CATALOG_SUBJECTS_H

@@ -141,10 +141,14 @@ void subjects_overlapping(struct subjects *subjects, const struct subjects_scope
                           struct bytes pattern, subjects_visit_fn *each, void *arg)
 {
     struct search search = {.scope = scope, .overlapping = pattern, .each = each, .arg = arg};
+    const struct subjects_account *account = subjects_find_account(subjects, scope->account);
 
-    if (pattern.len > SUBJECTS_WORD_MAX || subject_check_subscription(pattern) != STATUS_OK)
+    if (account == NULL || pattern.len > SUBJECTS_WORD_MAX ||
+        subject_check_subscription(pattern) != STATUS_OK)
         return;
-    if (subject_has_wildcard(pattern))
+    /* The tree has the patterns of all accounts, and each of them may match. */
+    if (subject_has_wildcard(pattern) ||
+        order_count(&account->order) < table_count(&subjects->accounts))
         visit_overlapping(sorted_subjects(subjects, scope), &search);
     else if (visit_equal(subjects, &search, pattern))
         interest_match(&subjects->wildcards, pattern, visit_match, &search, NULL);

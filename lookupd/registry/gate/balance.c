@@ -106,6 +106,6 @@ void balance_tick(struct registry *registry, uint64_t *due_ns)
         if (m->load.connections <= share)
             m->balance.requests = 0;
         else if (may_help(registry, m, share))
-            registry_move_clients(registry, m, share);
+            registry_move_clients(m, share);
     }
 }

@@ -14,6 +14,8 @@
 /* Bytes. Only a client that sends PINGs without end reaches this. */
 #define OUT_MAX ((size_t)128 << 10)
 #define MAX_PAYLOAD (1 << 20)
+/* Clients with a key need something to sign. The gate checks nothing, and no node has a nonce of this length. */
+#define NONCE "natter-gate"
 
 /* --- writing to the client -------------------------------------------------------------------- */
 
@@ -42,6 +44,7 @@ static bool send_info(struct gate *gate, struct member *const *nodes, size_t cou
         .max_payload = MAX_PAYLOAD,
         .client_id = gate->client_id,
         .client_ip = gate->ip,
+        .nonce = NONCE,
         .connect_urls = {.items = urls},
     };
     char line[SERVER_INFO_LINE_MAX];

@@ -28,10 +28,10 @@
 #include "lib/nats/status.h"
 #include "lookupd/registry/members/registry.h"
 
-#define GATE_LINE_MAX 4096               /* bytes of CONNECT, as on a node */
-#define GATE_GREETING_MAX ((size_t)8192) /* bytes from the client up to the end of CONNECT */
-#define GATE_URLS_MAX 64                 /* URLs sent to one client */
-#define GATE_NODES_MAX 3                 /* nodes sent to a client that keeps the order */
+#define GATE_LINE_MAX 16384 /* bytes of CONNECT; a user JWT with many permissions is long */
+#define GATE_GREETING_MAX ((size_t)20480) /* bytes from the client up to the end of CONNECT */
+#define GATE_URLS_MAX 64                  /* URLs sent to one client */
+#define GATE_NODES_MAX 3                  /* nodes sent to a client that keeps the order */
 
 /* The port that the client has connected to. */
 struct gate_port {

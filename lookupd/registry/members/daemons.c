@@ -40,7 +40,7 @@ static void send_message(struct member *member, struct buffer *json)
     json_put_close(json, '}');
     buffer_init(&line, SERVER_SESSION_OUT_MAX);
     buffer_printf(&line, "RMSG %s " SERVER_INFO_LOOKUPD_SUBJECT " %zu\r\n",
-                  member->session->registry->options->system_account, json->len);
+                  member_system_account(member), json->len);
     buffer_put(&line, buffer_bytes(json));
     buffer_put_str(&line, "\r\n");
     if (!json->has_failed && !line.has_failed)

@@ -41,6 +41,15 @@ bool member_is_sound(const struct server_info *info)
     return is_valid_id(info->server_id);
 }
 
+const char *member_system_account(const struct member *member)
+{
+    const char *name = member->info.system_account;
+
+    return is_set(name) && strpbrk(name, " \t\r\n") == NULL
+               ? name
+               : member->session->registry->options->system_account;
+}
+
 /* The advertised URL, or else the address it connected from with the port in its INFO. */
 static void set_route_url(struct member *member)
 {

@@ -80,6 +80,9 @@ void member_free(struct member *member); /* its interest must be empty */
 /* Whether INFO contains a server ID that can be used as a subject token. */
 bool member_is_sound(const struct server_info *info);
 
+/* The account in which it answers requests: the one that its INFO names, or else the option system_account. */
+const char *member_system_account(const struct member *member);
+
 /* Replaces the member's INFO by a valid one with the same server ID. Takes over <info>. */
 void member_update(struct member *member, struct server_info *info);
 

@@ -189,7 +189,7 @@ static void probe_members_of_same_name(struct registry *registry, const struct m
 /* Subscribes to the server's load reports and shutdown notice, and requests a first report. */
 static void request_load_reports(struct server_session *session, const struct member *member)
 {
-    const char *account = session->registry->options->system_account;
+    const char *account = member_system_account(member);
     const char *own = session->registry->server_id;
     char text[2048];
     int len = snprintf(text, sizeof text,

@@ -52,6 +52,7 @@ void registry_fini(struct registry *registry)
     assert(registry->sessions == NULL && registry->members == NULL);
     instances_fini(registry);
     requests_fini(registry);
+    account_names_fini(&registry->account_names);
     table_fini(&registry->by_id);
     subjects_fini(&registry->subjects);
     tombstones_fini(&registry->tombstones);
@@ -119,8 +120,7 @@ static void warn_without_load(struct member *member)
     log_event(LOG_WARN, "node.no_load",
               "name=\"%s\" id=%s reason=\"the node answers no requests in the account %s: set "
               "system_account to the same value as on the node\"",
-              member_name(member), member->info.server_id,
-              member->session->registry->options->system_account);
+              member_name(member), member->info.server_id, member_system_account(member));
 }
 
 static void ask_for_conditions(struct registry *registry)
@@ -165,6 +165,7 @@ void registry_tick(struct registry *registry)
         for (const struct member *m = registry->members; m != NULL; m = m->next)
             record_load(registry, m);
         ask_for_conditions(registry);
+        account_names_renew(registry);
     }
     registration_show_gate(registry);
     requests_tick(registry);
@@ -314,6 +315,7 @@ void registry_part(struct registry *registry, struct member *member, const char 
         events_reset(registry, member);
     requests_cancel(registry, member);
     requests_member_left(registry, member);
+    account_names_member_left(registry, member);
     unlink_member(registry, member);
     instances_member_left(registry, member);
     member_free(member);
@@ -329,13 +331,12 @@ void registry_state_changed(struct registry *registry, struct member *member)
 
 /* --- commands of the operator ----------------------------------------------------------------- */
 
-static void send_node_request(struct registry *registry, struct member *member, const char *what,
-                              const char *payload)
+static void send_node_request(struct member *member, const char *what, const char *payload)
 {
     char line[512];
     int len = snprintf(line, sizeof line, "RMSG %s $SYS.REQ.SERVER.%s.%s %zu\r\n%s\r\n",
-                       registry->options->system_account, member->info.server_id, what,
-                       strlen(payload), payload);
+                       member_system_account(member), member->info.server_id, what, strlen(payload),
+                       payload);
 
     server_session_send(member->session, bytes_of(line, (size_t)len));
 }
@@ -346,7 +347,7 @@ static void set_drained(struct registry *registry, struct member *member, bool i
 
     member->is_drained = is_drained;
     member->balance = (struct balance_trial){.requests = 0};
-    send_node_request(registry, member, is_drained ? "DRAIN" : "UNDRAIN", "");
+    send_node_request(member, is_drained ? "DRAIN" : "UNDRAIN", "");
     if (member_state(registry, member) != before)
         registry_state_changed(registry, member);
 }
@@ -361,12 +362,12 @@ void registry_undrain(struct registry *registry, struct member *member)
     set_drained(registry, member, false);
 }
 
-void registry_move_clients(struct registry *registry, struct member *member, uint64_t keep)
+void registry_move_clients(struct member *member, uint64_t keep)
 {
     char payload[64];
 
     snprintf(payload, sizeof payload, "{\"keep\":%llu}", (unsigned long long)keep);
-    send_node_request(registry, member, "MOVE", payload);
+    send_node_request(member, "MOVE", payload);
 }
 
 void registry_tombstone(struct registry *registry, struct member *member)

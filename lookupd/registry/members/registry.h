@@ -25,6 +25,7 @@
 #include "lookupd/registry/catalog/subjects.h"
 #include "lookupd/registry/catalog/tombstones.h"
 #include "lookupd/registry/catalog/zones.h"
+#include "lookupd/registry/members/account_names.h"
 #include "lookupd/registry/members/daemons.h"
 #include "lookupd/registry/members/instances.h"
 #include "lookupd/registry/members/requests.h"
@@ -46,7 +47,8 @@ struct registry_options {
     const char *cluster;        /* the only cluster it serves; "" for any */
     const char *user;           /* that servers must log in with; "" for no login */
     const char *password;       /* one on each line: all are accepted */
-    const char *system_account; /* the servers' system account, used for requests to them */
+    const char *system_account; /* see member_system_account() */
+    bool trusts_account_names;  /* see account_names.h */
     struct zones zones;         /* zones of networks; may be empty */
     int64_t max_nodes;
     int64_t max_subjects;       /* of one node */
@@ -115,6 +117,7 @@ struct registry {
     uint32_t leaving;   /* sessions that are still being freed: see server_session_free() */
     struct table by_id; /* members by server ID */
     struct subjects subjects;
+    struct account_names account_names;
     struct tombstones tombstones;
     struct timer tombstones_end; /* when the first tombstone expires */
     struct event_log events;
@@ -165,7 +168,7 @@ void registry_undrain(struct registry *registry, struct member *member);
 void registry_tombstone(struct registry *registry, struct member *member);
 
 /* Asks a node to close some of its clients, while it has more than <keep>. They connect again through the gate. */
-void registry_move_clients(struct registry *registry, struct member *member, uint64_t keep);
+void registry_move_clients(struct member *member, uint64_t keep);
 
 void registry_check(const struct registry *registry);
 

@@ -42,9 +42,9 @@ static void remove_request(struct requests *requests, struct request *request)
 
 /* --- inboxes ---------------------------------------------------------------------------------- */
 
-static bool is_system(const struct registry *registry, struct bytes account)
+static bool is_system(const struct member *member, struct bytes account)
 {
-    return bytes_equal_str(account, registry->options->system_account);
+    return bytes_equal_str(account, member_system_account(member));
 }
 
 /* Older natter nodes accept no wildcard from a daemon. */
@@ -161,7 +161,7 @@ bool requests_send(struct registry *registry, struct member *member,
                    uint32_t tag)
 {
     struct requests *requests = &registry->requests;
-    size_t account_len = is_system(registry, text->account) ? 0 : text->account.len;
+    size_t account_len = is_system(member, text->account) ? 0 : text->account.len;
     struct request *request;
     uint64_t token;
 
@@ -201,7 +201,7 @@ bool requests_send_to_node(struct registry *registry, struct member *member,
     char subject[256];
     int len = snprintf(subject, sizeof subject, "$SYS.REQ.SERVER.%s.%s", member->info.server_id,
                        question->what);
-    const struct request_text text = {.account = bytes_of_str(registry->options->system_account),
+    const struct request_text text = {.account = bytes_of_str(member_system_account(member)),
                                       .subject = bytes_of(subject, (size_t)len),
                                       .payload = question->payload,
                                       .waiting = question->waiting};
@@ -256,7 +256,7 @@ static struct request *find_by_inbox(const struct server_session *session, struc
                                      struct bytes inbox)
 {
     const struct registry *registry = session->registry;
-    bool is_for_node = is_system(registry, account);
+    bool is_for_node = is_system(session->member, account);
     struct request *request;
     uint64_t token;
 

@@ -243,7 +243,7 @@ static enum status on_info(struct server_session *session, const struct route_ev
  * recorded. */
 static bool is_system_interest(const struct server_session *session, const struct route_event *e)
 {
-    return bytes_equal_str(e->account, session->registry->options->system_account) ||
+    return bytes_equal_str(e->account, member_system_account(session->member)) ||
            bytes_start_with(e->message.subject, bytes_of_str("$SYS."));
 }
 
@@ -281,6 +281,8 @@ static enum status update_interest(struct server_session *session, const struct 
     registry->counts.interest_over += is_ignored(change);
     if (change == SUBJECTS_OVER || change == SUBJECTS_FULL)
         ignored_interest_note(session->member, change == SUBJECTS_FULL);
+    if (!is_ignored(change) && weight > 0)
+        account_names_note(session->member, e->account);
     if (!is_ignored(change))
         events_interest(registry, &want.subject, want.queue, change);
     instances_interest(registry, session->member, &want.subject);
@@ -351,7 +353,7 @@ static enum status on_message(struct server_session *session, const struct route
     if (session->member == NULL)
         return STATUS_PROTOCOL_ORDER;
     if (requests_receive(session, e->account, &e->message) ||
-        !bytes_equal_str(e->account, session->registry->options->system_account))
+        !bytes_equal_str(e->account, member_system_account(session->member)))
         return STATUS_OK;
     if (is_own_event(session, subject, "STATSZ") || is_load_reply(session, subject))
         store_load_report(session, &e->message);

@@ -88,6 +88,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
     bool may_send_clients = leads_to_lookupd(route) ? is_ready : !options->no_advertise;
     bool has_urls = may_send_clients && !is_leaving;
     bool has_tls = tls_is_configured(&options->cluster_tls);
+    bool names_system = leads_to_lookupd(route) && strcmp(broker->system.name, "$SYS") != 0;
     struct server_info info = {
         .server_id = broker->server_id,
         .server_name = broker->server_name,
@@ -106,6 +107,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .cluster_dynamic = cluster_name_is_dynamic(cluster),
         .cluster_adopted = !cluster->is_named,
         .zone = options->zone,
+        .system_account = names_system ? broker->system.name : NULL,
         .ldm = is_leaving,
         .unready = !is_ready,
         .stopping = cluster->is_stopping,

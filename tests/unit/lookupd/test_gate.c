@@ -97,6 +97,7 @@ Test(gate, client_is_redirected_to_a_node)
         text_of("INFO {\"server_id\":\"%s\",\"server_name\":\"%s\",\"version\":\"" NATTER_VERSION
                 "\",\"proto\":1,\"go\":\"c17\",\"host\":\"0.0.0.0\",\"port\":4222,\"headers\":true,"
                 "\"max_payload\":1048576,\"client_id\":1,\"client_ip\":\"192.0.2.1\","
+                "\"nonce\":\"natter-gate\","
                 "\"connect_urls\":[\"10.0.0.1:4222\",\"10.0.0.1:04222\"]} \r\n",
                 fixture.registry.server_id, fixture.registry.name));
     client_sends(CONNECT "PING\r\n");

@@ -394,3 +394,34 @@ Test(dns, unsupported_queries_get_their_error)
     cr_expect_eq(send_query(), 0);
     cr_expect(count(ns_s_an) == 0 && record(ns_s_ar, 0).ttl == (uint32_t)(ns_r_badvers >> 4) << 24);
 }
+
+static void account_is_named(const char *key, const char *name)
+{
+    says(east, "RS+ %s x\r\n", key);
+    answers_daemon(
+        east, strstr(hears(east), "ACCOUNTZ"),
+        text_of("{\"data\":{\"account_detail\":{\"account_name\":\"%s\",\"name_tag\":\"%s\"}}}",
+                key, name));
+}
+
+#define SHOP_KEY "ADYCF3KNYSLCMXWUZ56FZX3WAFSCSO4P7CUUZR33CN6RUAAN6SBKMRF6"
+#define SERVED_KEY "ABCFEDTSO2XCO74YD3BVJV35GSHCHO24ETYPA3VJUDZZQSLWV3WBW7BH"
+#define OTHER_KEY "AD2KVYQ3EQJYOVPNJWYX3O7NWQ5W4A4Y47N2S5FX77WT2RCUQEO6TXHS"
+
+Test(dns, account_is_found_by_its_key_or_by_a_trusted_and_unique_name)
+{
+    dns.options.accounts = SHOP_KEY " " SERVED_KEY;
+    account_is_named(SHOP_KEY, "Shop");
+    account_is_named(OTHER_KEY, "shop");
+    service_starts(east, SHOP_KEY, "db", "10.0.0.7", 5432, "");
+    service_starts(east, OTHER_KEY, "db", "10.6.6.6", 5432, "");
+    services_answer();
+    expect("db.service.adycf3knyslcmxwuz56fzx3wafscso4p7cuuzr33cn6ruaan6sbkmrf6.account.natter",
+           ns_t_a, "10.0.0.7");
+    expect("db.service.shop.account.natter", ns_t_a, "NXDOMAIN");
+    fixture.options.trusts_account_names = true;
+    expect("db.service.shop.account.natter", ns_t_a, "10.0.0.7");
+    expect("db.service." OTHER_KEY ".account.natter", ns_t_a, "NXDOMAIN");
+    account_is_named(SERVED_KEY, "SHOP");
+    expect("db.service.shop.account.natter", ns_t_a, "NXDOMAIN");
+}
