@@ -332,6 +332,9 @@ static const char *find_advice(const char *why)
         {"hostname mismatch", "; use a name in --server that the certificate contains"},
         {"IP address mismatch", "; use a name in --server that the certificate contains"},
         {"instead of 'INFO'", "; that port is not for clients, who use 4222 by default"},
+        {"aximum control line",
+         "; the JWT of --creds may be too long: raise max_control_line on the server"},
+        {"aximum account active", "; the account's limit of connections is reached"},
         {"handshake error: (null)", "; the server may require --tlscert and --tlskey"},
     };
 
@@ -504,7 +507,11 @@ static bool add_variables(struct command_common *common)
 
 static const char *login_error_text(const struct credentials *c, bool url_has_user)
 {
-    if (c->nkey != NULL || c->creds != NULL)
+    if (c->creds != NULL)
+        return "the server does not accept these credentials: the user may be expired or revoked, "
+               "or "
+               "the account not pushed to the server; the server's log has the reason";
+    if (c->nkey != NULL)
         return "the server does not accept this key";
     if (c->user != NULL || c->token != NULL || url_has_user)
         return "wrong user or password";

@@ -2,6 +2,8 @@
 
 #include "cli/base/report.h"
 #include "lib/base/buffer.h"
+#include "lib/json/read.h"
+#include "lib/nats/nkey.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,6 +52,25 @@ static void report_unknown_key(const struct rows_key *keys, const char *sort)
         buffer_printf(&names, "%s%s", names.len > 0 ? ", " : "", keys->name);
     report_error("--sort takes one of %.*s, not '%.40s'", BYTES_ARG(buffer_bytes(&names)), sort);
     buffer_fini(&names);
+}
+
+const char *rows_name_tag(const json_t *row, const char *account, const char *name)
+{
+    const char *tag = json_read_text(row, name);
+
+    return nkey_is_valid(NKEY_ACCOUNT, json_read_text(row, account)) && tag[0] != '\0' &&
+                   !nkey_is_valid(NKEY_ACCOUNT, tag)
+               ? tag
+               : NULL;
+}
+
+bool rows_is_of_account(const json_t *row, const char *account, const char *name,
+                        const char *wanted)
+{
+    const char *tag = rows_name_tag(row, account, name);
+
+    return wanted == NULL || strcmp(json_read_text(row, account), wanted) == 0 ||
+           (tag != NULL && strcmp(tag, wanted) == 0);
 }
 
 const struct rows_key *rows_find_key(const struct rows_key *keys, const char *sort)

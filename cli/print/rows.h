@@ -17,6 +17,13 @@ struct rows_key {
 /* The value at <path>, such as "load.cpu". NULL if there is none. */
 const json_t *rows_find(const json_t *object, const char *path);
 
+/* In operator mode, the member <account> of <row> is a public key. Returns its name from the member <name>, or NULL. */
+const char *rows_name_tag(const json_t *row, const char *account, const char *name);
+
+/* Whether <wanted> is NULL, or the account of <row>, or its name. A name that looks like a key does not count. */
+bool rows_is_of_account(const json_t *row, const char *account, const char *name,
+                        const char *wanted);
+
 /* Finds the key that --sort names. NULL if there is none, after reporting the error. */
 const struct rows_key *rows_find_key(const struct rows_key *keys, const char *sort);
 

@@ -423,8 +423,8 @@ static bool is_shown(const struct table_column *column, const json_t *rows)
     return has_value;
 }
 
-bool table_print_part(const struct table_column *columns, size_t column_count, const json_t *rows,
-                      struct table_parts *parts)
+static bool print_columns(const struct table_column *columns, size_t column_count,
+                          const json_t *rows, struct table_parts *parts)
 {
     struct libscols_table *table = new_table();
     bool is_filled = table != NULL && add_columns(table, columns, column_count);
@@ -443,19 +443,28 @@ bool table_print_part(const struct table_column *columns, size_t column_count, c
     return print_and_free(table, is_filled, parts);
 }
 
-bool table_print(const struct table_column *columns, size_t column_count, const json_t *rows)
+bool table_print_part(const struct table_column *columns, size_t column_count, const json_t *rows,
+                      struct table_parts *parts)
 {
     struct table_column shown[TABLE_COLUMNS_MAX];
+    bool is_first = parts->shown == 0;
     size_t count = 0;
 
     assert(column_count <= TABLE_COLUMNS_MAX);
     for (size_t i = 0; i < column_count; i++) {
-        if (!is_shown(&columns[i], rows))
+        if (is_first && is_shown(&columns[i], rows))
+            parts->shown |= UINT32_C(1) << i;
+        if ((parts->shown >> i & 1) == 0)
             continue;
         shown[count] = columns[i];
         shown[count++].spare &= ~TABLE_IF_ANY;
     }
-    return table_print_part(shown, count, rows, &(struct table_parts){0});
+    return print_columns(shown, count, rows, parts);
+}
+
+bool table_print(const struct table_column *columns, size_t column_count, const json_t *rows)
+{
+    return table_print_part(columns, column_count, rows, &(struct table_parts){0});
 }
 
 /* Wraps long values in the second column of a terminal. */

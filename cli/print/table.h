@@ -64,10 +64,11 @@ bool table_print(const struct table_column *columns, size_t column_count, const 
 /* A table that is printed in parts. Zero it before the first one. */
 struct table_parts {
     size_t widths[TABLE_COLUMNS_MAX]; /* so far; columns only become wider */
+    uint32_t shown;                   /* a bit for each column */
 };
 
-/* Like table_print(), for the next part. No column may have TABLE_IF_ANY. A terminal shows the titles above each part,
- * since other columns may fit. */
+/* Like table_print(), for the next part. The first part decides about TABLE_IF_ANY. A terminal shows the titles above
+ * each part, since other columns may fit. */
 bool table_print_part(const struct table_column *columns, size_t column_count, const json_t *rows,
                       struct table_parts *parts);
 

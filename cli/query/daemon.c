@@ -291,6 +291,11 @@ static const char *find_advice(const char *message)
          "limits this user to accounts, and this command concerns all accounts"},
         {"FOREIGN_ACCOUNT", "does not let this user see this account"},
         {"MISSING_ARG_ACCOUNT", "needs to know the account: set --account"},
+        {"UNKNOWN_ACCOUNT", "knows no account of this name; 'natter accounts' lists them"},
+        {"AMBIGUOUS_ACCOUNT",
+         "knows several accounts of this name; use the key that 'natter accounts NAME' shows"},
+        {"UNTRUSTED_ACCOUNT_NAME", "accepts names of accounts only with trust_account_names; use "
+                                   "the key that 'natter accounts NAME' shows"},
         {"UNKNOWN_HOST", "does not answer at this host name without a login; add the name to "
                          "http.allowed_hosts in its configuration, or use its IP address"},
         {"NO_USERS",

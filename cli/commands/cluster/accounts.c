@@ -2,27 +2,34 @@
 #include "cli/print/output.h"
 #include "cli/query/listing.h"
 
+struct accounts_options {
+    struct daemon_list_options list;
+    const char *search;
+};
+
 static const struct table_column columns[] = {
     {"ACCOUNT", "name", TABLE_TEXT, 0},
+    {"NAME", "name_tag", TABLE_TEXT, TABLE_IF_ANY},
     {"SUBJECTS", "subjects", TABLE_NUMBER, 0},
     {"NODES", "nodes", TABLE_NUMBER, 0},
 };
 
 static enum command_status run_accounts(const void *options)
 {
-    const struct daemon_list_options *o = options;
+    const struct accounts_options *o = options;
     struct listing listing = {
         .list = "accounts",
-        .none = "no subscriptions",
+        .none = o->search == NULL ? "no subscriptions" : "no such account has subscriptions",
         .may_be_long = true,
         .columns = columns,
         .column_count = sizeof columns / sizeof columns[0],
     };
 
-    if (!output_open(&o->daemon.common))
+    if (!output_open(&o->list.daemon.common))
         return COMMAND_USAGE;
     listing.path = listing_path("/accounts?");
-    return listing_run(&listing, o);
+    daemon_url_put_argument(&listing.path, "search", o->search);
+    return listing_run(&listing, &o->list);
 }
 
 const struct command command_accounts = {
@@ -30,12 +37,16 @@ const struct command command_accounts = {
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "list the accounts that have subscriptions",
     .details = "Shows how many subscribed subjects and nodes each account has. $G is the global\n"
-               "account, used by clients without an account of their own.\n",
+               "account, used by clients without an account of their own. In operator mode, an\n"
+               "account is a public key, and has a name that need not be unique.\n",
     .examples = "  natter accounts\n"
                 "  natter accounts --json | jq -r '.accounts[].name'\n",
     .groups = (const struct args_group *const[]){&daemon_list_group, &daemon_group, NULL},
-    .operands = (const struct args_operand[]){{.name = NULL}},
-    .defaults = &(const struct daemon_list_options)DAEMON_LIST_OPTIONS_DEFAULT,
-    .options_bytes = sizeof(struct daemon_list_options),
+    .operands =
+        (const struct args_operand[]){{"TEXT", false, offsetof(struct accounts_options, search),
+                                       "a part of the name, or the beginning of the key"},
+                                      {.name = NULL}},
+    .defaults = &(const struct accounts_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
+    .options_bytes = sizeof(struct accounts_options),
     .run = run_accounts,
 };

@@ -20,8 +20,8 @@ static const struct table_column columns[] = {
     {"TIME", "at", TABLE_TEXT, 4},         {"AGO", "at", TABLE_AGE, 0},
     {"CLUSTER", "cluster", TABLE_TEXT, 3}, {"NODE", "node", TABLE_ID, 0},
     {"CLIENT", "client", TABLE_TEXT, 0},   {"CID", "cid", TABLE_NUMBER, 2},
-    {"ACCOUNT", "account", TABLE_TEXT, 1}, {"SERVICE", "service", TABLE_TEXT, 0},
-    {"WHAT", "text", TABLE_TEXT, 0},
+    {"ACCOUNT", "account", TABLE_TEXT, 1}, {"ACCOUNT NAME", "name_tag", TABLE_LONG, TABLE_IF_ANY},
+    {"SERVICE", "service", TABLE_TEXT, 0}, {"WHAT", "text", TABLE_TEXT, 0},
 };
 
 static enum command_status run_incidents(const void *options)

@@ -17,7 +17,9 @@ static_assert(offsetof(struct account_info_options, common) == 0, "common comes 
 
 static const struct table_column columns[] = {
     {"user", "data.user", TABLE_TEXT, 0},
+    {"user name", "data.user_name", TABLE_TEXT, 0},
     {"account", "data.account", TABLE_TEXT, 0},
+    {"account name", "data.account_name", TABLE_TEXT, 0},
     {"may publish to", "data.permissions.publish.allow", TABLE_LIST, 0},
     {"may not publish to", "data.permissions.publish.deny", TABLE_LIST, 0},
     {"may subscribe to", "data.permissions.subscribe.allow", TABLE_LIST, 0},
@@ -60,7 +62,9 @@ static bool print_info(const json_t *info)
     size_t count = 0;
 
     for (size_t i = 0; i < COLUMN_COUNT; i++) {
-        if (rows_find(info, columns[i].path) != NULL)
+        if (rows_find(info, columns[i].path) != NULL &&
+            (strcmp(columns[i].path, "data.account_name") != 0 ||
+             rows_name_tag(json_object_get(info, "data"), "account", "account_name") != NULL))
             shown[count++] = columns[i];
     }
     return table_print_one(shown, count, info);

@@ -92,6 +92,8 @@ static void put_client(struct buffer *line, const json_t *client)
     buffer_put_str(line, " (");
     put_member(line, "", client, "user");
     put_member(line, "@", client, "acc");
+    if (rows_name_tag(client, "acc", "name_tag") != NULL)
+        put_member(line, ", ", client, "name_tag");
     buffer_put_str(line, ")");
     if (output_is_wide())
         put_member(line, " from ", client, "host");
@@ -195,11 +197,10 @@ static void find_lost_servers(struct watcher *w)
 
 static void on_client(struct watcher *w, const struct event *event, json_t *data)
 {
-    const char *account = json_string_value(rows_find(data, "client.acc"));
     const char *reason = json_read_text_or_null(data, "reason");
 
-    if (w->options->account != NULL &&
-        (account == NULL || strcmp(account, w->options->account) != 0))
+    if (!rows_is_of_account(json_object_get(data, "client"), "acc", "name_tag",
+                            w->options->account))
         return;
     if (reason != NULL && strncmp(reason, "Slow Consumer", strlen("Slow Consumer")) == 0)
         event = &slow;

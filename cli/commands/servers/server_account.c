@@ -171,9 +171,9 @@ const struct command command_server_account = {
     .groups = (const struct args_group *const[]){&server_filter_group, &server_source_group,
                                                  &command_common_group, NULL},
     .operands =
-        (const struct args_operand[]){
-            {"ACCOUNT", true, offsetof(struct account_options, account), "its name"},
-            {.name = NULL}},
+        (const struct args_operand[]){{"ACCOUNT", true, offsetof(struct account_options, account),
+                                       "its name; in operator mode its key"},
+                                      {.name = NULL}},
     .defaults = &(const struct account_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS},
     .options_bytes = sizeof(struct account_options),
     .run = run_account,

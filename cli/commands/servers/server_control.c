@@ -266,7 +266,7 @@ const struct command command_account_kick = {
     .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
     .operands =
         (const struct args_operand[]){
-            {"ACCOUNT", true, FIELD(account), "'$G' is the global one"},
+            {"ACCOUNT", true, FIELD(account), "'$G' is the global one; in operator mode its key"},
             {"USER", true, FIELD(client), "a name, or the claim sub of a token"},
             {.name = NULL}},
     .defaults = &defaults,

@@ -111,6 +111,7 @@ static const struct table_column open_columns[] = {
     {"NAME", "name", TABLE_LONG, 0},
     {"SERVER", "server", TABLE_ID, 0},
     {"ACCOUNT", "account", TABLE_LONG, 2},
+    {"NAME TAG", "account_name", TABLE_LONG, TABLE_IF_ANY + 1},
     {"USER", "authorized_user", TABLE_LONG, 5},
     {"ADDRESS", "address", TABLE_TEXT, 3},
     {"UP", "start", TABLE_AGE, 0},
@@ -134,6 +135,7 @@ static const struct table_column interest_columns[] = {
     {"NAME", "name", TABLE_LONG, 0},
     {"SERVER", "server", TABLE_ID, 0},
     {"ACCOUNT", "account", TABLE_LONG, 0},
+    {"NAME TAG", "account_name", TABLE_LONG, TABLE_IF_ANY},
     {"USER", "authorized_user", TABLE_LONG, 3},
     {"ADDRESS", "address", TABLE_TEXT, 1},
     {"UP", "start", TABLE_AGE, 0},
@@ -148,6 +150,7 @@ static const struct table_column closed_columns[] = {
     {"NAME", "name", TABLE_LONG, 0},
     {"SERVER", "server", TABLE_ID, 0},
     {"ACCOUNT", "account", TABLE_LONG, 1},
+    {"NAME TAG", "account_name", TABLE_LONG, TABLE_IF_ANY},
     {"USER", "authorized_user", TABLE_LONG, 4},
     {"ADDRESS", "address", TABLE_TEXT, 2},
     {"ENDED AGO", "stop", TABLE_AGE, 0},
@@ -218,10 +221,12 @@ static size_t add_connections(json_t *rows, const json_t *answer, const struct r
         const char *lang = json_read_text_or_null(c, "lang");
         const char *version = json_read_text_or_null(c, "version");
 
-        if (!is_text(json_object_get(c, "account"), o->account) ||
+        if (!rows_is_of_account(c, "account", "name_tag", o->account) ||
             !is_text(json_object_get(c, "authorized_user"), o->user))
             continue;
         json_object_set(c, "server", server);
+        json_object_set_new(c, "account_name",
+                            json_string(rows_name_tag(c, "account", "name_tag")));
         add_address(c);
         if (lang != NULL)
             json_object_set_new(c, "client",
@@ -383,11 +388,11 @@ const struct command command_server_report_connections = {
 /* --- report accounts -------------------------------------------------------------------------- */
 
 static const struct table_column account_columns[] = {
-    {"ACCOUNT", "account", TABLE_LONG, 0},          {"SERVERS", "servers", TABLE_NUMBER, 0},
-    {"CLIENTS", "conns", TABLE_NUMBER, 0},          {"SUBS", "num_subscriptions", TABLE_NUMBER, 0},
-    {"MSGS IN", "received.msgs", TABLE_COUNT, 0},   {"MSGS OUT", "sent.msgs", TABLE_COUNT, 0},
-    {"BYTES IN", "received.bytes", TABLE_BYTES, 0}, {"BYTES OUT", "sent.bytes", TABLE_BYTES, 0},
-    {"SLOW", "slow_consumers", TABLE_ALARM, 0},
+    {"ACCOUNT", "account", TABLE_LONG, 0},          {"NAME", "name_tag", TABLE_LONG, TABLE_IF_ANY},
+    {"SERVERS", "servers", TABLE_NUMBER, 0},        {"CLIENTS", "conns", TABLE_NUMBER, 0},
+    {"SUBS", "num_subscriptions", TABLE_NUMBER, 0}, {"MSGS IN", "received.msgs", TABLE_COUNT, 0},
+    {"MSGS OUT", "sent.msgs", TABLE_COUNT, 0},      {"BYTES IN", "received.bytes", TABLE_BYTES, 0},
+    {"BYTES OUT", "sent.bytes", TABLE_BYTES, 0},    {"SLOW", "slow_consumers", TABLE_ALARM, 0},
 };
 
 static const struct rows_key account_keys[] = {
@@ -436,11 +441,13 @@ static json_t *sum_accounts(const json_t *answers, const char *only)
             json_t *account = json_array_get(list, k);
             const char *key = json_read_text_or_null(account, "acc");
 
-            if (key == NULL || !is_text(json_object_get(account, "acc"), only) ||
+            if (key == NULL || !rows_is_of_account(account, "acc", "name", only) ||
                 json_read_signed(account, "conns") == 0)
                 continue;
             if (json_object_get(sums, key) == NULL)
-                json_object_set_new(sums, key, json_pack("{s:s}", "account", key));
+                json_object_set_new(sums, key,
+                                    json_pack("{s:s, s:s*}", "account", key, "name_tag",
+                                              rows_name_tag(account, "acc", "name")));
             json_object_set_new(account, "servers", json_integer(1));
             add_numbers(json_object_get(sums, key), account);
         }
@@ -785,7 +792,7 @@ static void add_losses(json_t *rows, const json_t *answer, const json_t *account
     const char *name;
     json_t *count;
 
-    if (!is_text(json_object_get(account, "acc"), only))
+    if (!rows_is_of_account(account, "acc", "name", only))
         return;
     json_object_foreach(json_object_get(account, "lost_msgs"), name, count)
         add_loss(rows, answer, account, name, count);

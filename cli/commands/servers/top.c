@@ -78,6 +78,7 @@ static const struct table_column client_columns[] = {
     {"NAME", "name", TABLE_LONG, 0},
     {"SERVER", "server", TABLE_ID, 5},
     {"ACCOUNT", "account", TABLE_LONG, 6},
+    {"NAME TAG", "name_tag", TABLE_LONG, TABLE_IF_ANY + 5},
     {"USER", "user", TABLE_LONG, 7},
     {"ADDRESS", "address", TABLE_TEXT, 8},
     {"SUBS", "subs", TABLE_COUNT, 2},

@@ -126,6 +126,8 @@ static json_t *make_client(const json_t *server, const json_t *connection)
     snprintf(key, sizeof key, "%s %" JSON_INTEGER_FORMAT, id != NULL ? id : "",
              json_read_signed(connection, "cid"));
     COPY(row, connection, sources);
+    json_object_set_new(row, "name_tag",
+                        json_string(rows_name_tag(connection, "account", "name_tag")));
     COPY(row, server, server_sources);
     json_object_set_new(row, "key", json_string(key));
     json_object_set_new(row, "address", json_string(address));

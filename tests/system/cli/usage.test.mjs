@@ -12,7 +12,7 @@ const lookupdCommands = {
     lookup: 'SUBJECT',
     subjects: '[PREFIX]',
     services: '[NAME]',
-    accounts: '[OPTIONS]',
+    accounts: '[TEXT] [OPTIONS]',
     watch: '[OPTIONS]',
     drain: 'NODE',
     undrain: 'NODE',
