@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/login/password.h"
 #include "node/auth/auth_read.h"
+#include "node/auth/callout.h"
 #include "node/auth/token_keys.h"
 
 #include <stdarg.h>
@@ -102,7 +103,9 @@ const struct user *auth_find_again(const struct auth *auth, const struct user *u
     const struct user *current = &auth->sole;
 
     if (user->is_issued)
-        return user;
+        return auth_has_account(auth, user->account) && !callout_is_exposed(auth->callout, user)
+                   ? user
+                   : NULL;
     if (auth->kind == AUTH_OPEN)
         return current;
     if (auth->kind != user->kind)
@@ -169,6 +172,7 @@ static void free_unused(struct user_owner *owner)
     for (size_t i = 0; i < auth->user_count; i++)
         free(auth->users[i].rate_limit);
     json_decref(auth->default_js_domains);
+    callout_free(auth->callout);
     tokens_free(auth->issuers);
     operator_free(auth->trust);
     token_keys_free(auth->token_keys);
@@ -430,6 +434,8 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     choose_kind(r);
     if (!operator_read(r, sources))
         choose_system_account(r, sources);
+    if (r->callout != NULL)
+        callout_read(r, r->callout);
     warn_if_open(r, sources);
     choose_decoy(r->auth);
     check_accounts_of_issuers(r);

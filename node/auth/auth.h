@@ -56,6 +56,7 @@ struct auth_account {
 struct auth_account auth_account_without_limits(const char *name);
 
 struct auth_string;
+struct callout_rules;
 struct operator_trust;
 
 struct auth {
@@ -66,8 +67,9 @@ struct auth {
     struct user sole;   /* the user of every client, unless <kind> is AUTH_USERS */
     struct user *users; /* AUTH_USERS */
     size_t user_count;
-    struct token_issuer *issuers; /* authorization.tokens, linked by <next> */
-    struct operator_trust *trust; /* AUTH_OPERATOR (operator/operator.h); otherwise NULL */
+    struct token_issuer *issuers;  /* authorization.tokens, linked by <next> */
+    struct operator_trust *trust;  /* AUTH_OPERATOR (operator/operator.h); otherwise NULL */
+    struct callout_rules *callout; /* authorization.auth_callout; or NULL */
     struct auth_account *accounts;
     size_t account_count;
     /* NULL: none. If every user is in this account, other clients may still connect without credentials. */
@@ -175,6 +177,13 @@ const char *auth_default_js_domain(const struct auth *auth, const char *name);
  * out of memory. */
 bool auth_give_jetstream(const struct auth *auth, struct auth_account *account);
 
+/* Whether the account is in the configuration, or is the global or the system account. */
+static inline bool auth_has_account(const struct auth *auth, const char *name)
+{
+    return strcmp(name, AUTH_GLOBAL_ACCOUNT) == 0 || auth_is_system_account(auth, name) ||
+           auth_find_account(auth, name) != NULL;
+}
+
 /* Return NULL if there is no such user. */
 const struct user *auth_find_user(const struct auth *auth, const char *name);
 const struct user *auth_find_nkey(const struct auth *auth, const char *nkey);
@@ -183,7 +192,8 @@ const struct user *auth_find_nkey(const struct auth *auth, const char *nkey);
 const struct user *auth_find_dn(const struct auth *auth, const struct distinguished_name *dn);
 
 /* After a reload: finds <user>, who belongs to an earlier configuration, in <auth>. Returns NULL if its credentials
- * have changed. An issued user stays as it is; for one from a token, call tokens_renew(). */
+ * have changed. An issued user stays as it is, unless its account is gone or now has the service of an auth
+ * callout; for one from a token, call tokens_renew(). */
 const struct user *auth_find_again(const struct auth *auth, const struct user *user);
 
 #endif

@@ -449,8 +449,7 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
         else if (auth_is_key(value, "default_permissions default_permission permissions"))
             read_permissions(r, value, &defaults);
         else if (auth_is_key(value, "auth_callout auth_hook")) {
-            auth_error_missing(r, value,
-                               "list the users in this file, and reload it to change them");
+            r->callout = is_false(value) ? NULL : value;
         } else if (auth_is_key(value, "proxy_required")) {
             auth_error_missing(r, value, PROXY_ADVICE);
         } else if (!auth_is_key(value,

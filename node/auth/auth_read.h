@@ -11,7 +11,8 @@ struct auth_reading {
     struct auth *auth;
     const char *user; /* the single user of "authorization" or of the command line */
     const char *password;
-    struct conf_place place; /* of the single user, for error messages */
+    struct conf_place place;          /* of the single user, for error messages */
+    const struct conf_value *callout; /* the block auth_callout; or NULL */
     uint32_t user_cap;
     uint32_t account_cap;
     bool is_in_cluster;

@@ -1,6 +1,9 @@
 #include "node/auth/certificate.h"
 
+#include "lib/base/buffer.h"
+
 #include <mbedtls/x509_crt.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -139,8 +142,27 @@ struct certificate *certificate_read(struct bytes der)
     return c;
 }
 
+void certificate_add_pem(struct certificate **certificate, struct bytes der)
+{
+    struct buffer pem = {.max = SIZE_MAX};
+    char line[64 + 1];
+
+    if (*certificate == NULL && (*certificate = calloc(1, sizeof **certificate)) == NULL)
+        return;
+    buffer_put_str(&pem, "-----BEGIN CERTIFICATE-----\n");
+    for (size_t at = 0; at < der.len; at += 48)
+        buffer_printf(&pem, "%s\n",
+                      sodium_bin2base64(line, sizeof line, (const uint8_t *)der.data + at,
+                                        der.len - at < 48 ? der.len - at : 48,
+                                        sodium_base64_VARIANT_ORIGINAL));
+    buffer_put_str(&pem, "-----END CERTIFICATE-----\n");
+    (*certificate)->pem = buffer_finish(&pem);
+}
+
 void certificate_free(struct certificate *certificate)
 {
+    if (certificate != NULL)
+        free(certificate->pem);
     free(certificate);
 }
 

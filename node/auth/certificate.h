@@ -21,6 +21,7 @@ struct certificate {
     /* Empty if missing or unreadable. Leaves out the parts that nats-server ignores, such as e-mail addresses. */
     struct distinguished_name subject;
     struct distinguished_name subject_without_domain; /* the same without domain components (DC) */
+    char *pem;                                        /* see certificate_add_pem(); or NULL */
     size_t len;                                       /* bytes used in <room> */
     char room[CERTIFICATE_BYTES_MAX];
 };
@@ -28,6 +29,10 @@ struct certificate {
 /* Parses a DER certificate. Returns NULL if it is invalid or memory runs out. */
 struct certificate *certificate_read(struct bytes der);
 void certificate_free(struct certificate *certificate);
+
+/* Adds the whole certificate as text. If *certificate is NULL, it becomes one without names. Does nothing when out of
+ * memory. */
+void certificate_add_pem(struct certificate **certificate, struct bytes der);
 
 /* Whether the certificate contains <name>, or <name> is its subject with the parts in any order. */
 bool certificate_names(const struct certificate *certificate, const char *name);

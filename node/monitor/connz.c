@@ -193,21 +193,14 @@ static void put_times(struct page *page, const struct client_facts *facts)
     }
 }
 
-/* mbedTLS says "TLSv1.3" and "TLS1-3-AES-..." or "TLS-RSA-WITH-...". NATS tools expect "1.3" and "TLS_AES_...". */
 static void put_tls(struct page *page, const struct client_facts *facts)
 {
-    const char *version = facts->tls_version;
-    const char *name = facts->tls_suite;
-    bool is_1_3 = strncmp(name, "TLS1-3-", 7) == 0;
-    char suite[128];
+    struct tls_names tls = peer_tls_names(facts->tls_version, facts->tls_suite);
 
-    if (version[0] == '\0')
+    if (tls.version[0] == '\0')
         return;
-    page_str(page, "tls_version", strncmp(version, "TLSv", 4) == 0 ? version + 4 : version);
-    snprintf(suite, sizeof suite, "%s%s", is_1_3 ? "TLS" : "", is_1_3 ? name + 6 : name);
-    for (char *at = suite; (at = strchr(at, '-')) != NULL;)
-        *at = '_';
-    page_str(page, "tls_cipher_suite", suite);
+    page_str(page, "tls_version", tls.version);
+    page_str(page, "tls_cipher_suite", tls.suite);
 }
 
 /* As in nats-server, the global account is not named. */

@@ -353,7 +353,9 @@ static void read_body(struct reading *r)
     claims->signing_keys = nats_jwt_list(nats, "signing_keys", &r->undecodable);
     claims->revocations = nats_jwt_revocations(nats, &r->undecodable);
     claims->default_permissions = nats_jwt_object(nats, "default_permissions", &r->undecodable);
-    claims->authorization = nats_jwt_object(nats, "authorization", &r->undecodable);
+    if (why == NULL)
+        why = callout_read_claim(&claims->callout, nats_jwt_member(nats, "authorization"),
+                                 claims->key);
     if (why != NULL)
         require(r, false, "%s", why);
     read_limits(r, limits);

@@ -9,7 +9,7 @@
 #define NATTER_NODE_AUTH_OPERATOR_ACCOUNT_CLAIMS_H
 
 #include "lib/nats/nkey.h"
-#include "node/auth/auth.h"
+#include "node/auth/callout.h"
 
 #include <jansson.h>
 
@@ -42,13 +42,13 @@ struct account_claims {
 
     /* Limits, mappings and <uses_jetstream>. It has no <imports>, which depend on other accounts: linked_account.h. */
     struct auth_account account;
+    struct callout_rules callout; /* "authorization": see callout_rules_of() */
 
     /* Members of "nats", or NULL if absent. Their JSON type is right. */
     const json_t *tags;                /* array of strings */
     const json_t *signing_keys;        /* array */
     const json_t *revocations;         /* object */
     const json_t *default_permissions; /* object */
-    const json_t *authorization;       /* object */
 
     struct export *exports;
     size_t export_count;
@@ -76,6 +76,15 @@ void account_claims_unref(struct account_claims *claims);                 /* acc
 
 /* Returns mappings like <account.mappings>, for the caller to change and free. NULL when out of memory. */
 struct mappings *account_claims_copy_mappings(const struct account_claims *claims);
+
+/* Returns the rules of the account with these <claims>, or of the configuration if they are NULL. NULL: no callout. */
+static inline const struct callout_rules *callout_rules_of(const struct auth *auth,
+                                                           const struct account_claims *claims)
+{
+    if (claims == NULL)
+        return auth->callout;
+    return json_array_size(claims->callout.users) > 0 ? &claims->callout : NULL;
+}
 
 /* Whether the token is valid at this time: "exp" and "nbf". */
 static inline bool account_claims_are_current(const struct account_claims *claims, int64_t now_s)

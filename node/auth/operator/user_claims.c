@@ -125,6 +125,19 @@ static const struct slow_rule_list *slow_rules_for(const struct auth *auth, cons
                                                        : auth->sole.slow_rules.of[SLOW_OF_NODE];
 }
 
+/* Call it when <u> has its other permissions. */
+static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
+                                const struct account_claims *account)
+{
+    if (!callout_is_exposed(callout_rules_of(auth, account), &u->user))
+        return NULL;
+    if (u->granted.permissions == NULL)
+        u->granted.permissions = calloc(1, sizeof *u->granted.permissions);
+    u->user.permissions = u->granted.permissions;
+    return u->user.permissions != NULL && callout_deny(u->granted.permissions) ? NULL
+                                                                               : "out of memory";
+}
+
 /* Gives <u> its first reference, and everything that can change while it is connected. */
 static const char *complete_user(struct claimed_user *u, const struct auth *auth,
                                  const struct account_claims *account)
@@ -253,7 +266,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
     if (!u->uses_defaults)
         *reason = user_rights_grant(&rights, scope == NULL ? NULL : jwt, at->account, &u->granted);
     u->user.permissions = u->granted.permissions;
-    if (*reason == NULL)
+    if (*reason == NULL && (*reason = hide_callout(u, at->auth, at->account)) == NULL)
         return &u->user;
     user_unref(&u->user);
     return NULL;
@@ -282,7 +295,7 @@ static const struct user *renew_user(const struct claimed_user *before, const st
         .issued_s = before->issued_s,
         .uses_defaults = before->uses_defaults,
         .is_bearer = before->is_bearer};
-    if (complete_user(u, auth, account) == NULL)
+    if (complete_user(u, auth, account) == NULL && hide_callout(u, auth, account) == NULL)
         return &u->user;
     user_unref(&u->user);
     return NULL;
@@ -303,7 +316,7 @@ enum user_verdict user_claims_judge(const struct user *user, const struct auth *
     if ((u->is_bearer && account->disallows_bearer) || !operator_admits_account(auth, account->key))
         return USER_NOT_AUTHORIZED;
     if (!find_signer(account, u->facts.issuer, is_strict(auth, account), &scope) ||
-        !is_same_json(scope, u->scope))
+        !is_same_json(scope, u->scope) || callout_is_exposed(callout_rules_of(auth, account), user))
         return USER_MUST_RECONNECT;
     if ((!u->uses_defaults || is_same_json(u->defaults, account->default_permissions)) &&
         user->confirms == auth->sole.confirms &&

@@ -68,6 +68,8 @@ void delivery_fini(struct shard *shard)
 
     subject_mapping_clear(shard);
     service_replies_free(shard);
+    if (shard->callouts != NULL)
+        shard->callouts->free(shard->callouts);
     waiting_free_discarded(shard, false);
     closed_clients_fini(&d->closed_clients);
     plan_cache_fini(&d->plans);

@@ -2,6 +2,7 @@
 
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
+#include "node/auth/callout.h"
 #include "node/auth/permissions.h"
 #include "node/auth/slow_rules.h"
 #include "node/broker/account/account.h"
@@ -184,7 +185,8 @@ static bool find_imported_name(struct builder *builder, const struct stream_impo
 
     builder->plan->depends_on_left_accounts = true;
     *name = (struct plan_name){0};
-    if (service_import_has_left(plan_left_accounts(builder->plan), importer))
+    if (service_import_has_left(plan_left_accounts(builder->plan), importer) ||
+        callout_uses(plan_subject(builder->plan)))
         return true;
     if (import != NULL && import == builder->import) {
         *name = builder->imported;

@@ -7,6 +7,7 @@
 #include "lib/nats/request_info.h"
 #include "lib/nats/subject.h"
 #include "node/auth/auth.h"
+#include "node/auth/callout.h"
 #include "node/auth/permissions.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -440,7 +441,8 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
             continue;
         loss = find_service(shard, import, e->subject, text, &target);
         if (loss == LOSS_NONE &&
-            (is_for_operators(shard, &target) || is_denied_to_client(from, &target)))
+            (is_for_operators(shard, &target) || is_denied_to_client(from, &target) ||
+             callout_uses(target.subject)))
             loss = LOSS_PUBLISH_DENIED;
         if (loss == LOSS_NONE && !import_walk_enter(walk, imports, import, target.subject))
             loss = LOSS_IMPORT_FAILED;
@@ -556,6 +558,8 @@ uint32_t service_import_forward(struct shard *shard, const struct source *from,
         return lose(shard, LOSS_IMPORT_FAILED, from, event); /* imports may form a circle */
     if (bytes_start_with(event->subject, bytes_of_str(SERVICE_REPLY_PREFIX)))
         return forward_response(shard, from, event);
+    if (shard->callouts != NULL && shard->callouts->receive(shard, from->account, event) > 0)
+        return 1;
     return system_service_receive(shard, from, event) +
            (source_rule_of(from)->calls_services ? forward_request(shard, from, event) : 0);
 }

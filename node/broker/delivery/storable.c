@@ -2,6 +2,7 @@
 
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
+#include "node/auth/callout.h"
 #include "node/auth/permissions.h"
 #include "node/broker/account/presence.h"
 #include "node/broker/client/replay.h"
@@ -17,7 +18,7 @@
 
 static bool is_inbox(struct bytes subject)
 {
-    return bytes_start_with(subject, bytes_of_str("_INBOX.")) ||
+    return bytes_start_with(subject, bytes_of_str("_INBOX.")) || callout_uses(subject) ||
            bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
 }
 

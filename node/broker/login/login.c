@@ -1,8 +1,8 @@
 #include "node/broker/login/login.h"
-#include "node/auth/operator/user_claims.h"
 #include "node/broker/account/stream_import.h"
 
 #include "lib/nats/connect.h"
+#include "node/auth/callout.h"
 #include "node/auth/certificate.h"
 #include "node/auth/credentials.h"
 #include "node/auth/operator/operator.h"
@@ -13,6 +13,8 @@
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 
+#include <stdlib.h>
+
 static const struct auth *auth_of(const struct peer *p)
 {
     return p->kind->login->auth_of(p->shard->options);
@@ -20,7 +22,10 @@ static const struct auth *auth_of(const struct peer *p)
 
 static void free_certificate(struct login *login)
 {
-    certificate_free(login->certificate);
+    if (login->has_refusal)
+        free(login->refusal);
+    else
+        certificate_free(login->certificate);
     login->certificate = NULL;
 }
 
@@ -84,7 +89,8 @@ bool login_begin(struct peer *p, enum connection_type type, bool needs_nonce)
     struct login *login = login_of(p);
 
     login->type = (uint8_t)type;
-    needs_nonce |= has_operator(p) || (login_is_required(p) && auth_has_nkeys(auth_of(p)));
+    needs_nonce |= has_operator(p) || (login_is_required(p) &&
+                                       (auth_has_nkeys(auth_of(p)) || auth_of(p)->callout != NULL));
     return !needs_nonce || nonce_make(login->nonce);
 }
 
@@ -110,9 +116,14 @@ void login_end_handshake(struct peer *p)
 void login_show_certificate(struct peer *p, struct bytes der)
 {
     struct login *login = login_of(p);
+    const struct auth *auth = auth_of(p);
 
-    if (login_is_required(p) && auth_of(p)->maps_certificates && login->certificate == NULL)
+    if (!login_is_required(p) || login->certificate != NULL)
+        return;
+    if (auth->maps_certificates && p->type == PEER_CLIENT)
         login->certificate = certificate_read(der);
+    if (auth->callout != NULL || auth->trust != NULL)
+        certificate_add_pem(&login->certificate, der);
 }
 
 bool login_find_default_user(struct peer *p, const struct user **user)
@@ -124,13 +135,15 @@ bool login_find_default_user(struct peer *p, const struct user **user)
         return true;
     }
     *user = if_allowed(login_of(p), auth->no_auth_user);
+    if (callout_decides(auth->callout, *user, NULL, login_of(p)->type))
+        *user = NULL;
     return *user != NULL;
 }
 
 /* --- CONNECT ---------------------------------------------------------------------------------- */
 
 /* <reason> says what is wrong with its token. NULL: it has none. */
-static enum status refuse_login(struct peer *p, const char *reason)
+static enum status log_refusal(struct peer *p, const char *reason)
 {
     const struct login_rules *rules = p->kind->login;
     const struct connect_options *connect = rules->connect_of(p);
@@ -138,7 +151,6 @@ static enum status refuse_login(struct peer *p, const char *reason)
                        : connect->user != NULL ? connect->user
                                                : connect->nkey;
     struct login *login = login_of(p);
-    struct shard *shard = p->shard;
     char certified[256] = "";
 
     if (login->certificate != NULL)
@@ -148,9 +160,26 @@ static enum status refuse_login(struct peer *p, const char *reason)
                      (unsigned long long)p->cid, p->ip, p->port, user == NULL ? "" : user,
                      certified, reason == NULL ? "wrong credentials" : reason);
     login->has_failed = true;
+    return STATUS_NOT_AUTHORIZED;
+}
+
+static enum status refuse_login(struct peer *p, const char *reason)
+{
+    struct shard *shard = p->shard;
+
     address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
                                 shard->now_ns);
-    return STATUS_NOT_AUTHORIZED;
+    return log_refusal(p, reason);
+}
+
+void login_keep_reason(struct peer *p, const char *reason)
+{
+    struct buffer text = {.max = SIZE_MAX};
+
+    buffer_printf(&text, "%s: %s", status_reason(STATUS_NOT_AUTHORIZED), reason);
+    free_certificate(login_of(p));
+    login_of(p)->refusal = buffer_finish(&text);
+    login_of(p)->has_refusal = login_of(p)->refusal != NULL;
 }
 
 enum status login_refuse(struct peer *p)
@@ -275,10 +304,12 @@ enum status login_check(struct peer *p)
     enum credentials_verdict verdict;
     struct token_issuer *issuer = NULL;
     const char *reason = NULL;
+    bool asks_service;
 
     if (keeps_user(if_allowed(login, login->user), connect))
         return rules->accept(p, login->user);
-    login->has_credentials |= !credentials_are_empty(&credentials) || login->certificate != NULL;
+    login->has_credentials |= !credentials_are_empty(&credentials) ||
+                              (login->certificate != NULL && auth_of(p)->maps_certificates);
     if (!login_is_required(p) && login_find_default_user(p, &result.user))
         return rules->accept(p, result.user);
     if (is_blocked(p))
@@ -288,12 +319,18 @@ enum status login_check(struct peer *p)
                    ? p->shard->broker->begin_operator_login(p)
                    : refuse_login(p, "CONNECT has no jwt");
     verdict = credentials_check(auth_of(p), &credentials, &result);
-    if (verdict == CREDENTIALS_RIGHT)
+    asks_service =
+        callout_decides(auth_of(p)->callout, result.user,
+                        connect->nkey != NULL ? connect->nkey : connect->user, login->type);
+    if (verdict == CREDENTIALS_RIGHT && !asks_service)
         return rules->accept(p, result.user);
     if (verdict == CREDENTIALS_WRONG || result.given == credentials.token)
         issuer = tokens_find_issuer(auth_of(p), credentials.token, &reason);
     if (issuer != NULL)
         return check_token(p, issuer, credentials.token);
+    if (asks_service)
+        return p->kind->ask_service(p, auth_of(p)->callout->account,
+                                    login->has_credentials ? NULL : result.user);
     if (!login->has_credentials)
         reason = "no credentials";
     return verdict == CREDENTIALS_HASHED ? start_verification(p, &result) : refuse_login(p, reason);
@@ -306,6 +343,8 @@ static enum status apply_answer(struct peer *p, enum status result, const struct
         return STATUS_TOO_MANY_CONNECTIONS;
     if (result == STATUS_VERIFIER_FULL)
         return result;
+    if (result == STATUS_AUTH_TIMEOUT)
+        return log_refusal(p, reason);
     return admit_user(p, result == STATUS_OK ? find_current(p, user) : NULL, reason);
 }
 

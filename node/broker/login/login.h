@@ -40,16 +40,21 @@ struct login {
         struct verification *verification; /* a check in progress; or NULL */
         struct task *task;                 /* with <has_task> */
     };
-    struct certificate *certificate; /* from the TLS handshake, until it has logged in; or NULL */
-    char nonce[16];                  /* sent in INFO, for nkeys to sign; or empty */
-    uint8_t type;                    /* enum connection_type */
-    bool is_admitted;                /* login_set_user() was called */
-    bool has_dropping_limit;         /* see login_rate_limit.h */
-    bool has_credentials;            /* it has sent some, needed or not */
-    bool has_failed;                 /* it was refused */
-    bool is_counted_by_address;      /* see login_enter_node() */
-    bool has_task;                   /* see login_wait() */
-    bool is_turned_away;             /* see client_session_turn_away() */
+    union {
+        struct certificate
+            *certificate; /* from the TLS handshake, until it has logged in; or NULL */
+        char *refusal;    /* with <has_refusal> */
+    };
+    char nonce[16];             /* sent in INFO, for nkeys to sign; or empty */
+    uint8_t type;               /* enum connection_type */
+    bool is_admitted;           /* login_set_user() was called */
+    bool has_dropping_limit;    /* see login_rate_limit.h */
+    bool has_credentials;       /* it has sent some, needed or not */
+    bool has_failed : 1;        /* it was refused */
+    bool has_refusal : 1;       /* see login_keep_reason() */
+    bool is_counted_by_address; /* see login_enter_node() */
+    bool has_task;              /* see login_wait() */
+    bool is_turned_away;        /* see client_session_turn_away() */
 };
 
 /* The part of a login that differs between the kinds of connection. */
@@ -97,8 +102,8 @@ bool login_begin(struct peer *p, enum connection_type type, bool needs_nonce);
 void login_expect_connect(struct peer *p);
 void login_end_handshake(struct peer *p);
 
-/* Stores a certificate (DER) that the TLS library has verified, if verify_and_map needs it. Pass only certificates
- * whose CA may name users. An unreadable one is treated like none. */
+/* Stores a certificate (DER) that the TLS library has verified, if verify_and_map or an auth callout may need it. Only
+ * that of a client can name a user. An unreadable one is treated like none. */
 void login_show_certificate(struct peer *p, struct bytes der);
 
 /* Whether its configuration has users, a password or a token. */
@@ -127,9 +132,19 @@ void login_wait(struct peer *p, struct task *task);
  *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
  *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
  *   STATUS_NOT_AUTHORIZED  the log shows the <reason>, which may be NULL
+ *   STATUS_AUTH_TIMEOUT   the same, but nobody has judged the credentials, so it counts as no failed login
  *   STATUS_VERIFIER_FULL  the check was not completed */
 void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
                   const char *reason);
+
+/* Adds <reason> to the event in the system account that reports the refusal. The peer must be closing. */
+void login_keep_reason(struct peer *p, const char *reason);
+
+/* Returns the reason for that event, and for the event of any other end. */
+static inline const char *login_closing_reason(const struct login *login, const struct peer *p)
+{
+    return login->has_refusal ? login->refusal : status_reason(p->status);
+}
 
 /* Logs and counts a failed login. Returns STATUS_NOT_AUTHORIZED. */
 enum status login_refuse(struct peer *p);

@@ -6,6 +6,7 @@
 #include "node/auth/operator/user_claims.h"
 #include "node/broker/login/login.h"
 #include "node/broker/login/task.h"
+#include "node/broker/operator/callout.h"
 #include "node/broker/operator/loaded_accounts.h"
 #include "node/broker/shard/broker.h"
 
@@ -76,12 +77,26 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
                                 .type = login_of(p)->type,
                                 .ip = p->ip,
                                 .wall_ns = broker_wall_ns(p->shard)};
+    const struct callout_rules *callout = callout_rules_of(at.auth, account);
     const char *reason = NULL;
     struct user *user;
 
     l->claims.has_proof |= l->source == TOKEN_OF_CALLOUT;
     user = user_claims_admit(&l->claims, &at, &reason);
-    /* CALLOUT: with a user, all checks of the token have passed. */
+    if (user != NULL && l->source == TOKEN_OF_CALLOUT) {
+        user->name = user_claims_facts(user)->name;
+    } else if (user != NULL && callout != NULL && !callout_is_service(callout, user)) {
+        if (l->source ==
+            TOKEN_OF_SENTINEL) { /* the service must not trust a token that has failed */
+            secret_free(connect_of(p)->jwt);
+            ((struct connect_options *)connect_of(p))->jwt = NULL;
+        }
+        if (callout_begin(p, account->key, user) != STATUS_OK)
+            login_answer(p->shard, l->cid, STATUS_VERIFIER_FULL, NULL, NULL);
+        user_unref(user);
+        free_login(&l->task);
+        return;
+    }
     end_login(l, p->shard, user != NULL ? STATUS_OK : STATUS_NOT_AUTHORIZED, user, reason);
 }
 

@@ -21,6 +21,7 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/login_rate_limit.h"
+#include "node/broker/operator/callout.h"
 #include "node/broker/session/held_pongs.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -646,6 +647,7 @@ static const struct peer_kind client_kind = {
     .type = PEER_CLIENT,
     .name = "client",
     .login = &client_login_rules,
+    .ask_service = callout_begin,
     .input = client_session_input,
     .need = client_session_need,
     .options_changed = client_session_options_changed,

@@ -17,6 +17,7 @@
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/leafnode/leaf_shards.h"
 #include "node/broker/login/login_rate_limit.h"
+#include "node/broker/operator/callout.h"
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/leaf_move.h"
 #include "node/broker/session/link_session.h"
@@ -800,7 +801,7 @@ static void leaf_session_free(struct peer *p)
 
 static const struct link_kind leaf_kind = {
     .peer = {LINK_PEER_KIND, .input = link_session_input, .type = PEER_LEAF, .name = "leafnode",
-             .login = &leaf_login_rules, .need = leaf_session_need,
+             .login = &leaf_login_rules, .ask_service = callout_begin, .need = leaf_session_need,
              .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
              .name_of = leaf_session_name, .refill = leaf_session_refill,
              .resumed = leaf_session_resumed, .closed = leaf_session_closed, .shed = leaf_shed,

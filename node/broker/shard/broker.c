@@ -1,6 +1,7 @@
 #include "node/broker/shard/broker.h"
 
 #include "lib/base/random.h"
+#include "lib/nats_jwt/xkey.h"
 #include "node/auth/auth.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
@@ -21,9 +22,12 @@ bool broker_init(struct broker *broker, const struct options *options,
     bool is_complete;
 
     *broker = (struct broker){.move_share = BROKER_MOVE_ALL};
-    if (!random_secure(key, sizeof key))
+    if (!random_secure(key, sizeof key) ||
+        !random_secure(broker->xkey_secret, sizeof broker->xkey_secret))
         return false;
-    nkey_encode(NKEY_SERVER, key, broker->server_id);
+    nkey_pair_init(&broker->key, NKEY_SERVER, key);
+    memcpy(broker->server_id, broker->key.public_key, sizeof broker->server_id);
+    xkey_public(broker->xkey_secret, broker->xkey);
     broker->server_name =
         bytes_dup(bytes_of_str(has_name ? options->server_name : broker->server_id));
     broker->lock.callbacks = locks;

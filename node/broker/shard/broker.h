@@ -13,6 +13,7 @@
 #include "lib/nats/server_event.h"
 #include "lib/nats/server_info.h"
 #include "lib/nats/version.h"
+#include "lib/nats_jwt/nats_jwt.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/address_limits.h"
 #include "node/broker/options.h"
@@ -72,6 +73,9 @@ struct work_state {
 
 struct broker {
     char server_id[NKEY_TEXT_LEN + 1];
+    struct nkey_pair key; /* its public half is the id; signs the requests of an auth callout */
+    uint8_t xkey_secret[NKEY_BYTES]; /* encrypts them */
+    char xkey[NKEY_TEXT_LEN + 1];
     char *server_name;
     uint64_t wall_offset_ns;    /* wall clock minus the shards' clock; 0 in tests */
     uint16_t ports[PORT_KINDS]; /* the ports clients connect to; 0: none, or not known yet */

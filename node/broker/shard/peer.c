@@ -127,6 +127,18 @@ void peer_send_error(struct peer *p, struct bytes text)
     peer_send(p, bytes_of(line, status_write_error(line, text)));
 }
 
+struct tls_names peer_tls_names(const char *version, const char *suite)
+{
+    struct tls_names names = {.version = strncmp(version, "TLSv", 4) == 0 ? version + 4 : version};
+    bool is_1_3 = strncmp(suite, "TLS1-3-", 7) == 0;
+
+    snprintf(names.suite, sizeof names.suite, "%s%s", is_1_3 ? "TLS" : "",
+             is_1_3 ? suite + 6 : suite);
+    for (char *at = names.suite; (at = strchr(at, '-')) != NULL;)
+        *at = '_';
+    return names;
+}
+
 struct shard_stats peer_traffic(const struct peer *p)
 {
     struct shard_stats traffic = {.in_msgs = p->in_msgs,

@@ -33,6 +33,7 @@ struct login_rules;
 struct options;
 struct shard;
 struct unsent;
+struct user;
 
 #define PEER_IP_MAX 62 /* an IPv6 address of 45 characters, '%', and an interface of 15 */
 
@@ -61,6 +62,8 @@ struct peer_kind {
     const char *name;                /* for the log */
     bool is_lane;                    /* if it is slow or stale, its route closes and is counted */
     const struct login_rules *login; /* see login/login.h; NULL: it has no user */
+    /* With <login>: callout_begin() in operator/callout.h. */
+    enum status (*ask_service)(struct peer *p, const char *account, const struct user *shown);
     /* Handles all complete operations in <in>, and returns how many bytes they had. The caller
      * passes the rest again, together with the bytes that follow. <holder> is the block that
      * contains <in>, or NULL. Its bytes must not change while it has other references. */
@@ -222,6 +225,13 @@ struct peer_setup {
     enum transport transport;
     enum port_kind port_kind; /* clients only */
 };
+
+/* mbedTLS says "TLSv1.3" and "TLS1-3-AES-..." or "TLS-RSA-WITH-...". NATS tools expect "1.3" and "TLS_AES_...". */
+struct tls_names {
+    const char *version;
+    char suite[128];
+};
+struct tls_names peer_tls_names(const char *version, const char *suite);
 
 /* Returns the traffic of the peer, and whether it was a slow consumer. */
 struct shard_stats peer_traffic(const struct peer *p);

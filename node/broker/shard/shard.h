@@ -71,6 +71,14 @@ struct verify_callbacks {
     void (*send)(void *arg, struct shard *from, struct task *task, unsigned to);
 };
 
+/* The logins that wait for an auth callout, and how lower folders reach them: see operator/callout.h. */
+struct callouts {
+    struct table services;
+    /* Returns 1 if the message in <account> is an answer to this shard. */
+    uint32_t (*receive)(struct shard *shard, struct account *account, const struct event *message);
+    void (*free)(struct callouts *callouts);
+};
+
 struct shard {
     struct delivery *delivery; /* delivers the messages: see delivery/delivery.h */
     /* Whether the socket of <p> is making progress: it has sent some, but not all, of the data that
@@ -81,6 +89,7 @@ struct shard {
     const struct options *options; /* replaced on reload, by turn_set_options() */
     struct shard_callbacks callbacks;
     struct verify_callbacks password_verifier;
+    struct callouts *callouts; /* NULL until the first */
 
     struct shard_step step; /* the runtime sets its clock */
     struct block_pool blocks;

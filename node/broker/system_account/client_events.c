@@ -80,7 +80,7 @@ static void publish_refusal(struct client *c)
 {
     struct shard *shard = c->peer.shard;
     const char *user = c->connect.user != NULL ? c->connect.user : c->connect.nkey;
-    const char *reason = status_reason(c->peer.status);
+    const char *reason = login_closing_reason(&c->login, &c->peer);
     char room[SYSTEM_SUBJECT_SIZE];
     struct bytes subject =
         system_event_subject("$SYS.SERVER.", shard->broker->server_id, ".CLIENT.AUTH.ERR", room);

@@ -43,7 +43,8 @@ static char *write_event(struct leaf *leaf, const char *reason)
 static void publish(struct leaf *leaf, const char *before, const char *name, const char *after)
 {
     struct shard *shard = leaf->peer.shard;
-    const char *reason = leaf->peer.is_closing ? status_reason(leaf->peer.status) : NULL;
+    const char *reason =
+        leaf->peer.is_closing ? login_closing_reason(&leaf->login, &leaf->peer) : NULL;
     char room[SYSTEM_SUBJECT_SIZE];
     struct bytes subject = system_event_subject(before, name, after, room);
 

@@ -230,11 +230,10 @@ void handshake_flush(struct connection *conn)
 static void show_certificate(struct connection *conn)
 {
     struct bytes certificate = tls_stream_certificate(&conn->stream);
-    struct client *client = client_of(conn->peer);
 
     if (certificate.len == 0)
         return;
-    if (client != NULL)
+    if (login_of(conn->peer) != NULL)
         login_show_certificate(conn->peer, certificate);
     else if (conn->peer->type == PEER_ROUTE)
         route_cert_auth_check(route_of(conn->peer), certificate);

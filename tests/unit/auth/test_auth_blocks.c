@@ -361,10 +361,25 @@ Test(auth, misspelled_field_is_an_error)
     cr_expect(is_refused_with("accounts { A { usrs: [] } }", "unknown field \"usrs\""));
 }
 
+#define ISSUER "issuer: AD6TMW24VXHX7VZCTRG2SYLHBLHOO6ONJ2XV5SKIVMSDFZIEIG652QVA"
+#define CALLOUT(members) "authorization { auth_callout { " members " } }"
+
+Test(auth, auth_callout_needs_an_issuer_users_and_known_accounts)
+{
+    cr_expect(is_refused_with(CALLOUT("users: [a]"), "callouts require an issuer to be specified"));
+    cr_expect(is_refused_with(CALLOUT(ISSUER), "require authorized users to be specified"));
+    cr_expect(is_refused_with(CALLOUT("issuer: a, users: [a]"), "issuer: expected a public key"));
+    cr_expect(is_refused_with(CALLOUT(ISSUER ", users: [a], key: a"), "key: expected a public"));
+    cr_expect(is_refused_with(CALLOUT(ISSUER ", users: [a], acc: Z"), "account \"Z\" not found"));
+    cr_expect(is_refused_with(CALLOUT(ISSUER ", users: [a], allowed_accounts: [Z]"),
+                              "auth_callout allowed account \"Z\" not found in configured"));
+    cr_expect(is_refused_with(CALLOUT(ISSUER ", users: [a], isuer: a"), "unknown field"));
+    cr_expect(auth_asks(build_auth(CALLOUT(ISSUER ", auth_users: [a]"))));
+    cr_expect_null(build_auth("authorization { auth_callout: false }")->callout);
+}
+
 Test(auth, unsupported_kind_of_login_is_an_error_unless_it_is_off)
 {
-    cr_expect(is_refused_with("authorization { auth_callout { issuer: a } }",
-                              "auth_callout: not supported"));
     cr_expect(
         is_refused_with("authorization { proxy_required: true }", "proxy_required: not supported"));
     cr_expect(is_refused_with(USER("user: a, password: x, proxy_required: true"),
