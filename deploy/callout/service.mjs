@@ -1,0 +1,37 @@
+// An auth callout service: it decides about each login. README.md explains how to run it.
+import { connect } from '@nats-io/transport-node';
+import { decode, encodeAuthorizationResponse, encodeUser } from '@nats-io/jwt';
+import { fromCurveSeed, fromSeed } from '@nats-io/nkeys';
+
+const { NATS_URL = '127.0.0.1:4222', AUTH_PASSWORD, ISSUER_SEED, XKEY_SEED } = process.env;
+const issuer = fromSeed(Buffer.from(ISSUER_SEED));
+const xkey = XKEY_SEED && fromCurveSeed(Buffer.from(XKEY_SEED));
+
+// Ask your database or identity provider here.
+const people = new Map([
+    ['alice', { pass: 'wonderland', account: 'APP', rights: {} }],
+    ['bob', { pass: 'builder', account: 'APP', rights: { pub: { allow: ['bob.>'] } } }],
+]);
+
+async function decide({ user_nkey, connect_opts: { user, pass } }) {
+    const person = people.get(user);
+    if (!person || person.pass !== pass) return { error: 'wrong user or password' };
+    const exp = Math.floor(Date.now() / 1000) + 3600; // the client then logs in again
+    return { jwt: await encodeUser(user, user_nkey, issuer, { ...person.rights }, { aud: person.account, exp }) };
+}
+
+async function answer(message) {
+    const serverKey = message.headers?.get('Nats-Server-Xkey');
+    const request = decode(Buffer.from(serverKey ? xkey.open(message.data, serverKey) : message.data).toString()).nats;
+    const verdict = await decide(request);
+    const response = Buffer.from(await encodeAuthorizationResponse(request.user_nkey, request.server_id.id, issuer, verdict));
+    message.respond(serverKey ? xkey.seal(response, serverKey) : response);
+}
+
+const nc = await connect({ servers: NATS_URL, user: 'auth', pass: AUTH_PASSWORD, maxReconnectAttempts: -1 });
+nc.subscribe('$SYS.REQ.USER.AUTH', {
+    queue: 'auth', // several instances share the work
+    callback: (_, message) => answer(message).catch((error) => console.error(`cannot answer: ${error.message}`)),
+});
+await nc.flush();
+console.log('ready');
