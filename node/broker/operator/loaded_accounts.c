@@ -251,6 +251,45 @@ static int64_t wall_seconds(const struct loaded_account *entry)
     return (int64_t)(broker_wall_ns(entry->all->home) / CLOCK_NS_A_SECOND);
 }
 
+/* A node with an empty directory needs a system account to ask other servers for tokens. So until it has the real
+ * token, the account has no limits, and accepts the users that its own key has signed. nats-server does the same. */
+static struct account_claims *new_provisional(const struct loaded_account *entry)
+{
+    const struct auth *auth = entry->all->home->options->auth;
+    enum resolver_type type = auth->trust->resolver.type;
+    struct account_claims *claims;
+    json_t *json;
+
+    if (entry->account != NULL || !auth_is_system_account(auth, entry->key) ||
+        (type != RESOLVER_FULL && type != RESOLVER_CACHE))
+        return NULL;
+    json =
+        json_pack("[s[s]]", json_object_iter_key(json_object_iter(auth->trust->keys)), entry->key);
+    claims = json == NULL ? NULL : malloc(sizeof *claims);
+    if (claims == NULL) {
+        json_decref(json);
+        return NULL;
+    }
+    *claims = (struct account_claims){.references = 1,
+                                      .token = "",
+                                      .name = "",
+                                      .id = "",
+                                      .json = json,
+                                      .issuer = json_string_value(json_array_get(json, 0)),
+                                      .signing_keys = json_array_get(json, 1),
+                                      .account = {.max_connections = -1,
+                                                  .max_subscriptions = -1,
+                                                  .max_payload = -1,
+                                                  .max_leafnodes = -1}};
+    claims->key = claims->account.name = json_string_value(json_array_get(claims->signing_keys, 0));
+    return claims;
+}
+
+static bool lacks_token(const struct loaded_account *entry)
+{
+    return entry->claims == NULL || entry->claims->token[0] == '\0';
+}
+
 static void set_deadline(struct loaded_account *entry)
 {
     struct shard *home = entry->all->home;
@@ -258,9 +297,9 @@ static void set_deadline(struct loaded_account *entry)
     uint64_t wait_ns = FETCH_AGAIN_NS;
 
     timers_cancel(&home->timers, &entry->deadline.timer);
-    if (entry->claims == NULL ? !entry->is_pinned : entry->claims->expires_s <= 0)
+    if (lacks_token(entry) ? !entry->is_pinned : entry->claims->expires_s <= 0)
         return;
-    if (entry->claims != NULL) {
+    if (!lacks_token(entry)) {
         int64_t left_s = entry->claims->expires_s - (int64_t)(wall_ns / CLOCK_NS_A_SECOND);
 
         left_s = left_s < 0 ? 0 : left_s < EXPIRY_LOOK_SECONDS ? left_s : EXPIRY_LOOK_SECONDS;
@@ -276,7 +315,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     struct account_claims *before = entry->claims;
     const char *reason = NULL;
 
-    loaded_accounts_change(entry);
+    begin_use(entry);
     if (claims != NULL && !account_claims_are_current(claims, wall_seconds(entry))) {
         reason = "the account's token has expired, or is not valid yet";
     } else if (claims != NULL && entry->account == NULL) {
@@ -291,16 +330,19 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
     if (claims == NULL && entry->claims != NULL)
         entry->account->is_withdrawn = is_withdrawn;
+    if (claims != NULL || before != NULL) /* anybody can cause a fetch that fails */
+        loaded_accounts_change(entry);
     entry->claims = claims;
     set_deadline(entry);
     account_links_note_claims(entry, before);
     account_claims_unref(before);
+    end_use(entry);
     return reason;
 }
 
 static void fetch(struct loaded_account *entry, uint64_t network)
 {
-    if (entry->claims != NULL || entry->is_fetching)
+    if (!lacks_token(entry) || entry->is_fetching)
         return;
     entry->is_fetching = resolver_fetch(entry->all->resolver, bytes_of_str(entry->key), network);
     if (entry->is_fetching)
@@ -313,15 +355,18 @@ static void on_fetched(void *all, const char *key, struct account_claims *claims
     struct loaded_account *entry = loaded_accounts_find(all, key);
 
     entry->is_fetching = false;
-    if (entry->claims == NULL) {
-        const char *refusal = set_claims(entry, claims, false);
+    if (claims != NULL ? lacks_token(entry) : entry->claims == NULL) {
+        struct account_claims *provisional = claims == NULL ? new_provisional(entry) : NULL;
+        const char *refusal = set_claims(entry, claims != NULL ? claims : provisional, false);
 
+        account_claims_unref(provisional);
         if (entry->claims == NULL)
             call_waiters(entry, refusal != NULL ? refusal : reason);
     }
     end_use(entry);
 }
 
+/* A push is answered afterwards, so its sender may rely on the change at once. */
 static void on_changed(void *all, struct account_claims *claims)
 {
     struct loaded_account *entry = loaded_accounts_find(all, claims->key);
@@ -329,6 +374,7 @@ static void on_changed(void *all, struct account_claims *claims)
     if (entry != NULL &&
         (entry->claims == NULL || strcmp(entry->claims->token, claims->token) != 0))
         set_claims(entry, claims, false);
+    apply_changes(all);
 }
 
 static void on_removed(void *all, const char *key, bool is_deleted)
@@ -337,6 +383,7 @@ static void on_removed(void *all, const char *key, bool is_deleted)
 
     if (entry != NULL)
         set_claims(entry, NULL, !is_deleted);
+    apply_changes(all);
 }
 
 static bool is_in_use(void *all, const char *key)

@@ -3,8 +3,9 @@
  *     loaded_accounts_need() --> resolver --> account_claims_read() --> a change --> the waiters
  *                                    a pushed, deleted or expired token --^   +--> the account's connections
  *
- * An account is only created when a trusted key has signed its token. Changes are gathered until the end of the turn.
- * Then each shard checks the connections of the changed accounts as after a reload, and the old claims are freed.
+ * An account is only created when a trusted key has signed its token. A push applies at once, and other changes at
+ * the end of the turn. Each shard checks the connections of the changed accounts as after a reload. Then the old claims
+ * are freed.
  *
  * Ownership  Owns an entry for each key that is fetched, held, or has an account. An entry has a reference to its
  *            claims, and ends when its account is freed (account/accounts.h).

@@ -261,6 +261,11 @@ static void check_operator(struct reading *r, const struct options *o)
                        "%s: a reload cannot change this in operator mode; restart the node",
                        changed);
     }
+    if (o->auth->trust == NULL && o->websocket_jwt_cookie[0] != '\0') {
+        reading_report(r, true, reading_place(r, "websocket.jwt_cookie", NULL),
+                       "websocket.jwt_cookie needs an operator; for the tokens of an application, "
+                       "use authorization.tokens with websocket.token_cookie");
+    }
     if (o->auth->trust == NULL)
         return;
     if (o->leaf_auth != NULL || strcmp(o->leafnode_account, AUTH_GLOBAL_ACCOUNT) != 0) {

@@ -2,6 +2,7 @@
 
 #include "lib/base/conf.h"
 #include "node/auth/auth.h"
+#include "node/broker/operator/loaded_accounts.h"
 #include "node/broker/session/turn.h"
 
 #include <assert.h>
@@ -83,6 +84,9 @@ void configure(const char *text)
             .work_queues = conf_find(conf_root(current.conf), "work_queues"),
             .queue_groups = conf_find(conf_root(current.conf), "queue_groups"),
             .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
+            .trusted_keys = conf_find(conf_root(current.conf), "trusted_keys"),
+            .resolver = conf_find(conf_root(current.conf), "resolver"),
+            .resolver_preload = conf_find(conf_root(current.conf), "resolver_preload"),
             .maps_certificates = conf_find(conf_root(current.conf), "verify_and_map") != NULL,
             .is_in_cluster = fixture.broker.cluster != NULL,
             .no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text,
@@ -102,6 +106,8 @@ void configure(const char *text)
     assert(is_whole);
     for (unsigned i = 0; i < fixture.shard_count; i++)
         turn_set_options(fixture.shards[i], &fixture.options);
+    if (fixture.broker.loaded_accounts != NULL)
+        loaded_accounts_reload(fixture.broker.loaded_accounts);
     fixture_carry();
     forget_former();
 }

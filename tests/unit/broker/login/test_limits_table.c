@@ -8,11 +8,14 @@
 #include "node/auth/credentials.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/route.h"
+#include "node/broker/operator/loaded_accounts.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
+#include "tests/unit/support/signed_token.h"
 
 #include <criterion/criterion.h>
+#include <limits.h>
 
 /* --- the columns ------------------------------------------------------------------------------ */
 
@@ -661,6 +664,188 @@ static bool service_export(void)
     return strcmp(heard(asker), "MSG in 1 6\r\nanswer\r\n") == 0;
 }
 
+/* --- operator mode ---------------------------------------------------------------------------- */
+
+static struct loaded_accounts loaded;
+static struct task *tasks[16]; /* all are for the home shard */
+static unsigned tasks_sent, tasks_done;
+
+static void queue_task(void *arg, struct shard *from, struct task *task, unsigned to)
+{
+    (void)arg, (void)from;
+    cr_assert(to == SHARD_HOME && tasks_sent - tasks_done < 16);
+    tasks[tasks_sent++ % 16] = task;
+}
+
+/* Runs up to <count> tasks. */
+static void run_tasks(unsigned count)
+{
+    while (count-- > 0 && tasks_done < tasks_sent) {
+        struct task *task = tasks[tasks_done++ % 16];
+
+        if (task->work != NULL && !task->is_abandoned)
+            task->work(task);
+        task->done(task, fixture.shards[SHARD_HOME]);
+    }
+    pass(0.001);
+}
+
+static void visit_shards(void *arg, void (*visit)(void *context, struct shard *shard),
+                         void *context)
+{
+    (void)arg;
+    for (unsigned i = 0; i < fixture.shard_count; i++)
+        visit(context, fixture.shards[i]);
+}
+
+static void keep_closing(struct peer *p)
+{
+    (void)p; /* the test reads its error */
+}
+
+/* Gives the account "A" a token with these further members, at the start or by a reload. */
+static void set_token(const char *outer, const char *inner)
+{
+    fixture.shards[0]->password_verifier = (struct verify_callbacks){.send = queue_task};
+    configure(
+        text_of("trusted_keys: %s\nresolver: MEMORY\nresolver_preload { %s: %s }", test_key("O"),
+                test_key("A"),
+                signed_token_with("O", "A", "account", outer, UNLIMITED_ACCOUNT "%s", inner)));
+    if (fixture.broker.loaded_accounts == NULL)
+        cr_assert(loaded_accounts_open(&loaded, fixture.shards[0],
+                                       &(struct loaded_callbacks){.visit_shards = visit_shards,
+                                                                  .free_closing = keep_closing}));
+}
+
+static struct peer *begin_with_token(const char *issuer, const char *limits)
+{
+    return open_with(text_of(",\"jwt\":\"%s\"",
+                             signed_token(issuer, "U", "user", "'bearer_token':true,%s", limits)));
+}
+
+static struct peer *open_with_token(const char *issuer, const char *limits)
+{
+    struct peer *p = begin_with_token(issuer, limits);
+
+    run_tasks(UINT_MAX);
+    return p;
+}
+
+#define REVOKES_ALL ",'revocations':{'*':2000}"
+
+static bool operator_token(void)
+{
+    set_token("", "");
+    return is_refused(open_peer(), VIOLATION) &&
+           is_refused(open_with_token("Another", UNLIMITED_USER), VIOLATION) &&
+           accounts_find(&fixture.broker.accounts, bytes_of_str(test_key("Another"))) == NULL &&
+           answers_ping(open_with_token("A", UNLIMITED_USER));
+}
+
+static bool token_max_subscriptions(void)
+{
+    struct peer *p;
+    bool has_room;
+
+    set_token("", "");
+    p = open_with_token("A", "'subs':1,'payload':-1");
+    subscribe(p, "a");
+    has_room = count_of(hear(p), "-ERR") == 0;
+    subscribe(p, "b");
+    return has_room && count_of(hear(p), "-ERR 'maximum subscriptions exceeded'") == 1;
+}
+
+static bool token_max_payload(void)
+{
+    struct peer *p;
+    bool has_room;
+
+    set_token("", "");
+    p = open_with_token("A", "'subs':-1,'payload':0");
+    publish(p, "a", "");
+    has_room = answers_ping(p) && fixture.broker.losses.by_reason[LOSS_TOO_LARGE] == 0;
+    publish(p, "a", "x");
+    return has_room && fixture.broker.losses.by_reason[LOSS_TOO_LARGE] == 1;
+}
+
+static bool account_token_expires(void)
+{
+    struct peer *p;
+    bool has_stayed;
+
+    fixture.broker.system_hooks.wall_ns = NULL; /* the wall clock follows that of the shards */
+    set_token(text_of("'exp':%llu", (unsigned long long)(fixture.now_ns / CLOCK_NS_A_SECOND) + 5),
+              "");
+    p = open_with_token("A", UNLIMITED_USER);
+    pass(4);
+    has_stayed = answers_ping(p);
+    pass(3);
+    run_tasks(UINT_MAX);
+    return has_stayed && is_refused(p, "Account Authentication Expired") &&
+           is_refused(open_with_token("A", UNLIMITED_USER), VIOLATION);
+}
+
+/* The revocation arrives after each step of a login that loads the account, and after its end. */
+static bool revoked_after(unsigned steps)
+{
+    struct peer *p;
+
+    set_token("", "");
+    p = begin_with_token("A", UNLIMITED_USER);
+    run_tasks(steps);
+    set_token("", REVOKES_ALL);
+    run_tasks(UINT_MAX);
+    return is_refused(p, login_of(p)->is_admitted ? "User Authentication Revoked" : VIOLATION);
+}
+
+static bool leaves_after(unsigned steps)
+{
+    struct peer *p;
+
+    set_token("", "");
+    p = begin_with_token("A", UNLIMITED_USER);
+    run_tasks(steps);
+    fixture_part(p);
+    return answers_ping(open_with_token("A", UNLIMITED_USER));
+}
+
+static void open_node(void)
+{
+    opened = 0;
+    cluster_open(2);
+    fake_leafs_begin();
+}
+
+static void close_node(void)
+{
+    run_tasks(UINT_MAX);
+    loaded_accounts_stop(&loaded);
+    fixture_close();
+    loaded_accounts_fini(&loaded);
+    loaded = (struct loaded_accounts){0};
+}
+
+static bool holds_after_each_step(bool (*holds)(unsigned steps))
+{
+    for (unsigned steps = 0; steps < 8; steps++) {
+        close_node();
+        open_node();
+        if (!holds(steps))
+            return false;
+    }
+    return true;
+}
+
+static bool revoked_during_login(void)
+{
+    return holds_after_each_step(revoked_after);
+}
+
+static bool leaves_during_login(void)
+{
+    return holds_after_each_step(leaves_after);
+}
+
 /* --- the table -------------------------------------------------------------------------------- */
 
 /* A cell is HOLDS, or the reason why the rule does not apply. */
@@ -723,6 +908,12 @@ static const struct row {
     {ROW(stream_export), FOR_ALL},
     {ROW(service_import), FOR_ONE_ACCOUNT},
     {ROW(service_export), FOR_ALL},
+    {ROW(operator_token), FOR_LOGINS},
+    {ROW(token_max_subscriptions), FOR_LOGINS},
+    {ROW(token_max_payload), FOR_LOGINS},
+    {ROW(account_token_expires), FOR_LOGINS},
+    {ROW(revoked_during_login), FOR_LOGINS},
+    {ROW(leaves_during_login), FOR_LOGINS},
 };
 
 static void check_cell(const struct row *row, size_t index)
@@ -731,11 +922,9 @@ static void check_cell(const struct row *row, size_t index)
     cr_assert_not_null(row->cells[index], "%s has no cell for column %zu", row->name, index);
     if (strcmp(row->cells[index], HOLDS) != 0)
         return;
-    opened = 0;
-    cluster_open(2);
-    fake_leafs_begin();
+    open_node();
     cr_expect(row->holds(), "%s does not hold for a %s", row->name, column->name);
-    fixture_close();
+    close_node();
 }
 
 Test(limits_table, each_rule_holds_for_each_kind_of_connection)
