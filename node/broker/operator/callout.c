@@ -55,7 +55,8 @@ struct service {
     struct fair_queue queue;
     uint32_t in_window;
     uint32_t window_steps;
-    uint64_t answered_ns;
+    uint64_t
+        silent_ns; /* when the first request since its last answer was published; 0: none was */
 };
 
 static uint64_t timeout_ns(const struct shard *shard)
@@ -207,6 +208,7 @@ static void send_to_thread(struct callout *c, enum stage stage, void (*work)(str
     LIST_REMOVE(c);
     c->stage = stage;
     c->task.work = work;
+    c->task.network = ~(uint64_t)c->service->account->index; /* not behind the tokens of a storm */
     task_send(shard, &c->task, shard->index);
 }
 
@@ -303,16 +305,16 @@ static void on_callout_due(struct deadline *deadline, uint64_t now_ns)
 {
     struct callout *c = CALLOUT_OF(deadline, deadline);
     uint64_t wait_ns = timeout_ns(c->service->peer.shard);
+    uint64_t silent_ns = c->service->silent_ns == 0 ? now_ns : c->service->silent_ns;
 
     if (c->stage == PUBLISHED) {
         leave_window(c);
         wait_until(c, LATE, now_ns + wait_ns / 2);
-    } else if (c->stage == LATE || c->task.is_abandoned ||
-               c->service->answered_ns + wait_ns <= now_ns ||
+    } else if (c->stage == LATE || c->task.is_abandoned || silent_ns + wait_ns <= now_ns ||
                c->begun_ns + CALLOUT_TIMEOUTS_MAX * wait_ns <= now_ns) {
         refuse_callout(c, STATUS_AUTH_TIMEOUT, "the service has not answered in time");
     } else {
-        wait_until(c, QUEUED, c->service->answered_ns + wait_ns);
+        wait_until(c, QUEUED, silent_ns + wait_ns);
     }
 }
 
@@ -335,6 +337,8 @@ static void publish_request(struct callout *c, struct shard *shard)
         return;
     }
     delivery_publish_own(shard, c->service->account, &request);
+    if (c->service->silent_ns == 0)
+        c->service->silent_ns = shard->now_ns;
     buffer_fini(&c->text);
     wait_until(c, PUBLISHED, shard->now_ns + timeout_ns(shard) / 2);
 }
@@ -417,7 +421,7 @@ static uint32_t receive_answer(struct shard *shard, struct account *account, con
     login = shard_find(shard, cid) == NULL ? NULL : login_of(shard_find(shard, cid));
     if (login != NULL && login->has_task && login->task->done == on_callout_back)
         c = (struct callout *)login->task;
-    s->answered_ns = shard->now_ns;
+    s->silent_ns = 0;
     if (c != NULL && (c->service != s || (c->stage != PUBLISHED && c->stage != LATE)))
         return 1; /* it has an answer already */
     if (c == NULL || c->stage == LATE)

@@ -424,6 +424,18 @@ Test(callout, silent_service_refuses_queued_logins_too)
         cr_expect_str_eq(heard(clients[i]), VIOLATION);
 }
 
+Test(callout, time_that_requests_wait_for_the_thread_does_not_count)
+{
+    struct client *last = NULL;
+
+    for (int i = 0; i <= CALLOUT_WINDOW_FIRST; i++)
+        last = join_saying(0, "{}");
+    pass(5);
+    run_tasks();
+    pass(1.5);
+    cr_expect_not(last->peer.is_closing);
+}
+
 Test(callout, slow_service_gets_few_requests_at_a_time_and_all_logins_succeed)
 {
     struct client *clients[100];
