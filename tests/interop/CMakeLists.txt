@@ -43,6 +43,8 @@ foreach(name auth_callout system_account trace jetstream jetstream_accounts jets
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
         ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_${name}.test.js)
 endforeach()
+natter_interop_run(operator_imports SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
+    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run operator_imports.test.js)
 natter_interop_run(resolver SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
     NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_resolver.test.js)
 natter_interop_run(confirm SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env

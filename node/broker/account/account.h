@@ -237,6 +237,7 @@ struct account {
 
     _Atomic uint32_t holds; /* see account_hold() */
     _Atomic bool is_idle;   /* it has not been used since the last look of idle_accounts.h */
+    bool is_needed;         /* an account in use imports from it: see accounts.on_sweep */
     _Atomic uint8_t sets;   /* one bit for each enum account_set */
     struct accounts *all;   /* NULL: it belongs to no node */
     struct account *next_in_bucket;  /* or the next vacant one */

@@ -73,7 +73,7 @@ struct accounts {
      * free that, and release other accounts. accounts_fini() does not call it. */
     void (*on_free)(void *arg, struct account *account);
     /* Optional: called in the same way before some local accounts with <is_idle> are freed. It may save any of them
-     * with account_note_use(). */
+     * with <is_needed>. */
     void (*on_sweep)(void *arg);
     void *on_free_arg;                                   /* for both */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */

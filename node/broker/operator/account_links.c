@@ -295,3 +295,49 @@ void account_links_pass_on_streams(struct loaded_account *entry)
         }
     }
 }
+
+/* --- freeing ---------------------------------------------------------------------------------- */
+
+static bool is_idle(const struct loaded_account *entry)
+{
+    const struct account *account = entry->account;
+
+    return account == NULL ||
+           (account->is_idle && account->holds == 0 && table_count(&account->peers) == 0);
+}
+
+void account_links_sweep(void *arg)
+{
+    struct loaded_accounts *all = arg;
+    struct account_links *used = NULL;
+    struct loaded_account *unused = NULL;
+    struct loaded_account *entry;
+
+    for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
+        if (entry->links != NULL && !is_idle(entry)) {
+            entry->links->is_found = true;
+            entry->links->next_found = used;
+            used = entry->links;
+        }
+    }
+    find_exporters(used);
+    for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
+        bool is_needed = entry->links != NULL && entry->links->is_found;
+
+        if (entry->account != NULL)
+            entry->account->is_needed = is_needed;
+        if (is_needed) {
+            entry->links->is_found = false;
+        } else if (entry->links != NULL && has_imports(entry)) {
+            entry->next_changed = unused; /* it is not changed, because that holds its account */
+            unused = entry;
+        }
+    }
+    /* Its account may not be freed this time. Without claims, the next login loads it and its exporters again. */
+    for (; unused != NULL; unused = unused->next_changed) {
+        unused->account->claims = NULL;
+        account_claims_unref(unused->claims);
+        unused->claims = NULL;
+        hold_exporters(unused);
+    }
+}

@@ -24,6 +24,10 @@ bool account_links_make(struct loaded_account *entry, struct account_claims *cla
  * through others, and sets <passes_new_streams> in their entries. */
 void account_links_pass_on_streams(struct loaded_account *entry);
 
+/* For accounts.on_sweep. Idle accounts keep their exporters only if an account in use imports from them, also through
+ * others. The rest is unloaded, so accounts that import from each other are freed, too. */
+void account_links_sweep(void *all);
+
 /* Call the first function for each entry when the node stops, and the second before the entry is freed then. */
 void account_links_stop(struct loaded_account *entry);
 void account_links_free(struct loaded_account *entry);

@@ -502,6 +502,7 @@ bool loaded_accounts_open(struct loaded_accounts *all, struct shard *home,
     broker->loaded_accounts = all;
     broker->begin_operator_login = operator_login_begin;
     broker->accounts.on_free = on_account_freed;
+    broker->accounts.on_sweep = account_links_sweep;
     broker->accounts.on_free_arg = all;
     if (broker->system_hooks.arg != NULL)
         account_connections_follow(broker->system_hooks.arg);

@@ -85,7 +85,7 @@ void idle_accounts_free(struct idle_accounts *idle, struct shard *const *shards,
     while (idle->count > 0) {
         struct account *a = idle->found[--idle->count];
 
-        if (broker->accounts.readers > 0 || !a->is_idle || !is_unused(broker, a))
+        if (broker->accounts.readers > 0 || !a->is_idle || a->is_needed || !is_unused(broker, a))
             continue;
         log_event(LOG_DEBUG, "account.freed", "account=\"%s\"", a->name);
         for (struct route *r = first_route(broker); r != NULL; r = r->next)

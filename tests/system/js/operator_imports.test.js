@@ -52,6 +52,7 @@ for (const [layout, [exporterProgram, importerProgram]] of Object.entries(layout
         ];
         const activate = async (options) => push(await web.update({ imports: await importsWith(options) }));
 
+        if (importerProgram) await push(shop.jwt); // a nats-server does not load an exporter because of a push
         await activate({ iat: 1000 });
         const importer = await login(t, importing, await web.user('importer'));
         const received = collect(importer, 'mine.>', 'reply.*', 'open');
