@@ -77,11 +77,12 @@ static void release_exporter(struct loaded_account *entry, struct loaded_account
     loaded_accounts_release(exporter);
 }
 
-/* Adds the account <key> to <exporters>, and fetches it. If that fails, its imports stay inactive. */
+/* Adds the account <key> to <exporters>, and fetches it. If that fails, its imports stay inactive. Importers take turns
+ * at the resolver like networks, so one with many unknown exporters delays the others little. */
 static void hold_exporter(struct loaded_account *entry, const char *key, struct table *exporters)
 {
     struct loaded_account *exporter =
-        strcmp(key, entry->key) == 0 ? NULL : loaded_accounts_hold(entry->all, key);
+        strcmp(key, entry->key) == 0 ? NULL : loaded_accounts_hold(entry->all, key, hash_of(entry));
     uint32_t hash = exporter == NULL ? 0 : hash_of(exporter);
 
     if (exporter == NULL)

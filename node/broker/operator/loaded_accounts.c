@@ -428,9 +428,10 @@ static struct loaded_account *use_and_fetch(struct loaded_accounts *all, const c
     return NULL;
 }
 
-struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const char *key)
+struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const char *key,
+                                            uint64_t network)
 {
-    struct loaded_account *entry = use_and_fetch(all, key, 0);
+    struct loaded_account *entry = use_and_fetch(all, key, network);
 
     if (entry != NULL) {
         entry->holds++;

@@ -97,7 +97,8 @@ struct loaded_account *loaded_accounts_find(const struct loaded_accounts *all, c
 /* Returns the entry, and fetches the token unless it has claims or a fetch is running. The entry stays until
  * loaded_accounts_release(), and gets each later token, also if the account is unknown now. Its account may still be
  * freed; the entry then has no claims. NULL if <key> is no key of an account, or memory runs out. */
-struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const char *key);
+struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const char *key,
+                                            uint64_t network);
 void loaded_accounts_release(struct loaded_account *entry);
 
 /* Does the same, but keeps the entry and its account until it has called the <waiter>, which may be at once. <network> is that of
