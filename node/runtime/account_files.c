@@ -106,7 +106,7 @@ static void note_use(struct account_files *files, const struct resolver_job *job
 
 /* Notes that the file of job->key holds <text>. NULL when out of memory. */
 static struct stored *remember(struct account_files *files, const struct resolver_job *job,
-                               struct bytes text, const struct nats_jwt *jwt)
+                               struct bytes text, int64_t expires_s)
 {
     struct stored *stored = find(files, job->key);
 
@@ -124,7 +124,7 @@ static struct stored *remember(struct account_files *files, const struct resolve
     crypto_hash_sha256(stored->hash, (const unsigned char *)text.data, text.len);
     toggle_hash(files, stored);
     stored->is_verified = false;
-    stored->expires_s = jwt->expires_s > 0 ? jwt->expires_s : INT64_MAX;
+    stored->expires_s = expires_s > 0 ? expires_s : INT64_MAX;
     note_use(files, job, stored);
     return stored;
 }
@@ -168,7 +168,7 @@ static struct stored *load(struct account_files *files, struct resolver_job *job
     }
     if (!has_text(stored, buffer_bytes(&files->text)) &&
         (error = resolver_job_peek(job, buffer_bytes(&files->text), &jwt)) == NULL)
-        stored = remember(files, job, buffer_bytes(&files->text), &jwt);
+        stored = remember(files, job, buffer_bytes(&files->text), jwt.expires_s);
     nats_jwt_fini(&jwt);
     if (error == NULL && stored != NULL && verifies && !stored->is_verified) {
         error = nats_jwt_read(&jwt, buffer_bytes(&files->text), NATS_JWT_ACCOUNT);
@@ -262,17 +262,16 @@ static void store(struct account_files *files, struct resolver_job *job)
     const char *error =
         make_room(files, job) ? write_file(files, job->key, text) : "jwt store is full";
     struct stored *stored;
-    struct nats_jwt jwt = {0};
 
     if (error != NULL) {
         log_ratelimited(LOG_ERROR, "resolver.write_failed", "account=%s reason=\"%s\"", job->key,
                         error);
         job->error = error;
-    } else if (resolver_job_peek(job, text, &jwt) == NULL &&
-               (stored = remember(files, job, text, &jwt)) != NULL) {
-        stored->is_verified = true;
+        return;
     }
-    nats_jwt_fini(&jwt);
+    stored = remember(files, job, text, job->claims == NULL ? 0 : job->claims->expires_s);
+    if (stored != NULL)
+        stored->is_verified = true;
 }
 
 /* The rule of nats-server: a token replaces one with another "jti" that was not issued later. */

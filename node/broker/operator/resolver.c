@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 #define SYNC_LOOK_NS (500 * CLOCK_NS_A_MS)     /* for new servers and expired tokens */
-#define SYNC_RETRY_NS (10 * CLOCK_NS_A_SECOND) /* after a sync that was not complete */
+#define SYNC_RETRY_NS (10 * CLOCK_NS_A_SECOND) /* after the last token of an incomplete sync */
 
 /* The pause between two steps of an answer to PACK. It grows with each byte that waits for the receiver. */
 #define PACK_PAUSE_NS (8 * CLOCK_NS_A_MS)
@@ -68,7 +68,7 @@ struct account_resolver {
     struct fair_queue waiting; /* the fetches among them, until there is room in <asking> */
     struct resolver_job *packs[RESOLVER_PACKS_MAX];
     uint64_t ready_ns;   /* see resolver_is_ready() */
-    uint64_t sync_ns;    /* when the last sync began */
+    uint64_t sync_ns;    /* when the last sync began, or last brought a token */
     bool is_synced;      /* it has ended, and is complete */
     uint64_t responders; /* see sum_responders() */
     /* MEMORY: the token of each account that was ever needed. A push must outlast the time when it is not loaded. */
@@ -452,9 +452,10 @@ static void end_sync(struct account_resolver *r)
 {
     r->is_synced = !atomic_exchange(&r->has_dropped, false);
     if (r->is_synced && r->ready_ns != 0) {
+        log_event(LOG_INFO, "resolver.synced", "after_ms=%llu",
+                  (unsigned long long)((r->home->now_ns + RESOLVER_READY_NS - r->ready_ns) /
+                                       CLOCK_NS_A_MS));
         r->ready_ns = 0;
-        log_event(LOG_INFO, "resolver.synced", "took_ms=%llu",
-                  (unsigned long long)((r->home->now_ns - r->sync_ns) / CLOCK_NS_A_MS));
     }
 }
 
@@ -462,11 +463,10 @@ static void end_sync(struct account_resolver *r)
 static bool continue_sync(struct account_resolver *r, struct resolver_job *job)
 {
     uint64_t responders = sum_responders(r);
-    uint64_t since_ns = r->home->now_ns - r->sync_ns;
+    uint64_t pause_ns = r->is_synced ? (uint64_t)r->trust.resolver.interval_ns : SYNC_RETRY_NS;
 
     if (responders != 0 &&
-        (responders != r->responders || since_ns >= (uint64_t)r->trust.resolver.interval_ns ||
-         (!r->is_synced && since_ns >= SYNC_RETRY_NS))) {
+        (responders != r->responders || r->home->now_ns - r->sync_ns >= pause_ns)) {
         r->sync_ns = r->home->now_ns;
         r->is_synced = false;
         request(r, SYSTEM_PACK_SUBJECT, "PACK", buffer_bytes(&job->out));
@@ -538,7 +538,8 @@ static void on_worked(struct task *task, struct shard *shard)
     struct account_resolver *r = job->resolver;
     bool goes_on = false;
 
-    (void)shard;
+    if (job->kind == JOB_MERGE && task->network == FOR_SYNC)
+        r->sync_ns = shard->now_ns;
     if (task->is_refused)
         job->error = "out of memory or threads";
     if (job->kind == JOB_PACK)
