@@ -229,6 +229,7 @@ set(js_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-nod
 foreach(name auth_callout compression http_limits operator_imports operator_logins proxy_protocol resolver)
     natter_add_test(system/js/${name} LABELS system clients COMMAND ${js_test} ${name}.test.js)
 endforeach()
+natter_add_test(system/js/resolver_url LABELS system clients slow COMMAND ${js_test} resolver_url.test.js)
 natter_add_test(system/js/proxy_balancers LABELS system clients slow COMMAND ${js_test} proxy_balancers.test.js)
 
 # The keys of tokens, with other libraries and a real OpenID provider.

@@ -4,9 +4,12 @@
 const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
-const { until } = require('../support.js');
+const fs = require('node:fs');
+const { freePort, until } = require('../support.js');
 const { Key, Operator } = require('./operator.js');
-const { ask, deletion, hashOf, isAccepted, login, newDirectory, start, storedToken, writeTokens } = require('./resolvers.js');
+const { file } = require('./ports.js');
+const { onFreePorts } = require('./server.js');
+const { accountWithUsers, ask, deletion, hashOf, isAccepted, login, newDirectory, start, storedToken, writeTokens } = require('./resolvers.js');
 
 const program = process.env.NATTER_NATS_SERVER;
 const minor = Number(/v2\.(\d+)/.exec(execFileSync(program, ['--version']).toString())[1]);
@@ -15,10 +18,7 @@ const KINDS = { natter: {}, 'nats-server': { program } };
 describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
     let operator;
 
-    const newAccount = async (name, claims, options) => {
-        const account = await operator.account(name, claims, options);
-        return Object.assign(account, { ann: await account.user('ann') });
-    };
+    const newAccount = (...args) => accountWithUsers(operator, ...args);
     // Waits until a request at <server> reaches <count> servers with a directory.
     const settle = async (server, count) => {
         const names = new Set();
@@ -81,6 +81,19 @@ describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
             for (const account of [shop, added]) await again.stores(account);
             await until(async () => !await isAccepted(t, again, shop.ann), 'the revocation applies');
             assert.equal(storedToken(first.dir, shop), shop.jwt);
+        });
+
+        it(`a leaf node of ${name} in the system account gets the accounts of ${otherName}`, async (t) => {
+            const shop = await newAccount('shop');
+            const creds = file(`${name}.creds`);
+            let port;
+            fs.writeFileSync(creds, operator.admin.creds);
+            const hub = await onFreePorts(async () => start(t, operator, { ...otherKind, preload: [operator.system, shop],
+                text: `leafnodes { listen: "127.0.0.1:${port = await freePort()}", authorization { timeout: 45 } }` }));
+            const leaf = await start(t, operator, { ...kind, more: 'interval: "200ms"',
+                text: `leafnodes { remotes: [{ url: "nats-leaf://127.0.0.1:${port}", account: ${operator.system.public}, credentials: "${creds}" }] }` });
+            await leaf.stores(shop);
+            await until(async () => { await hub.admin.push(await shop.update({ limits: { conn: 7 } }, { iat: 1 })); return storedToken(leaf.dir, shop) === shop.jwt; }, 'a push arrives');
         });
 
         it(`an empty ${name} and a cache get their accounts from ${otherName}`, async (t) => {

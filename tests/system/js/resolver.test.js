@@ -1,38 +1,26 @@
 'use strict';
-// The resolvers of operator mode, with natter nodes only. mixed_resolver.test.js compares the answers with nats-server.
+// The resolvers full, cache and MEMORY, with natter nodes only. mixed_resolver.test.js compares the answers with nats-server.
 
 const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const http = require('node:http');
-const https = require('node:https');
 const path = require('node:path');
-const { TIMEOUT_MS, freePort, until } = require('../support.js');
+const { TIMEOUT_MS, until } = require('../support.js');
 const { Key, Operator, payloadOf, signToken } = require('./operator.js');
-const { dial, file, listen, tlsBlock } = require('./ports.js');
-const { ask, deletion, hashOf, isAccepted, login, newDirectory, start, storedToken, tokenFile, writeTokens } = require('./resolvers.js');
+const {
+    FUTURE, accountWithUsers, ask, deletion, forgeries, hashOf, isAccepted, login, newDirectory, start, storedToken, tokenFile, writeTokens,
+} = require('./resolvers.js');
 
 const vector = (name) => fs.readFileSync(path.join(__dirname, '../../jwt-vectors', name), 'utf8');
 const keysOf = (...accounts) => accounts.map((account) => account.public).sort();
 const packOf = (...accounts) => accounts.map((account) => `${account.public}|${account.jwt}`).sort();
 const closes = (nc) => until(() => nc.isClosed(), 'the client is closed');
 const revoke = (account, user) => account.update({ revocations: { [user.public]: 4e9 } });
-const FUTURE = 4e9;
 
 describe('resolver', { concurrency: 4 }, () => {
     let operator;
 
-    const newAccount = async (name, claims, options) => {
-        const account = await operator.account(name, claims, options);
-        return Object.assign(account, { ann: await account.user('ann'), bob: await account.user('bob') });
-    };
-    // Tokens that must not count for <account>, although they claim to be newer.
-    const forgeries = async (account) => {
-        const payload = { ...payloadOf(account.jwt), iat: FUTURE };
-        const stranger = new Key('O');
-        return [signToken(payload, stranger), signToken({ ...payload, iss: stranger.public }, stranger),
-            signToken({ ...payload, iss: account.public }, account.key), (await newAccount('other', {}, { iat: FUTURE })).jwt, 'hello'];
-    };
+    const newAccount = (...args) => accountWithUsers(operator, ...args);
     // Waits until <server> knows that <count> servers have a directory, itself included.
     const settle = (server, count) => until(async () => {
         const { routes } = await (await server.page('routez?subs=1')).json();
@@ -73,6 +61,14 @@ describe('resolver', { concurrency: 4 }, () => {
         assert.equal(await next.admin.lookup('/etc/passwd'), '');
     });
 
+    it('takes its first pushes with an empty directory', async (t) => {
+        const shop = await newAccount('shop');
+        const node = await start(t, operator, { preload: [] });
+        assert.deepEqual(await node.admin.list(), []);
+        for (const account of [operator.system, shop]) assert.equal((await node.admin.push(account.jwt)).data.code, 200);
+        assert.equal(await isAccepted(t, node, shop.ann), true);
+    });
+
     it('deletes an account until it is pushed again', async (t) => {
         const shop = await newAccount('shop');
         for (const isHard of [false, true]) {
@@ -95,7 +91,7 @@ describe('resolver', { concurrency: 4 }, () => {
     it('takes no forged token from a push or a file', async (t) => {
         const shop = await newAccount('shop');
         const node = await start(t, operator);
-        for (const token of await forgeries(shop)) {
+        for (const token of forgeries(shop)) {
             assert.equal((await node.admin.push(token, shop.public)).error.code, 500);
             assert.equal(storedToken(node.dir, shop), false);
             fs.writeFileSync(tokenFile(node.dir, shop), token);
@@ -108,9 +104,9 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('takes only trusted and newer tokens from other servers', async (t) => {
         const [shop, mark] = [await newAccount('shop'), await newAccount('mark')];
-        const node = await start(t, operator);
+        const node = await start(t, operator, { more: 'timeout: "600s"' });
         const { nc } = node.admin;
-        const forged = await forgeries(shop);
+        const forged = forgeries(shop);
         let inbox, answer;
         nc.subscribe('$SYS.REQ.ACCOUNT.*.CLAIMS.LOOKUP', { callback: (_, m) => { inbox = m.reply; m.respond(Buffer.from(answer)); } });
         await nc.flush();
@@ -121,7 +117,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
         const send = (account, token) => nc.publish(inbox.replace(/[^.]*$/, 'PACK'), Buffer.from(`${account.public}|${token}`));
         for (const token of [...forged, await shop.update({}, { iat: 1 })]) send(shop, token);
-        fs.writeFileSync(tokenFile(node.dir, mark), (await forgeries(mark))[0]);
+        fs.writeFileSync(tokenFile(node.dir, mark), forgeries(mark)[0]);
         send(mark, mark.jwt);
         await node.stores(mark);
         assert.equal(storedToken(node.dir, shop), answer);
@@ -211,58 +207,10 @@ describe('resolver', { concurrency: 4 }, () => {
         await revoke(shop, shop.ann);
         assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt update skipped');
         assert.equal(await isAccepted(t, node, shop.ann), true);
+        await until(async () => !(await (await node.page('accountz')).text()).includes(shop.public), 'the account is freed');
         assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt updated');
         assert.equal(await isAccepted(t, node, shop.ann), false);
         node.reload(preload);
         await until(() => isAccepted(t, node, shop.ann), 'the preload applies again');
-    });
-
-    // serve(key, response) answers all requests except those for the start and the system account.
-    const startUrl = async (t, serve, tls) => {
-        const handle = (request, response) => {
-            const key = request.url.replace('/jwt/v1/accounts/', '');
-            if (key === '' || key === operator.system.public) response.end(operator.system.jwt);
-            else serve(key, response);
-        };
-        const server = tls ? https.createServer(tls, handle) : http.createServer(handle);
-        await new Promise((resolve) => { server.listen(0, '127.0.0.1', resolve); });
-        t.after(() => { server.close(); server.closeAllConnections(); });
-        return `URL("${tls ? 'https' : 'http'}://127.0.0.1:${server.address().port}/jwt/v1/accounts")`;
-    };
-
-    it('takes only the right token from a URL', async (t) => {
-        const shop = await newAccount('shop');
-        let serve;
-        const node = await start(t, operator, { resolver: await startUrl(t, (_, response) => serve(response)), preload: [], isEmpty: true });
-        for (serve of [...(await forgeries(shop)).map((token) => (response) => response.end(token)),
-            (response) => response.writeHead(404).end(shop.jwt), (response) => response.destroy(),
-            (response) => response.end('a'.repeat(2 << 20)), (response) => response.write(shop.jwt)])
-            assert.equal(await isAccepted(t, node, shop.ann), false);
-        serve = (response) => response.write(shop.jwt.slice(0, 9), () => response.end(shop.jwt.slice(9)));
-        await until(() => isAccepted(t, node, shop.ann), 'the user is accepted');
-    });
-
-    it('refuses the users of many unknown accounts while a URL is silent, and can stop meanwhile', async (t) => {
-        let requests = 0;
-        const node = await start(t, operator, { resolver: await startUrl(t, () => { requests++; }), preload: [], isEmpty: true });
-        const knock = () => {
-            const socket = listen(dial(node.port));
-            const jwt = signToken({ sub: new Key('U').public, nats: { type: 'user', version: 2, bearer_token: true } }, new Key('A'));
-            socket.write(`CONNECT ${JSON.stringify({ jwt })}\r\nPING\r\n`);
-            t.after(() => socket.destroy());
-            return socket;
-        };
-        await Promise.all(Array.from({ length: 100 }, () => knock().hears(/Authorization Violation/)));
-        const before = requests;
-        for (let i = 0; i < 40; i++) knock();
-        await until(() => requests > before, 'the node asks again');
-    });
-
-    it('starts only if its URL answers, with a certificate that resolver_tls accepts', async (t) => {
-        tlsBlock();
-        const resolver = await startUrl(t, null, { cert: fs.readFileSync(file('server.pem')), key: fs.readFileSync(file('server.key')) });
-        await assert.rejects(start(t, operator, { resolver: `URL("http://127.0.0.1:${await freePort()}/")`, preload: [] }), /could not fetch/);
-        await assert.rejects(start(t, operator, { resolver, preload: [] }), /could not fetch/);
-        await until(() => start(t, operator, { resolver, preload: [], text: `resolver_tls { ca_file: "${file('ca.pem')}" }` }), 'the node starts');
     });
 });

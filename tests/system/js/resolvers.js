@@ -5,7 +5,7 @@ const crypto = require('node:crypto');
 const fs = require('node:fs');
 const { connect, createInbox, credsAuthenticator, jwtAuthenticator } = require('nats');
 const { TIMEOUT_MS, freePort, until } = require('../support.js');
-const { signToken } = require('./operator.js');
+const { Key, payloadOf, signToken } = require('./operator.js');
 const { file } = require('./ports.js');
 const { Server, onFreePorts } = require('./server.js');
 
@@ -22,6 +22,23 @@ function writeTokens(dir, accounts) {
 
 const hashOf = (tokens) => tokens.map((token) => crypto.createHash('sha256').update(token).digest())
     .reduce((sum, hash) => sum.map((byte, i) => byte ^ hash[i]), Buffer.alloc(32));
+
+const FUTURE = 4e9;
+
+// The account has the users <ann> and <bob>.
+async function accountWithUsers(operator, ...args) {
+    const account = await operator.account(...args);
+    return Object.assign(account, { ann: await account.user('ann'), bob: await account.user('bob') });
+}
+
+// Tokens that must not count for <account>, although they claim to be newer.
+function forgeries(account) {
+    const payload = { ...payloadOf(account.jwt), iat: FUTURE };
+    const stranger = new Key('O');
+    return [signToken(payload, stranger), signToken({ ...payload, iss: stranger.public }, stranger),
+        signToken({ ...payload, iss: account.public }, account.key),
+        signToken({ ...payload, sub: new Key('A').public }, account.operator.key), 'hello'];
+}
 
 // <accounts> have a member "public".
 const deletion = (signer, accounts, more = {}) => signToken(
@@ -103,4 +120,6 @@ async function start(t, operator, { type = 'full', dir = newDirectory(), more = 
     return server;
 }
 
-module.exports = { ask, deletion, hashOf, isAccepted, login, newDirectory, nsc, start, storedToken, tokenFile, writeTokens };
+module.exports = {
+    FUTURE, accountWithUsers, ask, deletion, forgeries, hashOf, isAccepted, login, newDirectory, start, storedToken, tokenFile, writeTokens,
+};

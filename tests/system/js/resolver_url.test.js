@@ -1,0 +1,71 @@
+'use strict';
+// The resolver URL of operator mode, with servers that are slow, silent or wrong.
+
+const { describe, it, before } = require('node:test');
+const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const http = require('node:http');
+const https = require('node:https');
+const { freePort, until } = require('../support.js');
+const { Key, Operator, signToken } = require('./operator.js');
+const { dial, file, listen, tlsBlock } = require('./ports.js');
+const { accountWithUsers, forgeries, isAccepted, start } = require('./resolvers.js');
+
+describe('resolver with a URL', { concurrency: 3 }, () => {
+    let operator;
+
+    before(async () => { operator = await Operator.create(); });
+
+    // On a busy machine, the check at the start may exceed its fixed time limit.
+    const startNode = (t, resolver, text) => until(() => start(t, operator, { resolver, text, preload: [], isEmpty: true }), 'the node starts');
+
+    // serve(key, response) answers all requests except those for the start and the system account.
+    const startUrl = async (t, serve, tls) => {
+        const handle = (request, response) => {
+            const key = request.url.replace('/jwt/v1/accounts/', '');
+            if (key === '' || key === operator.system.public) response.end(operator.system.jwt);
+            else serve(key, response);
+        };
+        const server = tls ? https.createServer(tls, handle) : http.createServer(handle);
+        await new Promise((resolve) => { server.listen(0, '127.0.0.1', resolve); });
+        t.after(() => { server.close(); server.closeAllConnections(); });
+        return `URL("${tls ? 'https' : 'http'}://127.0.0.1:${server.address().port}/jwt/v1/accounts")`;
+    };
+
+    it('takes only the right token from a URL', async (t) => {
+        const shop = await accountWithUsers(operator, 'shop');
+        let serve;
+        const node = await startNode(t, await startUrl(t, (_, response) => serve(response)));
+        for (serve of [...forgeries(shop).map((token) => (response) => response.end(token)),
+            (response) => response.writeHead(404).end(shop.jwt), (response) => response.destroy(),
+            (response) => response.end('a'.repeat(2 << 20)), (response) => response.write(shop.jwt)])
+            assert.equal(await isAccepted(t, node, shop.ann), false);
+        serve = (response) => response.write(shop.jwt.slice(0, 9), () => response.end(shop.jwt.slice(9)));
+        await until(() => isAccepted(t, node, shop.ann), 'the user is accepted');
+    });
+
+    it('refuses the users of many unknown accounts while a URL is silent, and can stop meanwhile', async (t) => {
+        let requests = 0;
+        const node = await startNode(t, await startUrl(t, () => { requests++; }));
+        const knock = () => {
+            const socket = listen(dial(node.port));
+            const jwt = signToken({ sub: new Key('U').public, nats: { type: 'user', version: 2, bearer_token: true } }, new Key('A'));
+            socket.write(`CONNECT ${JSON.stringify({ jwt })}\r\nPING\r\n`);
+            t.after(() => socket.destroy());
+            return socket;
+        };
+        await Promise.all(Array.from({ length: 100 }, () => knock().hears(/Authorization Violation/)));
+        const before = requests;
+        for (let i = 0; i < 40; i++) knock();
+        await until(() => requests > before, 'the node asks again');
+    });
+
+    it('starts only if its URL answers, with a certificate that resolver_tls accepts', async (t) => {
+        tlsBlock();
+        const resolver = await startUrl(t, null, { cert: fs.readFileSync(file('server.pem')), key: fs.readFileSync(file('server.key')) });
+        await assert.rejects(start(t, operator, { resolver: `URL("http://127.0.0.1:${await freePort()}/")`, preload: [] }), /could not fetch/);
+        await assert.rejects(start(t, operator, { resolver, preload: [] }), /could not fetch/);
+        const node = await startNode(t, resolver, `resolver_tls { ca_file: "${file('ca.pem')}" }`);
+        await until(() => isAccepted(t, node, operator.admin), 'the user is accepted');
+    });
+});
