@@ -80,7 +80,7 @@ static void ask_due(struct registry *registry)
         QUEUE_REMOVE(&names->due, entry);
         entry->asked_ns = registry->now_ns;
         snprintf(payload, sizeof payload, "{\"account\":\"%s\"}", entry->key);
-        if (entry->member == NULL || member_lacks_load(entry->member) ||
+        if (entry->member == NULL ||
             !requests_send_to_node(registry, entry->member, &question, on_account_detail, entry,
                                    ++entry->attempts))
             QUEUE_ADD(&names->asked, entry);

@@ -3,6 +3,7 @@
 #include "lib/base/buffer.h"
 #include "lib/base/list.h"
 #include "lib/base/random.h"
+#include "lib/nats/nkey.h"
 #include "lib/nats/parser.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -80,7 +81,8 @@ static bool is_account(const void *item, const void *key)
 }
 
 /* Subscribes to the answers in <account> until the member leaves. A repeated RS+ does no harm, so the account need not
- * be remembered if there are too many, or memory runs out. */
+ * be remembered if there are too many, or memory runs out. It must not be remembered if it is a key: a node frees such
+ * an account when it is idle, and the subscription with it. */
 static void open_inbox(struct registry *registry, struct member *member, struct bytes account)
 {
     char line[SUBJECTS_ACCOUNT_MAX + 256];
@@ -93,7 +95,9 @@ static void open_inbox(struct registry *registry, struct member *member, struct 
                    "RS+ %.*s " CLIENT_INBOX "%s." SERVER_INFO_LOOKUPD_INBOX "*\r\n",
                    BYTES_ARG(account), registry->server_id);
     server_session_send(member->session, bytes_of(line, (size_t)len));
-    name = table_count(&member->inboxes) < INBOXES_MAX ? bytes_dup(account) : NULL;
+    name = table_count(&member->inboxes) < INBOXES_MAX && account.len != NKEY_TEXT_LEN
+               ? bytes_dup(account)
+               : NULL;
     if (name != NULL && !table_add(&member->inboxes, bytes_hash(account), name))
         free(name);
 }

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#define EXACT_ACCOUNTS_MAX 1000 /* see find_largest() */
 #define OVERHEAD_BYTES 96 /* of an instance or a service, in lists, timers and the allocator */
 #define INDEX_MAX ((UINT64_C(1) << 53) - 1)
 
@@ -457,6 +458,8 @@ static void count_instance(struct directory *directory, struct instance *instanc
     service->owner->bytes += bytes - instance->bytes;
     directory->digest += digest - instance->digest;
     directory->bytes += bytes - instance->bytes;
+    if (service->owner->bytes > directory->account_bytes_bound)
+        directory->account_bytes_bound = service->owner->bytes;
     directory->changes += digest != instance->digest;
     instance->counted_as = instance->status;
     instance->digest = digest;
@@ -495,17 +498,38 @@ static int compare_account_end(const void *item, const void *key)
                : 1;
 }
 
-struct service *directory_find_excess(const struct directory *directory, size_t more_bytes)
+/* Among very many accounts, the next one that has half as much as the largest will do. Otherwise each new instance would
+ * cost a look at all of them. */
+static const struct directory_account *find_largest(struct directory *directory)
 {
+    uint32_t count = table_count(&directory->accounts);
     const struct directory_account *largest = NULL;
-    const struct directory_account *account;
 
-    if (directory->bytes + more_bytes <= DIRECTORY_BYTES_MAX)
-        return NULL;
-    for (uint32_t at = 0; (account = table_next(&directory->accounts, &at)) != NULL;) {
+    if (count <= EXACT_ACCOUNTS_MAX)
+        directory->cursor = 0;
+    for (uint32_t seen = 0; seen < count;) {
+        const struct directory_account *account =
+            table_next(&directory->accounts, &directory->cursor);
+
+        if (account == NULL) {
+            directory->cursor = 0;
+            continue;
+        }
+        if (count > EXACT_ACCOUNTS_MAX && 2 * account->bytes >= directory->account_bytes_bound)
+            return account;
         if (largest == NULL || account->bytes > largest->bytes)
             largest = account;
+        seen++;
     }
+    directory->account_bytes_bound = largest == NULL ? 0 : largest->bytes;
+    return largest;
+}
+
+struct service *directory_find_excess(struct directory *directory, size_t more_bytes)
+{
+    const struct directory_account *largest =
+        directory->bytes + more_bytes <= DIRECTORY_BYTES_MAX ? NULL : find_largest(directory);
+
     if (largest == NULL)
         return NULL;
     return directory->services

@@ -79,6 +79,8 @@ struct directory {
     bool is_known;
     struct directory_list services; /* by account, name without regard to case, name, and cluster */
     struct table accounts;          /* struct directory_account by name */
+    uint32_t cursor;                /* in <accounts>, for directory_find_excess() */
+    size_t account_bytes_bound;     /* about the most that one account has, or more */
     uint32_t instance_count;
     uint64_t digest;
     size_t bytes;
@@ -166,7 +168,7 @@ void directory_remove_service(struct directory *directory,
                               struct service *service); /* an empty one */
 
 /* NULL if there is room for <more_bytes>. Otherwise the last service of the account that has most bytes. */
-struct service *directory_find_excess(const struct directory *directory, size_t more_bytes);
+struct service *directory_find_excess(struct directory *directory, size_t more_bytes);
 
 void directory_fini(struct directory *directory); /* every service must have been removed */
 void directory_check(const struct directory *directory);

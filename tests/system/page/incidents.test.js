@@ -1,8 +1,10 @@
 'use strict';
-// The web page during an incident: a node is killed, and a slow consumer is cut off.
+// The web page during an incident: a node is killed, and a slow consumer is cut off. Also: names of accounts.
 
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
+const { connect, credsAuthenticator } = require('nats');
+const { Operator } = require('../js/operator');
 const { Cluster, until } = require('../lookupd/cluster');
 const { CONFIG, cutOffSlowConsumer } = require('../lookupd/slow_consumer');
 const { freePort } = require('../support');
@@ -99,4 +101,21 @@ test('no node at all is a problem, also after the last one has left in order', a
     await nodes[0].stop();
     await page.goTo('');
     await page.sees('No node is registered', '.problems');
+});
+
+test('accounts of an operator are shown by name and key, and a name is only text', async (t) => {
+    const operator = await Operator.create();
+    const account = await operator.account('<img src=x>');
+    const own = await cluster.daemon();
+    const node = await cluster.node({ daemons: [own], cluster: 'tenants', config: operator.config() });
+    const nc = await connect({ servers: node.url, authenticator: credsAuthenticator(Buffer.from((await account.user('ann')).creds)) });
+    t.after(() => nc.close());
+    nc.subscribe('orders');
+    await until(async () => (await own.json('/accounts')).accounts[0].name_tag);
+    const shown = new RegExp(`<img src=x>. \\(${account.public.slice(0, 8)}…\\)`);
+    page = await browser.look(own, 'clients', { expected: /status of 401/ });
+    await page.sees(shown, 'tbody');
+    await page.goTo('subjects');
+    await page.sees(shown, '.heading select');
+    await page.sees('orders', '.list');
 });
