@@ -92,7 +92,8 @@ static void put_account_names(struct request *request)
     struct page *page = &request->page;
 
     page_open(page, "accounts", '[');
-    for (struct account *a = request->facts.broker->accounts.first; a != NULL; a = accounts_next(a))
+    for (struct account *a = request->facts.broker->accounts.first;
+         a != NULL && !page->out->has_failed; a = accounts_next(a))
         page_str(page, NULL, a->name);
     page_close(page, ']');
 }
@@ -133,10 +134,10 @@ void account_traffic_add(struct account_traffic *traffic, const struct shard *sh
         const struct account *account = account_of(p);
         struct shard_stats of_peer;
 
-        if (account == NULL || account->index >= traffic->count)
+        if (account == NULL || account->local_index >= traffic->count)
             continue;
         of_peer = peer_traffic(p);
-        usage_sum(&traffic->sums[account->index], &of_peer);
+        usage_sum(&traffic->sums[account->local_index], &of_peer);
     }
 }
 
@@ -265,17 +266,17 @@ static bool put_accounts(struct request *request, const struct shard *shard)
     enum account_set set = accstatz->shows_unused ? ACCOUNTS_ALL : ACCOUNTS_LOCAL;
 
     (void)shard;
-    for (; accstatz->next != NULL && accstatz->next->index < traffic->count;
-         accstatz->next = accounts_next_in(accstatz->next, set)) {
+    for (; accstatz->next != NULL; accstatz->next = accounts_next_in(accstatz->next, set)) {
         struct account *a = accstatz->next;
+        uint32_t index = a->local_index;
 
         if (request_must_pause(request))
             return false;
-        if (account_is_in(a, set) &&
+        if (account_is_in(a, set) && index < traffic->count &&
             (accstatz->shows_unused ||
              atomic_load(&a->connections) + atomic_load(&a->leafnodes) > 0) &&
             is_named(accstatz->names, a)) {
-            put_account(request, a, &traffic->sums[a->index]);
+            put_account(request, a, &traffic->sums[index]);
             request_count(request, STEP_VISITS_AN_OPERATION);
         }
         request_count(request, 1 + (uint32_t)strlen(accstatz->names) / 64);
@@ -295,9 +296,10 @@ static void begin_accounts(struct request *request)
     struct account_traffic *traffic = &accstatz->traffic;
 
     accstatz->next = request->facts.broker->accounts.first;
-    for (struct account *a = accstatz->next; a != NULL && a->index < traffic->count;
-         a = accounts_next_local(a))
-        usage_add(&traffic->sums[a->index], &a->past);
+    for (struct account *a = accstatz->next; a != NULL; a = accounts_next_local(a)) {
+        if (a->local_index < traffic->count)
+            usage_add(&traffic->sums[a->local_index], &a->past);
+    }
     request_begin(request);
     if (accstatz->names[0] == '\0') { /* clients of other accounts always ask for their own */
         page_open(&request->page, "no_account", '{');
@@ -325,7 +327,7 @@ void accstatz_write(struct request *request)
         !request_text(request, "acc", accstatz->names, sizeof accstatz->names))
         return;
     traffic = &accstatz->traffic;
-    traffic->count = atomic_load(&request->facts.broker->accounts.count);
+    traffic->count = atomic_load(&request->facts.broker->accounts.local_count);
     traffic->sums = calloc(traffic->count, sizeof *traffic->sums);
     if (traffic->sums == NULL)
         request_give_up(request);

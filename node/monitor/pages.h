@@ -28,7 +28,7 @@ void put_work_queue_metrics(const struct shard *home, struct buffer *out);
 
 page_fn account_info_write; /* the details of the account "acc"; only in the system account */
 
-/* The traffic of accounts: one sum for each, by its index. */
+/* The traffic of accounts: one sum for each, by its local_index. */
 struct account_traffic {
     struct shard_stats *sums;
     uint32_t count;

@@ -235,11 +235,12 @@ struct account {
     _Atomic(const struct work_hooks *) work_hooks;
     struct table unannounced; /* subscriptions: see account_set_announced() */
 
-    _Atomic uint32_t holds; /* see account_hold() */
-    _Atomic bool is_idle;   /* it has not been used since the last look of idle_accounts.h */
-    bool is_needed;         /* an account in use imports from it: see accounts.on_sweep */
-    _Atomic uint8_t sets;   /* one bit for each enum account_set */
-    struct accounts *all;   /* NULL: it belongs to no node */
+    _Atomic uint32_t holds;       /* see account_hold() */
+    _Atomic bool is_idle;         /* it has not been used since the last look of idle_accounts.h */
+    bool is_needed;               /* an account in use imports from it: see accounts.on_sweep */
+    _Atomic uint8_t sets;         /* one bit for each enum account_set */
+    _Atomic uint32_t local_index; /* see <local_count> in accounts.h; it stays with the struct */
+    struct accounts *all;         /* NULL: it belongs to no node */
     struct account *next_in_bucket;  /* or the next vacant one */
     struct account_changes *changes; /* NULL: changes are not listed */
     struct account *next_changed;

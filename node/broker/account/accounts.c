@@ -14,6 +14,7 @@ void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks
     *accounts =
         (struct accounts){.lock.callbacks = locks,
                           .count_max = ACCOUNTS_MAX,
+                          .local_count = 1,
                           .pages = {&accounts->first_page},
                           .last_values = {.due_ns = UINT64_MAX, .presence_due_ns = UINT64_MAX}};
 }
@@ -95,6 +96,8 @@ static _Atomic uint64_t *word_of(const struct account *account, enum account_set
 
 static void join_set(struct account *account, enum account_set set)
 {
+    if (set == ACCOUNTS_LOCAL && account->local_index == 0)
+        account->local_index = account->all->local_count++;
     if ((atomic_fetch_or(&account->sets, (uint8_t)(1u << set)) >> set & 1) == 0)
         account->all->sizes[set]++;
     atomic_fetch_or(word_of(account, set), UINT64_C(1) << account->index % 64);
@@ -206,6 +209,7 @@ void accounts_free(struct accounts *accounts, struct account *account)
 {
     struct account *before;
     uint32_t index = account->index;
+    uint32_t local_index = account->local_index;
     uint64_t listings = account->listings;
 
     account_configure(account, NULL);
@@ -226,6 +230,7 @@ void accounts_free(struct accounts *accounts, struct account *account)
     account_clear(account, accounts->lock.callbacks);
     account->all = accounts;
     account->index = index;
+    account->local_index = local_index;
     account->listings = listings;
     leave_vacant(accounts, account);
     accounts->freed++;

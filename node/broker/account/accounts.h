@@ -57,6 +57,9 @@ struct accounts {
     bool has_leafnodes;     /* accounts that are added keep their leaf_interest from the start */
     uint32_t count_max;     /* ACCOUNTS_MAX; tests may lower it */
     _Atomic uint32_t count; /* with vacant ones: all indexes are below it */
+    /* Large items for each account are kept by <local_index>, which is below this. Accounts that have never been local
+     * share the index 0. */
+    _Atomic uint32_t local_count;
     _Atomic uint32_t sizes[ACCOUNT_SETS];
     uint64_t freed;           /* since the start */
     _Atomic uint64_t ignored; /* names from other nodes, because there are too many accounts */

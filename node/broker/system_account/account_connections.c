@@ -30,14 +30,15 @@ static void count_traffic(struct system_account *system, struct account_sums *tr
 
     if (traffic->items != NULL || system->callbacks.add_traffic == NULL)
         return;
-    traffic->count = atomic_load(&broker->accounts.count);
+    traffic->count = atomic_load(&broker->accounts.local_count);
     traffic->items = calloc(traffic->count, sizeof *traffic->items);
     if (traffic->items == NULL)
         return;
     system->callbacks.add_traffic(system->callbacks.arg, traffic->items, traffic->count);
-    for (struct account *a = broker->accounts.first; a != NULL && a->index < traffic->count;
-         a = accounts_next_local(a))
-        usage_add(&traffic->items[a->index], &a->past);
+    for (struct account *a = broker->accounts.first; a != NULL; a = accounts_next_local(a)) {
+        if (a->local_index < traffic->count)
+            usage_add(&traffic->items[a->local_index], &a->past);
+    }
 }
 
 /* Those of clients and of other nodes. */
@@ -64,8 +65,8 @@ static char *write_event(struct system_account *system, struct account *account,
                                             .connections = atomic_load(&account->logged_in),
                                             .leafnodes = atomic_load(&account->leafnodes)};
 
-    if (traffic->items != NULL && account->index < traffic->count)
-        sum = traffic->items[account->index];
+    if (traffic->items != NULL && account->local_index < traffic->count)
+        sum = traffic->items[account->local_index];
     connections.sent = (struct event_traffic){sum.out_msgs, sum.out_bytes};
     connections.received = (struct event_traffic){sum.in_msgs, sum.in_bytes};
     connections.sent_to_leafs = (struct event_traffic){sum.leaf_out_msgs, sum.leaf_out_bytes};

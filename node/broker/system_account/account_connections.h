@@ -37,7 +37,7 @@ struct system_account;
 
 /* The traffic of each account, counted when it is first needed. */
 struct account_sums {
-    struct shard_stats *items; /* by account index; NULL: not counted */
+    struct shard_stats *items; /* by local_index; NULL: not counted */
     uint32_t count;
 };
 

@@ -46,8 +46,8 @@ struct system_callbacks {
     void (*continue_answer)(void *arg, struct system_answer *answer);
     /* Ends an unfinished answer, also during a step. */
     void (*abandon_answer)(void *arg, struct system_answer *answer);
-    /* Adds the traffic of all connected clients to <sums>, which has an element for each of the first <count>
-     * accounts. */
+    /* Adds the traffic of all connected clients to <sums>, which has <count> elements, by the local_index of
+     * their accounts. */
     void (*add_traffic)(void *arg, struct shard_stats *sums, uint32_t count);
     /* Closes clients, so that they use other nodes: counts[i] of those in the account with index i that have logged in,
      * beginning with those connected longest. Changes <counts>. */
