@@ -234,6 +234,22 @@ static bool hides_service(const struct wanted_import *a, const struct wanted_imp
                           bytes_of_str(b->to != NULL ? b->to : b->subject));
 }
 
+/* Each beginning or end of an activation links the account again, and rebuilds its imported subscriptions. So many of
+ * them take effect only at full minutes, within their own times. */
+static void round_activation_times(struct claimed_import *all, size_t count)
+{
+    size_t timed = 0;
+
+    for (size_t i = 0; i < count; i++)
+        timed += all[i].begins_s > 0 || all[i].expires_s > 0;
+    for (size_t i = 0; i < count && timed > ACCOUNT_CLAIMS_EXACT_TIMES_MAX; i++) {
+        if (all[i].begins_s > 0 && all[i].begins_s < JWT_TIME_MAX_S)
+            all[i].begins_s += 59 - (all[i].begins_s + 59) % 60;
+        if (all[i].expires_s > 60)
+            all[i].expires_s -= (all[i].expires_s + 1) % 60;
+    }
+}
+
 static void read_imports(struct reading *r)
 {
     const json_t *list = nats_jwt_list(r->claims->nats, "imports", &r->undecodable);
@@ -251,6 +267,8 @@ static void read_imports(struct reading *r)
                     a->subject, b->subject);
         }
     }
+    if (all != NULL)
+        round_activation_times(all, json_array_size(list));
 }
 
 /* --- mappings and limits --------------------------------------------------------------------- */

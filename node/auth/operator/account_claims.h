@@ -19,6 +19,9 @@
 /* Tokens in all subjects of these three together. Checks compare each subject with each other. */
 #define ACCOUNT_CLAIMS_TOKENS_MAX 32768
 
+/* If more activation tokens have "nbf" or "exp", they begin up to a minute late, and end up to a minute early. */
+#define ACCOUNT_CLAIMS_EXACT_TIMES_MAX 16
+
 struct claimed_import {
     struct wanted_import wanted;
     /* its activation token */

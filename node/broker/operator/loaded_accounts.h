@@ -101,8 +101,8 @@ struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const c
                                             uint64_t network);
 void loaded_accounts_release(struct loaded_account *entry);
 
-/* Does the same, but keeps the entry and its account until it has called the <waiter>, which may be at once. <network> is that of
- * the peer. False in place of NULL. */
+/* Does the same, but keeps the entry and its account until it has called the <waiter>, which may be at once. <network>
+ * is that of the peer. False in place of NULL. */
 bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
                           struct account_waiter *waiter);
 

@@ -185,12 +185,12 @@ Test(account_claims, a_subject_cannot_carry_a_line_of_the_protocol)
 /* Returns <count> exports, whose subjects have two tokens more than <tail>. */
 static const char *many_exports(int count, const char *tail)
 {
-    char *text = calloc((size_t)count, strlen(tail) + 64);
-    char *at = text;
+    struct buffer text;
 
+    buffer_init(&text, 1 << 20);
     for (int i = 0; i < count; i++)
-        at += sprintf(at, "%s" STREAM "'a.%d%s'}", i == 0 ? "" : ",", i, tail);
-    return test_keep(text);
+        buffer_put_str(&text, test_json("%s" STREAM "'a.%d%s'}", i == 0 ? "" : ",", i, tail));
+    return test_keep(buffer_finish(&text));
 }
 
 Test(account_claims, the_number_and_the_length_of_subjects_are_limited)
@@ -343,6 +343,26 @@ Test(account_claims, an_activation_works_between_its_times)
     cr_expect_eq(linked.due_s, 201);
     cr_expect_str_neq(link_at(201), "");
     cr_expect_eq(linked.due_s, INT64_MAX);
+}
+
+Test(account_claims, many_activations_change_the_account_only_once_a_minute)
+{
+    const char *imports = "";
+
+    for (int i = 0; i <= ACCOUNT_CLAIMS_EXACT_TIMES_MAX; i++) {
+        const char *times = test_json("'nbf':%d,'exp':%d", 61 + i, 600 + i);
+
+        imports = test_json("%s%s" STREAM "'p.%d',@,'token':'%s'}", imports, i == 0 ? "" : ",", i,
+                            signed_token_with("AEXP", "AIMP", "activation", times, FOR_P));
+    }
+    load_exporter(PRIVATE "}]");
+    load_importer("'imports':[%s]", imports);
+    link_at(1);
+    cr_expect_eq(linked.due_s, 120);
+    cr_expect_str_eq(link_at(120), "");
+    cr_expect_eq(linked.due_s, 600);
+    link_at(600);
+    cr_expect(linked.account.imports == NULL && linked.due_s == INT64_MAX);
 }
 
 Test(account_claims, a_revocation_ends_the_activations_that_were_issued_until_then)
