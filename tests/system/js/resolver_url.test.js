@@ -63,7 +63,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
     it('starts only if its URL answers, with a certificate that resolver_tls accepts', async (t) => {
         tlsBlock();
         const resolver = await startUrl(t, null, { cert: fs.readFileSync(file('server.pem')), key: fs.readFileSync(file('server.key')) });
-        await assert.rejects(start(t, operator, { resolver: `URL("http://127.0.0.1:${await freePort()}/")`, preload: [] }), /could not fetch/);
+        await assert.rejects(start(t, operator, { resolver: `URL("http://127.0.0.1:${await freePort()}/none")`, preload: [] }), /could not fetch/);
         await assert.rejects(start(t, operator, { resolver, preload: [] }), /could not fetch/);
         const node = await startNode(t, resolver, `resolver_tls { ca_file: "${file('ca.pem')}" }`);
         await until(() => isAccepted(t, node, operator.admin), 'the user is accepted');
