@@ -495,15 +495,16 @@ static void end_update(struct account_resolver *r, struct resolver_job *job)
             job->error = "out of memory";
         r->listener.changed(r->listener.arg, job->claims);
     }
-    if (job->error == NULL)
+    if (job->error == NULL) {
         snprintf(status, sizeof status, job->is_skipped ? "jwt update%s skipped" : "jwt updated%s",
                  cache);
-    else if (job->is_invalid)
+    } else if (job->is_invalid) {
         snprintf(status, sizeof status, "jwt%s validation failed - validation errors: [%.*s]",
                  cache[0] != '\0' ? " update cache" : "", BYTES_ARG(reason));
-    else
+    } else {
         snprintf(status, sizeof status, "jwt update%s resulted in error - %.*s", cache,
                  BYTES_ARG(reason));
+    }
     if (job->error != NULL)
         log_ratelimited(LOG_WARN, "resolver.refused", "account=\"%s\" reason=\"%s\"", job->key,
                         job->error);
@@ -520,14 +521,15 @@ static void end_delete(struct account_resolver *r, struct resolver_job *job)
         snprintf(status, sizeof status, "%.*s", NKEY_TEXT_LEN, job->out.data + i * NKEY_TEXT_LEN);
         r->listener.removed(r->listener.arg, status, true);
     }
-    if (job->error == NULL)
+    if (job->error == NULL) {
         snprintf(status, sizeof status, "deleted %zu accounts", count);
-    else if (job->failures > 0)
+    } else if (job->failures > 0) {
         snprintf(status, sizeof status, "deleted %zu accounts, failed for %u - %s",
                  count - job->failures, job->failures, job->error);
-    else
+    } else {
         snprintf(status, sizeof status, "delete accounts request by %s failed - %s", job->key,
                  job->error);
+    }
     log_event(job->error == NULL ? LOG_INFO : LOG_WARN, "resolver.delete", "result=\"%s\"", status);
     answer(job, "", status);
 }
