@@ -329,7 +329,7 @@ void account_links_sweep(void *arg)
             entry->account->is_needed = is_needed;
         if (is_needed) {
             entry->links->is_found = false;
-        } else if (entry->links != NULL && has_imports(entry)) {
+        } else if (entry->account != NULL && has_imports(entry)) {
             entry->next_changed = unused; /* it is not changed, because that holds its account */
             unused = entry;
         }
