@@ -2,6 +2,7 @@
 #include "node/broker/operator/callout.h"
 
 #include "lib/nats_jwt/xkey.h"
+#include "node/auth/operator/account_claims.h"
 #include "node/broker/login/task.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
@@ -626,6 +627,31 @@ Test(callout, answer_is_judged_by_the_settings_after_a_reload)
     configure(ACCOUNTS);
     answer(&r, admission(&r, "'aud':'APP'", ""));
     cr_expect(c->peer.is_closing && !c->login.is_admitted);
+}
+
+/* --- the claim of an account; tests/system/js/auth_callout.test.js has the logins with an operator --- */
+
+static bool is_valid(const char *members)
+{
+    struct account_claims_error error;
+    struct account_claims *claims = account_claims_read(
+        bytes_of_str(signed_token("O", "A", "account", "'authorization':{%s}", members)), &error);
+
+    account_claims_unref(claims);
+    return claims != NULL;
+}
+
+Test(callout_claim, needs_users_and_keys_of_the_right_kind)
+{
+    const char *users = test_json("'auth_users':['%s']", test_key("U"));
+
+    cr_expect(is_valid(test_json("%s,'allowed_accounts':['*']", users)));
+    cr_expect(is_valid(test_json("%s,'allowed_accounts':['%s']", users, test_key("A2"))));
+    cr_expect_not(is_valid(test_json("%s,'allowed_accounts':['*','%s']", users, test_key("A2"))));
+    cr_expect_not(is_valid(test_json("%s,'xkey':'%s'", users, test_key("A2"))));
+    cr_expect_not(is_valid("'allowed_accounts':['*']"));
+    cr_expect_not(is_valid("'auth_users':['auth']"));
+    cr_expect_not(is_valid("'auth_users':[1]"));
 }
 
 /* --- a service at another server --- */
