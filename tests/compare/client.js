@@ -3,6 +3,7 @@
 
 const net = require('node:net');
 const { Connection } = require('./connection');
+const { accountNamed } = require('./tokens');
 
 const INBOX_SID = 0;
 const HEADER = 'NATS/1.0\r\nColour: red\r\n\r\n';
@@ -20,10 +21,9 @@ function textOfStep(step) {
 }
 
 // Returns the first lines that a client of the set-up sends. It has an inbox if it makes requests.
-function greeting(setup, { name, hasEcho }) {
+function greeting(setup, { name, hasEcho }, login = { user: name, pass: 'secret' }) {
     const options = {
-        user: name,
-        pass: 'secret',
+        ...login,
         verbose: false,
         headers: true,
         no_responders: true,
@@ -40,7 +40,9 @@ function describe(subject, reply, header) {
         .split('\r\n')
         .slice(1)
         .filter(Boolean)
-        .map((field) => field.replace(/^(Nats-Request-Info): .*"acc":"([^"]*)".*/, '$1: $2'));
+        .map((field) =>
+            field.replace(/^(Nats-Request-Info): .*"acc":"([^"]*)".*/, (_, key, acc) => `${key}: ${accountNamed(acc)}`),
+        );
     return [subject, ...(reply ? [`reply ${reply}`] : []), ...fields.sort()].join(', ').replace(/_R_\.[^,]*/g, '_R_');
 }
 
@@ -52,7 +54,8 @@ class Client {
         this.answers = new Set(); // that are not sent yet
     }
 
-    connect(port) {
+    // With the <user> of a token, the client waits for the nonce, and then for the end of its login.
+    async connect(port, user) {
         const { name } = this.client;
         this.isLeaving = false;
         this.connection = new Connection(
@@ -62,9 +65,19 @@ class Client {
                 if (!this.isLeaving) this.observe({ kind: 'client', client: name }, 'closed');
             },
         );
+        const info = new Promise((resolve) => {
+            this.onInfo = resolve;
+        });
+        const login = user?.login((await Promise.race([info, this.connection.closed]))?.nonce ?? '');
         this.connection.send(
-            greeting(this.setup, this.client) + [...this.subscriptions.values()].map(textOfStep).join(''),
+            greeting(this.setup, this.client, login) + [...this.subscriptions.values()].map(textOfStep).join(''),
         );
+        if (user) await this.connection.ping();
+    }
+
+    // If a new token allows too few subscriptions, nats-server closes the client 20 ms after this error.
+    async awaitClosing() {
+        if (this.lastLine?.includes('maximum subscriptions')) await this.connection.closed;
     }
 
     leave() {
@@ -90,8 +103,9 @@ class Client {
     read(line, body) {
         const [operation, ...words] = line.split(/ +/);
         if (operation === 'PING') return this.connection.send('PONG\r\n');
-        if (operation === 'INFO') return;
+        if (operation === 'INFO') return this.onInfo(JSON.parse(line.slice(5)));
         this.onTraffic(`${this.client.server} > ${this.client.name}: ${line}`);
+        this.lastLine = line;
         if (operation === '-ERR')
             return this.observe(
                 { kind: 'error', client: this.client.name },

@@ -1,7 +1,8 @@
 'use strict';
 // config: writes the configuration file of a server. natter-node and nats-server get the same file.
 
-const { serversOf, linksOf } = require('./setup');
+const { serversOf, linksOf, operatorOf, rulesAt } = require('./setup');
+const { accountAt } = require('./tokens');
 
 const TIMEOUT_SECONDS = 45;
 const NOWHERE = '127.0.0.1:1';
@@ -25,9 +26,10 @@ function renderMembers(value, indent) {
 }
 
 class Config {
-    constructor(setup, server, time, places) {
+    constructor(setup, server, time, places, tokens) {
         Object.assign(this, { setup, server, places });
-        this.allRules = setup.rules.filter((rule) => !rule.when || rule.when === time);
+        this.allRules = rulesAt(setup, time);
+        this.tokens = tokens[time][server.site];
         this.links = linksOf(setup);
     }
 
@@ -98,8 +100,28 @@ class Config {
         };
     }
 
+    operator() {
+        const { setup, server } = this;
+        const { resolver } = operatorOf(setup, server.site);
+        const { jwt, system, accounts } = this.tokens.operator;
+        const isEmptyAtFirst = resolver === 'lookup' && server.name !== serversOf(setup, server.site)[0].name;
+        return {
+            operator: jwt,
+            resolver: resolver === 'memory' ? 'MEMORY' : { type: 'full', dir: `${server.name}.jwt`, timeout: '20s' },
+            resolver_preload: Object.fromEntries((isEmptyAtFirst ? [system] : accounts).map((a) => [a.public, a.jwt])),
+        };
+    }
+
+    serverOptions() {
+        const options = this.options('server');
+        const rename = ([account, domain]) => [accountAt(this.setup, this.server.site, account), domain];
+        options.default_js_domain &&= Object.fromEntries(Object.entries(options.default_js_domain).map(rename));
+        return options;
+    }
+
     accounts() {
         const { accounts } = this.setup;
+        if (this.tokens) return this.operator();
         if (accounts[0] !== '$G')
             return { accounts: Object.fromEntries(accounts.map((name) => [name, this.account(name)])) };
         return { mappings: this.mappings('$G') };
@@ -133,8 +155,10 @@ class Config {
         const remotes = this.links
             .filter((link) => link.from === server.name && link.remote)
             .map((link) => ({
-                url: `nats-leaf://${link.remote.name}:secret@${places.dial(link)}`,
-                account: link.remote.account,
+                ...(operatorOf(setup, link.remote.hub)
+                    ? { url: `nats-leaf://${places.dial(link)}`, credentials: `${link.remote.name}.creds` }
+                    : { url: `nats-leaf://${link.remote.name}:secret@${places.dial(link)}` }),
+                account: accountAt(setup, server.site, link.remote.account),
                 compression: 'off',
                 ...this.options('remote', link.remote.name),
             }));
@@ -154,7 +178,7 @@ class Config {
         return {
             server_name: server.name,
             listen: places.listen(server, 'clients'),
-            ...this.options('server'),
+            ...this.serverOptions(),
             jetstream: jetstream && { store_dir: `${server.name}.store`, domain: jetstream.domain ?? undefined },
             authorization: {
                 timeout: TIMEOUT_SECONDS,
@@ -168,9 +192,9 @@ class Config {
 }
 
 // Returns the text of the file at the <time> 'before' or 'after' the reload. <places> gives "host:port" for
-// listen(server, 'clients' | 'routes' | 'leafnodes') and for dial(link).
-function configText(setup, server, time, places) {
-    return `${renderMembers(new Config(setup, server, time, places).whole(), '').join('\n')}\n`;
+// listen(server, 'clients' | 'routes' | 'leafnodes') and for dial(link). <tokens> is from makeTokens().
+function configText(setup, server, time, places, tokens) {
+    return `${renderMembers(new Config(setup, server, time, places, tokens).whole(), '').join('\n')}\n`;
 }
 
 module.exports = { configText };

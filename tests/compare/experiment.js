@@ -10,18 +10,21 @@
 //   error            client              the client received -ERR
 //   client           client              the server closed the client
 //   link             name                a reload closed a route or a leaf connection
-//   failure          name                a link closed, a server ended or refused its file, or nothing came to rest
+//   failure          name                a link closed, a server ended or refused a change, or nothing came to rest
 //
 // A failure ends the experiment.
 
 const fs = require('node:fs');
+const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
 const { Client } = require('./client');
 const { configText } = require('./config');
+const { Connection } = require('./connection');
 const { Server } = require('./server');
-const { linksOf, named } = require('./setup');
+const { isPushed, linksOf, named, serversOf } = require('./setup');
 const { Tap } = require('./tap');
+const { credsFiles, makeTokens, pushesOf, userOf } = require('./tokens');
 
 const TIMEOUT_MS = 45_000; // for each wait
 const PINGS_MAX = 100; // more are needed only if messages travel in a circle
@@ -46,7 +49,7 @@ function roundsOf(steps) {
 
 class Experiment {
     constructor(setup, programs, trace) {
-        Object.assign(this, { setup, programs, trace, round: 0, traffic: 0, isOver: false });
+        Object.assign(this, { setup, programs, trace, time: 'before', round: 0, traffic: 0, isOver: false });
         this.folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-compare-'));
         this.observations = new Map();
         this.servers = new Map();
@@ -93,7 +96,7 @@ class Experiment {
 
     config(server, time) {
         const dial = (link) => `127.0.0.1:${this.taps.find((tap) => tap.link.name === link.name).port}`;
-        return configText(this.setup, server, time, { listen: () => '127.0.0.1:-1', dial });
+        return configText(this.setup, server, time, { listen: () => '127.0.0.1:-1', dial }, this.tokens);
     }
 
     async startServer(server) {
@@ -113,10 +116,15 @@ class Experiment {
     }
 
     async connect(name) {
-        this.clients.get(name).connect(await this.servers.get(named(this.setup.clients, name).server).port('clients'));
+        const client = named(this.setup.clients, name);
+        const port = await this.servers.get(client.server).port('clients');
+        await this.clients.get(name).connect(port, userOf(this.setup, this.tokens[this.time], client));
     }
 
     async start() {
+        this.tokens = await makeTokens(this.setup);
+        for (const [name, text] of credsFiles(this.setup, this.tokens))
+            fs.writeFileSync(path.join(this.folder, name), text);
         await Promise.all(this.taps.map((tap) => tap.listen()));
         for (const server of this.setup.servers) await this.startServer(server);
         for (const client of this.setup.clients) {
@@ -127,12 +135,41 @@ class Experiment {
         await this.settle();
     }
 
+    // Sends the new tokens to <server>. All servers of its site answer.
+    async push(server) {
+        const { login, requests } = pushesOf(this.tokens.after[server.site]);
+        const answers = [];
+        let onAnswer = () => {};
+        const read = (line, body) => {
+            if (line === 'PING') admin.send('PONG\r\n');
+            if (line.startsWith('MSG')) onAnswer(answers.push(JSON.parse(body)));
+        };
+        const port = await this.servers.get(server.name).port('clients');
+        const admin = new Connection(net.connect(port, '127.0.0.1'), read, () => onAnswer());
+        admin.send(login);
+        await admin.ping();
+        for (const request of requests) {
+            await this.waitUntilIdle();
+            admin.send(request);
+            while (answers.length < serversOf(this.setup, server.site).length && !admin.isClosed)
+                await new Promise((resolve) => (onAnswer = resolve));
+            const refusal = answers.splice(0).find(({ error }) => error)?.error.description;
+            if (refusal || admin.isClosed) this.fail(server.name, `refuses a push: ${refusal}`);
+        }
+        await admin.close();
+    }
+
     // A server may close links to apply new permissions. They come back.
     async reload() {
+        this.time = 'after';
+        for (const client of this.clients.values()) client.lastLine = undefined;
         for (const server of this.setup.servers) {
-            if (!(await this.servers.get(server.name).reload(this.config(server, 'after'))))
+            if (isPushed(this.setup, server.site)) {
+                if (server === serversOf(this.setup, server.site).at(-1)) await this.push(server);
+            } else if (!(await this.servers.get(server.name).reload(this.config(server, 'after'))))
                 this.fail(server.name, 'does not reload');
             await this.waitUntilIdle();
+            await Promise.all([...this.clients.values()].map((client) => client.awaitClosing()));
             const closed = this.taps.filter((tap) => tap.state === 'closed');
             for (const { link } of closed) this.observe({ kind: 'link', name: link.name }, 'closed');
             await this.reopen(closed);

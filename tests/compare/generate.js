@@ -1,6 +1,7 @@
 'use strict';
 // generate: makes a set-up from a seed. setup.js describes the result.
 
+const { serversOf, usersOf } = require('./setup');
 const { overlap } = require('./subjects');
 
 // Few subjects, so that rules, subscriptions and messages often meet.
@@ -17,6 +18,16 @@ const RESERVED_SUBJECTS = [
     '$NRG.x',
 ];
 const RESERVED_PATTERNS = ['$KV.>', '$KV.*.k', '$OBJ.>', '$JS.>', '$JS.API.>', '$JS.*.API.>', '$JS.d.API.>'];
+
+// For the permissions of scoped users. tokens.js has the tags.
+const TEMPLATES = [
+    '{{tag(first)}}.x',
+    'a.{{tag(last)}}',
+    '{{account-tag(first)}}.>',
+    '{{tag(first)}}.{{account-tag(last)}}',
+    '{{tag(absent)}}.>',
+    '_INBOX.{{name()}}.>',
+];
 
 // Each site is [name, fewest servers, most servers, the site that it dials].
 const SHAPES = [
@@ -70,11 +81,11 @@ class Random {
 }
 
 class Generator {
-    constructor(seed) {
-        this.random = new Random(seed);
-        this.accounts = this.random.pick([['$G'], ['A', 'B'], ['A', 'B'], ['A', 'B', 'C']]);
+    constructor(seed, isOperator) {
+        this.random = new Random(isOperator ? -seed * 7919 : seed);
+        this.accounts = this.random.pick([[isOperator ? 'A' : '$G'], ['A', 'B'], ['A', 'B'], ['A', 'B', 'C']]);
         this.reservedShare = this.random.pick([0, 0, 0.1, 0.4]);
-        this.hasReload = this.random.chance(0.4);
+        this.hasReload = this.random.chance(isOperator ? 0.6 : 0.4);
         this.setup = { accounts: this.accounts, servers: [], remotes: [], clients: [], rules: [], steps: [] };
     }
 
@@ -206,7 +217,7 @@ class Generator {
         if (!this.setup.rules.some(isRival)) this.addChangeable({ kind: 'mapping', owner: site, account, subject, to });
     }
 
-    addPermissions(owner) {
+    addPermissions(owner, more = {}) {
         const { random, setup } = this;
         random.repeat(1, 2, () => {
             const rule = {
@@ -214,6 +225,7 @@ class Generator {
                 owner,
                 action: random.pick(['publish', 'subscribe']),
                 effect: random.pick(['allow', 'deny']),
+                ...more,
             };
             random.repeat(1, 2, () => this.addChangeable({ ...rule, subject: this.pattern() }));
             if (rule.effect === 'allow' && random.chance(0.8)) setup.rules.push({ ...rule, subject: '_INBOX.>' });
@@ -278,6 +290,73 @@ class Generator {
         }
     }
 
+    // --- operator mode
+
+    addUserRules(owner) {
+        const { random, setup } = this;
+        const type = random.pick([null, null, 'key', 'scope']);
+        const isClient = setup.clients.some(({ name }) => name === owner);
+        if (type) setup.rules.push({ kind: 'signer', owner, type });
+        if (!isClient) return;
+        if (type === 'scope') {
+            const action = random.pick(['publish', 'subscribe']);
+            const effect = random.pick(['allow', 'allow', 'deny']);
+            random.repeat(0, 2, () =>
+                setup.rules.push({ kind: 'permission', owner, action, effect, subject: random.pick(TEMPLATES) }),
+            );
+        }
+        if (random.chance(0.05)) this.addChangeable({ kind: 'limit', owner, key: 'subs', value: random.between(1, 4) });
+        if (random.chance(0.05)) this.addChangeable({ kind: 'limit', owner, key: 'payload', value: 1000 });
+        if (this.hasReload && random.chance(0.08))
+            setup.rules.push({
+                kind: 'lockout',
+                owner,
+                when: random.pick(['before', 'after', 'after']),
+                isKeyRemoved: random.chance(0.5),
+            });
+    }
+
+    addAccountRules(owner, account) {
+        const { random, setup } = this;
+        const maybeLimit = (probability, key, value) =>
+            random.chance(probability) && this.addChangeable({ kind: 'limit', owner, account, key, value });
+        for (const user of usersOf(setup, owner, account)) this.addUserRules(user);
+        if (random.chance(0.15)) this.addPermissions(owner, { kind: 'default', account });
+        maybeLimit(0.08, 'payload', 1000);
+        // The servers of a cluster tell each other their connections some time later.
+        if (serversOf(setup, owner).length === 1) maybeLimit(0.1, 'conn', random.between(1, 2));
+        if (setup.remotes.length === 0) maybeLimit(0.1, 'subs', random.between(2, 5));
+
+        for (const type of ['stream', 'service']) {
+            const imports = setup.rules.filter((r) => r.owner === owner && r.from === account && r.type === type);
+            if (imports.length === 0 || random.chance(0.5)) continue;
+            this.addChangeable({ kind: 'private', owner, account, exportType: type });
+            for (const rule of imports)
+                rule.activation = random.pick(['account', 'account', 'key', 'key', 'expired', undefined]);
+            if (random.chance(0.3))
+                this.addChangeable({ kind: 'revocation', owner, account, importer: random.pick(imports).account });
+        }
+    }
+
+    // The first site is in operator mode, and half of the others.
+    addOperators() {
+        const { random, setup } = this;
+        for (const site of new Set(setup.servers.map((s) => s.site))) {
+            if (site !== setup.servers[0].site && random.chance(0.5)) continue;
+            // Permissions of routes and max_payload also stop pushes. A remote needs its account at the start.
+            const resolvers = ['memory'];
+            if (!setup.rules.some((r) => r.owner === site && (r.kind === 'permission' || r.key === 'max_payload')))
+                resolvers.push('full', setup.remotes.some((remote) => remote.site === site) ? 'full' : 'lookup');
+            setup.rules.push({
+                kind: 'operator',
+                owner: site,
+                resolver: random.pick(resolvers),
+                isStrict: random.chance(0.2),
+            });
+            for (const account of this.accounts) this.addAccountRules(site, account);
+        }
+    }
+
     // --- steps
 
     addStep(action, members) {
@@ -334,15 +413,16 @@ class Generator {
         }
         this.addChange();
         addMessages();
-        if (setup.rules.some((rule) => rule.key === 'max_payload')) random.repeat(1, 3, () => this.addMessage(2000));
+        if (setup.rules.some((rule) => /payload/.test(rule.key))) random.repeat(1, 3, () => this.addMessage(2000));
     }
 }
 
-function generate(seed) {
-    const generator = new Generator(seed);
+function generate(seed, isOperator = false) {
+    const generator = new Generator(seed, isOperator);
     generator.addSites();
     generator.addClients();
     generator.addRules();
+    if (isOperator) generator.addOperators();
     generator.placeNatter();
     generator.addSteps();
     return generator.setup;

@@ -11,15 +11,37 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const { INBOX_SID } = require('./client');
-const { isBelow, linksOf, named, pruned, renamingOf, serverOfClient, serversOf, subjectsOf } = require('./setup');
+const {
+    isBelow,
+    linksOf,
+    named,
+    operatorOf,
+    pruned,
+    renamingOf,
+    serverOfClient,
+    serversOf,
+    subjectsOf,
+    usersOf,
+} = require('./setup');
 const { covers, overlap } = require('./subjects');
 
 const PAGE = path.join(__dirname, '../../docs/reference/differences.md');
 
 // --- questions about a set-up
 
+// Returns the rules, and each default permission of an account as a permission of each user that it may apply to.
+function allRules(setup) {
+    const hasOwn = (user) =>
+        setup.rules.some(({ kind, owner, when }) => kind === 'permission' && owner === user && !when);
+    const copies = (rule) =>
+        usersOf(setup, rule.owner, rule.account)
+            .filter((user) => !hasOwn(user))
+            .map((owner) => ({ ...rule, kind: 'permission', owner }));
+    return setup.rules.flatMap((rule) => (rule.kind === 'default' ? copies(rule) : rule));
+}
+
 const rulesOf = (setup, kind, owner) =>
-    setup.rules.filter((rule) => rule.kind === kind && (!owner || rule.owner === owner));
+    allRules(setup).filter((rule) => rule.kind === kind && (!owner || rule.owner === owner));
 const hasOption = (setup, key, owner) => rulesOf(setup, 'option', owner).some((rule) => rule.key === key);
 const stepOf = (setup, difference) => setup.steps.find(({ id }) => id === difference.step);
 const siteOf = (setup, client) => serverOfClient(setup, client).site;
@@ -37,7 +59,7 @@ function interestOf(part) {
 // Returns the subjects that a remote's user may not 'publish' or 'subscribe' to.
 function deniedTo(setup, remote, action) {
     const key = action === 'publish' ? 'deny_exports' : 'deny_imports';
-    return setup.rules
+    return allRules(setup)
         .filter((rule) => rule.owner === remote.name)
         .flatMap(
             (rule) =>
@@ -223,7 +245,7 @@ const KNOWN = [
             difference.expected.length === 0 &&
             String(difference.actual) === 'no responders' &&
             setup.steps.some(({ id, action }) => action === 'reload' && id < difference.step) &&
-            setup.rules.some((rule) =>
+            allRules(setup).some((rule) =>
                 rule.kind === 'permission'
                     ? rule.when && rule.action === 'subscribe' && named(setup.clients, rule.owner)
                     : rule.when === 'before' &&
@@ -340,8 +362,8 @@ const KNOWN = [
         line: 'Permissions keep their direction with `hub: true`.',
         omits: (rule, setup) =>
             rule.key === 'hub' &&
-            setup.rules.some(
-                ({ owner, kind, key }) => owner === rule.owner && (kind === 'permission' || key.startsWith('deny_')),
+            allRules(setup).some(
+                ({ owner, kind, key }) => owner === rule.owner && (kind === 'permission' || key?.startsWith('deny_')),
             ),
     },
     {

@@ -3,7 +3,8 @@
 
 const { greeting, textOfStep } = require('./client');
 const { configText } = require('./config');
-const { named } = require('./setup');
+const { isPushed, named, serversOf } = require('./setup');
+const { credsFiles, makeTokens, pushesOf, userOf } = require('./tokens');
 
 const FIRST_PORTS = { clients: 4301, routes: 6301, leafnodes: 7301 };
 
@@ -22,30 +23,43 @@ function describeDifference({ kind, step, client, sid, queue, name, round, expec
     return `${what}: with nats-servers ${list(expected)}, with natter ${list(actual)}`;
 }
 
-function describeCase(setup, differences) {
+// The users of tokens are bearers here, since bash cannot sign a nonce.
+async function describeCase(setup, differences) {
+    const tokens = await makeTokens(setup, true);
     const portOf = (server, kind) => FIRST_PORTS[kind] + setup.servers.findIndex(({ name }) => name === server);
     const places = {
         listen: (server, kind) => `127.0.0.1:${portOf(server.name, kind)}`,
         dial: (link) => `127.0.0.1:${portOf(link.to, link.remote ? 'leafnodes' : 'routes')}`,
     };
-    const file = (server, time) => `cat >${server.name}.conf <<'END'\n${configText(setup, server, time, places)}END`;
+    const write = (name, text) => `cat >${name} <<'END'\n${text}END`;
+    const file = (server, time) => write(`${server.name}.conf`, configText(setup, server, time, places, tokens));
     const start = ({ name, isNatter, shards }) =>
         `${isNatter ? `natter-node --shards ${shards}` : 'nats-server'} -c ${name}.conf & ${name}=$!; sleep 1`;
     const send = (client, text) =>
         `printf '${text.replaceAll('\r\n', '\\r\\n').replace(/ {9,}/, (s) => `%${s.length}s`)}' >&$${client}`;
-    const connect = (client) => [
+    const connect = (client, time) => [
         `exec {${client.name}}<>/dev/tcp/127.0.0.1/${portOf(client.server, 'clients')}`,
         `sed -u 's/^/${client.name}: /' <&$${client.name} & ${client.name}_reader=$!`,
-        send(client.name, greeting(setup, client)),
+        send(client.name, greeting(setup, client, userOf(setup, tokens[time], client)?.login(''))),
     ];
+    const reload = (server) => {
+        if (!isPushed(setup, server.site)) return [file(server, 'after'), `kill -HUP $${server.name}`];
+        if (server !== serversOf(setup, server.site).at(-1)) return [];
+        const { login, requests } = pushesOf(tokens.after[server.site]);
+        return [
+            `exec {admin}<>/dev/tcp/127.0.0.1/${portOf(server.name, 'clients')}`,
+            send('admin', login + requests.join('')),
+        ];
+    };
+    const timeOf = (step) =>
+        setup.steps.some(({ action, id }) => action === 'reload' && id < step.id) ? 'after' : 'before';
 
     const subscriptionsBefore = (end) =>
         setup.steps.filter(
             ({ action, client, id }) => action.endsWith('subscribe') && client === end.client && id < end.id,
         );
     const commandsOf = (step) => {
-        if (step.action === 'reload')
-            return setup.servers.flatMap((server) => [file(server, 'after'), `kill -HUP $${server.name}`]);
+        if (step.action === 'reload') return setup.servers.flatMap(reload);
         if (step.action === 'cut')
             return [
                 `ss --kill '( dport >= :6301 and dport < :7400 )'; sleep 3 # only those of ${step.server} were cut`,
@@ -53,14 +67,15 @@ function describeCase(setup, differences) {
         if (step.action !== 'reconnect') return [send(step.client, textOfStep(step))];
         return [
             `kill $${step.client}_reader; exec {${step.client}}>&-`,
-            ...connect(named(setup.clients, step.client)),
+            ...connect(named(setup.clients, step.client), timeOf(step)),
             ...subscriptionsBefore(step).flatMap(commandsOf),
         ];
     };
 
     return [
+        ...credsFiles(setup, tokens).map(([name, text]) => write(name, text)),
         ...setup.servers.flatMap((server) => [file(server, 'before'), start(server)]),
-        ...setup.clients.flatMap(connect),
+        ...setup.clients.flatMap((client) => connect(client, 'before')),
         ...setup.steps.flatMap((step) => [...commandsOf(step), `sleep 0.2 # after step ${step.id}`]),
         ...(differences.some(({ kind }) => kind === 'answer')
             ? ['# Plain subscribers publish an answer to each reply subject.']

@@ -69,7 +69,7 @@ test('a server that ignores its mappings is found, and shrunk to one mapping and
     );
     assert.ok(small.setup.steps.length <= 2 && small.setup.clients.length <= 2);
     assert.match(
-        describeCase(small.setup, small.faults),
+        await describeCase(small.setup, small.faults),
         /^mappings: [^]*^natter-node [^]*PUB [^]*^# .* with natter /m,
     );
 });

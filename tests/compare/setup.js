@@ -11,12 +11,35 @@
 //             'after' the reload.
 //   steps     { id, action, ... }: subscribe, unsubscribe, publish, reload, reconnect (a client) or cut (all routes and
 //             leaf connections of a server). The id is also the sid of a subscription, and the payload of a message.
+//
+// These rules put a site into operator mode, or have an effect only there:
+//
+//   operator    { resolver, isStrict }. 'memory' gets changes by a reload, and 'full' by a push. 'lookup' is 'full'
+//               too, but only the site's first server starts with the tokens.
+//   signer      { type }: a signing 'key' or a 'scope' signs the user.
+//   default     { account, ... }: a permission of the account's users that have none of their own.
+//   limit       { account, key, value }. A limit of a user has no account.
+//   private     { account, exportType }: this export needs an <activation>. An import may have one that is signed by
+//               the 'account' or by a signing 'key', or that has 'expired'.
+//   revocation  { account, importer } revokes an activation.
 
 const { covers, rename } = require('./subjects');
 
 const serversOf = (setup, site) => setup.servers.filter((server) => server.site === site);
 const named = (list, name) => list.find((item) => item.name === name);
 const serverOfClient = (setup, name) => named(setup.servers, named(setup.clients, name).server);
+const operatorOf = (setup, site) => setup.rules.find(({ kind, owner }) => kind === 'operator' && owner === site);
+const isPushed = (setup, site) => (operatorOf(setup, site)?.resolver ?? 'memory') !== 'memory';
+const rulesAt = (setup, time) => setup.rules.filter((rule) => !rule.when || rule.when === time);
+
+// Returns the names of the clients and remotes that log in to <account> at <site>.
+const usersOf = (setup, site, account) =>
+    [
+        ...setup.clients.filter(
+            (client) => serverOfClient(setup, client.name).site === site && client.account === account,
+        ),
+        ...setup.remotes.filter((remote) => remote.hub === site && remote.hubAccount === account),
+    ].map(({ name }) => name);
 
 // Returns all connections between servers: { name, from, to, remote }. Routes have no remote. A server dials only
 // servers that come before it in the set-up.
@@ -75,4 +98,17 @@ function isBelow(setup, site, top) {
     return site === top || setup.remotes.some((remote) => remote.site === site && isBelow(setup, remote.hub, top));
 }
 
-module.exports = { serversOf, named, serverOfClient, linksOf, pruned, renamingOf, subjectsOf, isBelow };
+module.exports = {
+    serversOf,
+    named,
+    serverOfClient,
+    operatorOf,
+    isPushed,
+    rulesAt,
+    usersOf,
+    linksOf,
+    pruned,
+    renamingOf,
+    subjectsOf,
+    isBelow,
+};
