@@ -4,7 +4,7 @@ list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/relay.c)
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
 
 add_executable(natter-load ${sources})
-target_link_libraries(natter-load PRIVATE natter_load natter_base PkgConfig::CURL Threads::Threads)
+target_link_libraries(natter-load PRIVATE natter_load natter_base natter::sodium PkgConfig::CURL Threads::Threads)
 
 add_executable(natter-relay relay.c)
 target_link_libraries(natter-relay PRIVATE natter_flags)
@@ -19,6 +19,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/browsers --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/callout LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/callout --clients 200 --timeout 45 --only natter --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/accounts LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/accounts --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/queues LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/queues --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/shards LABELS bench slow

@@ -34,6 +34,8 @@ static const struct {
     {"neighbour", mode_neighbour, false,
      "latency at --rate, while a client of another account attacks the node"},
     {"handshake", mode_handshake, false, "logins one after another: --tls, --resumed"},
+    {"logins", mode_logins, false,
+     "--connections users of operator mode log in: -- FILE OF USERS, COMMAND"},
     {"idle", mode_idle, false, "the broker's memory for each of --connections"},
     {"subscriptions", mode_subscriptions, false, "the broker's memory for each of --subscriptions"},
     {"readers", mode_readers, false,
