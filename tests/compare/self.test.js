@@ -23,6 +23,8 @@ const has = (setup, kind) => setup.rules.some((rule) => rule.kind === kind);
 test('a seed always gives the same set-up, and another seed another one', () => {
     assert.deepEqual(generate(7), generate(7));
     assert.notDeepEqual(generate(7), generate(8));
+    assert.deepEqual(generate(7, true), generate(7, true));
+    assert.deepEqual([has(generate(7), 'operator'), has(generate(7, true), 'operator')], [false, true]);
 });
 
 test('each known difference has its line in the documentation', () => {

@@ -231,6 +231,7 @@ foreach(name auth_callout compression http_limits idle_accounts operator_imports
 endforeach()
 natter_add_test(system/js/resolver_url LABELS system clients slow COMMAND ${js_test} resolver_url.test.js)
 natter_add_test(system/js/proxy_balancers LABELS system clients slow COMMAND ${js_test} proxy_balancers.test.js)
+natter_add_test(system/js/operator_clients LABELS system clients COMMAND ${js_test} operator_clients.test.js)
 
 # The keys of tokens, with other libraries and a real OpenID provider.
 natter_add_test(system/js/token_keys LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2

@@ -20,8 +20,9 @@ const SETTLE_MS = 240_000;
 
 class StorageCluster {
     // <stores>, <nodes>: how many nats-servers and natter-nodes. Streams need a majority of the nats-servers, so one of
-    // three may fail. <configuration> is a part of every server's file, for example its accounts. <ofStores> is only
-    // for nats-servers, <ofNodes> only for natter-nodes.
+    // three may fail. <configuration> is a part of every server's file, for example its accounts, or a function that
+    // makes it from a path that only this server uses. <ofStores> is only for nats-servers, <ofNodes> only for
+    // natter-nodes.
     static start({ stores = 3, nodes = 2, configuration = '', ofStores = 'jetstream: enabled', ofNodes = '' } = {}) {
         return onFreePorts(async () => {
             const cluster = new StorageCluster();
@@ -46,7 +47,7 @@ class StorageCluster {
         fs.writeFileSync(file, `server_name: ${name}
 cluster { ${pool}name: mixed, listen: "127.0.0.1:${routePort}", routes: [ ${routes} ] }
 ${more}
-${this.configuration}\n`);
+${typeof this.configuration === 'function' ? this.configuration(path.join(this.folder, name)) : this.configuration}\n`);
         return file;
     }
 
