@@ -291,9 +291,11 @@ static void collect_list(struct granting *g, const struct user_rights *r)
             expand(g, text, 0);
     }
     g->entry = (struct buffer){0};
-    /* An "allow" list that has lost all its entries must not allow everything. */
-    if (g->list % 2 == 1 && json_array_size(r->lists[g->list - 1]) > 0 &&
-        g->counts[g->list - 1] == 0)
+    /* An "allow" list that has lost all its entries allows nothing. As in nats-server, neither does an empty one beside
+     * entries of "deny", but only for publishing. */
+    if (g->list % 2 == 1 && r->lists[g->list - 1] != NULL && g->counts[g->list - 1] == 0 &&
+        (json_array_size(r->lists[g->list - 1]) > 0 ||
+         (g->list == PUBLISH_DENY && json_array_size(list) > 0)))
         add_entry(g, bytes_of_str(">"));
 }
 

@@ -433,6 +433,18 @@ Test(user_claims, user_must_reconnect_when_its_key_is_removed_or_gets_another_sc
     cr_expect_eq(judge(), USER_MUST_RECONNECT);
 }
 
+Test(user_claims, empty_allow_list_forbids_publishing_only_beside_a_deny_entry)
+{
+    cr_assert_str_eq(log_in_plain("'pub':{'allow':[],'deny':['a']},'sub':{'allow':[],'deny':[]}"),
+                     "");
+    cr_expect(!may("pub a") && !may("pub b") && may("sub b"));
+    cr_assert_str_eq(
+        log_in_plain("'pub':{'allow':null,'deny':['a']},'sub':{'allow':[],'deny':['a']}"), "");
+    cr_expect(may("pub b") && may("sub b"));
+    cr_assert_str_eq(log_in_plain("'pub':{'allow':[],'deny':[]},'sub':{'deny':['a']}"), "");
+    cr_expect(may("pub b"));
+}
+
 Test(user_claims, new_default_permissions_apply_at_once)
 {
     cr_assert_str_eq(log_in_plain(UNLIMITED_USER), "");
