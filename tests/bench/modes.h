@@ -51,8 +51,9 @@ void mode_neighbour(const struct load_options *options);
 void mode_handshake(const struct load_options *options);
 
 /* After "--" come a file and the command of a broker in operator mode. Each line of the file has a user's Ed25519 key
- * (secret and public half, hexadecimal) and its token. LOAD_CONNECTIONS users log in twice, and one more sends LOAD_RATE
- * messages a second: start time, logins a second, latency, and memory, at last LOAD_DURATION_MS after all have left. */
+ * (secret and public half, hexadecimal) and its token. LOAD_CONNECTIONS users log in twice, and one more sends
+ * LOAD_RATE messages a second: start time, logins a second, latency and memory. The last measurement of memory is
+ * LOAD_DURATION_MS after all users have left. */
 void mode_logins(const struct load_options *options);
 
 /* The broker's memory for each of LOAD_CONNECTIONS idle connections. */

@@ -352,6 +352,7 @@ class Generator {
                 owner: site,
                 resolver: random.pick(resolvers),
                 isStrict: random.chance(0.2),
+                hasEmptyLists: random.chance(0.1),
             });
             for (const account of this.accounts) this.addAccountRules(site, account);
         }

@@ -42,6 +42,8 @@ function allRules(setup) {
 
 const rulesOf = (setup, kind, owner) =>
     allRules(setup).filter((rule) => rule.kind === kind && (!owner || rule.owner === owner));
+const ownersOf = (setup, { kind, owner, account }) =>
+    (kind === 'permission' && [owner]) || (kind === 'default' ? usersOf(setup, owner, account) : []);
 const hasOption = (setup, key, owner) => rulesOf(setup, 'option', owner).some((rule) => rule.key === key);
 const stepOf = (setup, difference) => setup.steps.find(({ id }) => id === difference.step);
 const siteOf = (setup, client) => serverOfClient(setup, client).site;
@@ -193,7 +195,37 @@ const KNOWN = [
     },
     {
         line: "If a reload changes the permissions of a leaf node's user, the hub closes the connection",
-        omits: (rule, setup) => rule.kind === 'permission' && rule.when && named(setup.remotes, rule.owner),
+        omits: (rule, setup) => rule.when && ownersOf(setup, rule).some((owner) => named(setup.remotes, owner)),
+    },
+    {
+        line: 'A new token of an account closes a client at its limit of subscriptions only if the limit is lower than before.',
+        omits: (rule, setup) =>
+            rule.key === 'subs' && !(rule.account && rule.when) && setup.steps.some(({ action }) => action === 'reload'),
+    },
+    {
+        line: 'They also count towards the `max_connections` of an account that has no `max_leafnodes`.',
+        omits: ({ key, owner, account }, setup) =>
+            key === 'conn' && setup.remotes.some((remote) => remote.hub === owner && remote.hubAccount === account),
+    },
+    {
+        line: "A connection to a hub does not count towards an account's limit of connections.",
+        omits: ({ key, owner, account }, setup) =>
+            key === 'conn' && setup.remotes.some((remote) => remote.site === owner && remote.account === account),
+    },
+    {
+        line: 'The response to an imported service crosses a leaf connection once.',
+        explains: (difference, setup) =>
+            difference.kind === 'answer' &&
+            difference.sid !== INBOX_SID &&
+            difference.actual.length > 0 &&
+            natterDeliversLess(difference) &&
+            rulesOf(setup, 'import', siteOf(setup, stepOf(setup, difference).client)).some(
+                (rule) =>
+                    rule.type === 'service' &&
+                    serversOf(setup, rule.owner).length > 1 &&
+                    setup.remotes.some(({ site }) => site === rule.owner) &&
+                    mayMatch(setup, stepOf(setup, difference), renamingOf(rule)[0]),
+            ),
     },
     {
         line: 'A subject that is denied in one direction still crosses in the other.',

@@ -34,11 +34,12 @@ function accountAt(setup, site, account) {
 // The reverse.
 const accountNamed = (name) => accountNames.get(name) ?? name;
 
-function permissionsOf(rules) {
+function permissionsOf(rules, hasEmptyLists) {
     const lists = (action) => {
         const subjects = (effect) =>
             rules.filter((r) => r.action === action && r.effect === effect).map((r) => r.subject);
-        return { allow: subjects('allow'), deny: subjects('deny') };
+        const all = ['allow', 'deny'].map((effect) => [effect, subjects(effect)]);
+        return Object.fromEntries(all.filter(([, list]) => hasEmptyLists || list.length > 0));
     };
     return { pub: lists('publish'), sub: lists('subscribe') };
 }
@@ -49,7 +50,7 @@ const limitsOf = (rules) => Object.fromEntries(rules.map(({ key, value }) => [ke
 class Site {
     constructor(setup, name, time, isBearer) {
         Object.assign(this, { setup, name, iat: ISSUED[time], isBearer, allRules: rulesAt(setup, time) });
-        this.isStrict = operatorOf(setup, name).isStrict;
+        ({ isStrict: this.isStrict, hasEmptyLists: this.hasEmptyLists } = operatorOf(setup, name));
         this.accounts = new Map();
         this.users = new Map();
     }
@@ -70,7 +71,7 @@ class Site {
     rightsOf(user) {
         const mayRespond = this.rules('option', user).some(({ key }) => key === 'allow_responses');
         return {
-            ...permissionsOf(this.rules('permission', user)),
+            ...permissionsOf(this.rules('permission', user), this.hasEmptyLists),
             ...limitsOf(this.rules('limit', user)),
             resp: mayRespond ? { max: 1, ttl: 120e9 } : undefined,
             bearer_token: this.isBearer,
@@ -122,7 +123,7 @@ class Site {
             ...this.userClaims(name),
             tags: ACCOUNT_TAGS,
             limits: { ...limitsOf(this.accountRules('limit', name)), ...(this.rules('jetstream')[0] && JETSTREAM) },
-            default_permissions: permissionsOf(this.accountRules('default', name)),
+            default_permissions: permissionsOf(this.accountRules('default', name), this.hasEmptyLists),
             mappings: Object.fromEntries(
                 this.accountRules('mapping', name).map((r) => [r.subject, [{ subject: r.to }]]),
             ),
