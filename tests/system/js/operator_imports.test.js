@@ -2,8 +2,10 @@
 // Imports between accounts in operator mode, while tokens change. Importers and exporters are on different servers.
 // If NATTER_NATS_SERVER has the path of a nats-server, that is one of the two.
 
-const { describe, it } = require('node:test');
+const { it } = require('node:test');
 const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const path = require('node:path');
 const { TIMEOUT_MS, until } = require('../support.js');
 const { Key, Operator } = require('./operator.js');
 const { ask, login, start } = require('./resolvers.js');
@@ -19,6 +21,20 @@ function collect(nc, ...patterns) {
         nc.subscribe(pattern, { callback: (_, message) => received.push(`${message.subject} ${message.string()}`) });
     return received;
 }
+
+it('the flows of the vectors arrive as they should', { skip: Boolean(natsServer) }, async (t) => {
+    const vector = (name) => fs.readFileSync(path.join(__dirname, '../../jwt-vectors', name), 'utf8');
+    const server = await start(t, undefined, { config: vector('operator.conf'), preload: [], isEmpty: true });
+    for (const flow of JSON.parse(vector('flows.json'))) {
+        const [from, to] = [await login(t, server, flow.from), await login(t, server, flow.to)];
+        const received = collect(to, flow.subscribe);
+        await to.flush();
+        from.publish(flow.publish, 'hi');
+        await from.flush();
+        await (flow.arrives ? until(() => received.length > 0, flow.name) : to.flush());
+        assert.deepEqual(received, flow.arrives ? [`${flow.arrives} hi`] : [], flow.name);
+    }
+});
 
 for (const [layout, [exporterProgram, importerProgram]] of Object.entries(layouts)) {
     it(`${layout}: imports follow the tokens of both accounts`, async (t) => {
