@@ -22,7 +22,7 @@ function collect(nc, ...patterns) {
     return received;
 }
 
-it('the flows of the vectors arrive as they should', { skip: Boolean(natsServer) }, async (t) => {
+it('the flows of the vectors arrive as they should', async (t) => {
     const vector = (name) => fs.readFileSync(path.join(__dirname, '../../jwt-vectors', name), 'utf8');
     const server = await start(t, undefined, { config: vector('operator.conf'), preload: [], isEmpty: true });
     for (const flow of JSON.parse(vector('flows.json'))) {
