@@ -31,7 +31,7 @@ static bool has_interest(const struct broker *broker, struct account *account)
 static bool has_news(struct broker *broker, const struct account *a)
 {
     return a->work_budget.unlogged.count + a->link_budget.unlogged.count + a->requests.count > 0 ||
-           (a->reported_connections + a->reported_leafnodes > 0 &&
+           ((a->reported_connections | a->reported_leafnodes) != 0 &&
             has_interest(broker, &broker->system));
 }
 

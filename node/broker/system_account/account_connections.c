@@ -84,6 +84,9 @@ char *account_connections_write(struct system_account *system, struct account *a
 
     count_traffic(system, &traffic);
     text = write_event(system, account, &traffic);
+    /* The next report must follow, even if the clients have left again by then. */
+    if (account->logged_in != account->reported_connections)
+        account->reported_connections = UINT32_MAX;
     free(traffic.items);
     return text;
 }

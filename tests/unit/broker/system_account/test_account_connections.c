@@ -82,6 +82,22 @@ Test(account_connections, changes_are_published_to_subscribers)
     cr_expect_eq(reports(b, "SHOP", 0), 1, "but not more often than every 100 ms");
 }
 
+Test(account_connections, client_that_only_an_answer_has_counted_is_reported_when_it_leaves)
+{
+    struct client *ali;
+
+    fake_route_say(b, COUNTS_INTEREST);
+    pass(0.01);
+    ali = join_as(0, "ali");
+    fake_route_say(
+        b, "RMSG $SYS $SYS.REQ.ACCOUNT.SHOP.CONNS $SYS.SERVER.ACCOUNT.SHOP.CONNS 0\r\n\r\n");
+    pass(0.01);
+    cr_assert_eq(reports(b, "SHOP", 1), 1);
+    leave(ali);
+    pass(0.2);
+    cr_expect_eq(reports(b, "SHOP", 0), 1);
+}
+
 Test(account_connections_over_shards, clients_of_all_shards_count)
 {
     configure(UNLIMITED);
