@@ -507,10 +507,11 @@ static bool add_variables(struct command_common *common)
 
 static const char *login_error_text(const struct credentials *c, bool url_has_user)
 {
-    if (c->creds != NULL)
+    if (c->creds != NULL) {
         return "the server does not accept these credentials: the user may be expired or revoked, "
                "or "
                "the account not pushed to the server; the server's log has the reason";
+    }
     if (c->nkey != NULL)
         return "the server does not accept this key";
     if (c->user != NULL || c->token != NULL || url_has_user)

@@ -69,10 +69,11 @@ static void put_leaf(struct buffer *out, const json_t *leaf, const struct report
     json_put_number(out, "id", json_read_number(leaf, "id"));
     json_put_str(out, "name", json_read_text(leaf, "name"));
     json_put_str(out, "account", json_read_text(leaf, "account"));
-    if (reporter->names != NULL)
+    if (reporter->names != NULL) {
         json_put_str_if(
             out, "name_tag",
             account_names_get(reporter->names, bytes_of_str(json_read_text(leaf, "account"))));
+    }
     json_put_str(out, "remote_account", json_read_text(leaf, "remote_account"));
     end_row(out, leaf, reporter);
 }

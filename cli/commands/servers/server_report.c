@@ -444,10 +444,11 @@ static json_t *sum_accounts(const json_t *answers, const char *only)
             if (key == NULL || !rows_is_of_account(account, "acc", "name", only) ||
                 json_read_signed(account, "conns") == 0)
                 continue;
-            if (json_object_get(sums, key) == NULL)
+            if (json_object_get(sums, key) == NULL) {
                 json_object_set_new(sums, key,
                                     json_pack("{s:s, s:s*}", "account", key, "name_tag",
                                               rows_name_tag(account, "acc", "name")));
+            }
             json_object_set_new(account, "servers", json_integer(1));
             add_numbers(json_object_get(sums, key), account);
         }

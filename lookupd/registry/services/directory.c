@@ -498,8 +498,8 @@ static int compare_account_end(const void *item, const void *key)
                : 1;
 }
 
-/* Among very many accounts, the next one that has half as much as the largest will do. Otherwise each new instance would
- * cost a look at all of them. */
+/* Among very many accounts, the next one that has half as much as the largest will do. Otherwise each new instance
+ * would cost a look at all of them. */
 static const struct directory_account *find_largest(struct directory *directory)
 {
     uint32_t count = table_count(&directory->accounts);
