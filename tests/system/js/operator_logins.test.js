@@ -14,7 +14,8 @@ const tls = require('node:tls');
 const WebSocket = require('ws');
 const nkeys = require('@nats-io/nkeys');
 const { freePort, tcpResponse, until } = require('../support.js');
-const { Key, Operator, payloadOf, scope, signToken } = require('./operator.js');
+const { findAccepted, forgeUsers } = require('./forged_users.js');
+const { Key, Operator, scope } = require('./operator.js');
 const { Server, onFreePorts } = require('./server.js');
 
 const vectors = path.join(__dirname, '../../jwt-vectors');
@@ -188,22 +189,16 @@ describe('a node with a memory resolver', () => {
     });
 
     it('refuses expired, revoked, foreign, altered and self-signed tokens at each port', async () => {
-        const [revoked, own] = [new Key('U'), new Key('A')];
-        const account = await newAccount({ revocations: { [revoked.public]: now() + 60 } });
-        const foreign = await operator.account('foreign', {}, { signer: new Key('O') });
+        const { good, bad } = await forgeUsers(operator);
         await server.reload();
-        const bearer = async (of, options) => (await of.user('u', { bearer_token: true }, options)).jwt;
-        const good = await bearer(account);
-        const [header, , signature] = good.split('.');
-        const altered = Buffer.from(JSON.stringify({ ...payloadOf(good), name: 'root' })).toString('base64url');
-        const selfSigned = (nats) => signToken({ ...payloadOf(good), iss: own.public, nats: { ...payloadOf(good).nats, ...nats } }, own);
-        const bad = [await bearer(account, { exp: now() - 5 }), await bearer(account, { key: revoked }), await bearer(foreign),
-            `${header}.${altered}.${signature}`, selfSigned({}), selfSigned({ issuer_account: account.public })];
         const webSocket = (target, headers) => new WebSocket(`ws://127.0.0.1:${server.webPort}${target}`, { headers });
-        const post = async (headers) => {
-            const { status } = await fetch(`http://127.0.0.1:${server.webPort}/publish/a`, { method: 'POST', body: 'x', headers });
-            return { 204: 'ok', 401: VIOLATION }[status] ?? status;
+        const request = async (target, options) => {
+            const { status, body } = await fetch(`http://127.0.0.1:${server.webPort}${target}`, options);
+            await body?.cancel();
+            return { 200: 'ok', 204: 'ok', 401: VIOLATION }[status] ?? status;
         };
+        const post = (headers) => request('/publish/a', { method: 'POST', body: 'x', headers });
+        const events = (headers) => request('/subscribe?subject=a', { headers: { Accept: 'text/event-stream', ...headers } });
         const ports = {
             client: (jwt) => open(server.port, sending({ jwt })).state(),
             leaf: (jwt) => open(server.leafPort, sending({ jwt, name: 'a' })).state(),
@@ -212,12 +207,22 @@ describe('a node with a memory resolver', () => {
             webSocketLeaf: (jwt) => open(0, sending({ jwt, name: 'b' }), {}, webSocket('/leafnode')).state(),
             http: (jwt) => post({ Authorization: `Bearer ${jwt}` }),
             httpCookie: (jwt) => post({ Cookie: `session=${jwt}` }),
+            events: (jwt) => events({ Authorization: `Bearer ${jwt}` }),
+            eventsCookie: (jwt) => events({ Cookie: `session=${jwt}` }),
         };
         for (const [name, logIn] of Object.entries(ports)) {
             assert.equal(await logIn(good), 'ok', name);
-            assert.deepEqual(await Promise.all(bad.map(logIn)), bad.map(() => VIOLATION), name);
+            assert.deepEqual(await findAccepted(bad, logIn, VIOLATION), [], name);
         }
-        assert.equal(await post({ Cookie: `session=${good}`, Origin: 'http://evil.example' }), 403);
+        const crossSite = { Cookie: `session=${good}`, Origin: 'http://evil.example' };
+        assert.deepEqual([await post(crossSite), await events(crossSite)], [403, 403]);
+        assert.notEqual(await open(0, sending({}), {}, webSocket('/', crossSite)).state(), 'ok');
+    });
+
+    it('refuses the signature of another connection\'s nonce', async () => {
+        const user = await (await newAccount()).user('ann');
+        const seen = sending(user.login((await join(server.port, user)).info.nonce));
+        assert.deepEqual(await ends([open(server.port, seen), open(server.leafPort, seen, { name: 'c' })]), [VIOLATION, VIOLATION]);
     });
 
     it('keeps the user after another CONNECT, unless that has a token', async () => {
@@ -368,15 +373,19 @@ describe('a node with a memory resolver', () => {
     });
 });
 
-it('accepts a token over TLS', async () => {
+it('accepts only a valid token over TLS', async () => {
     execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-subj', '/CN=localhost',
         '-keyout', file('key.pem'), '-out', file('cert.pem')], { stdio: 'ignore' });
     const operator = await Operator.create();
+    const { good, bad } = await forgeUsers(operator);
     const server = await start(() => `${operator.config()}tls { cert_file: "${file('cert.pem')}", key_file: "${file('key.pem')}", `
-        + 'handshake_first: "10ms" }');
-    const secure = (user) => open(0, user, {}, tls.connect({ port: server.port, host: '127.0.0.1', rejectUnauthorized: false })).state();
-    await until(async () => await secure(operator.admin) === 'ok'); // a slow handshake gets a plain INFO
-    await until(async () => await secure(sending({ jwt: operator.admin.jwt })) === VIOLATION);
+        + 'handshake_first: "300ms", timeout: 45 }');
+    const secure = (user) => until(async () => {
+        const state = await open(0, user, {}, tls.connect({ port: server.port, host: '127.0.0.1', rejectUnauthorized: false })).state();
+        return state !== 'closed' && state; // a slow handshake gets a plain INFO
+    });
+    assert.deepEqual([await secure(operator.admin), await secure(sending({ jwt: good }))], ['ok', 'ok']);
+    assert.deepEqual(await findAccepted(bad, (jwt) => secure(sending({ jwt })), VIOLATION), []);
     await server.stop();
 });
 

@@ -4,7 +4,8 @@
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { test } = require('node:test');
-const { connect, credsAuthenticator } = require('nats');
+const { connect, credsAuthenticator, jwtAuthenticator } = require('nats');
+const { findAccepted, forgeUsers } = require('../js/forged_users.js');
 const { Key, Operator } = require('../js/operator.js');
 const { freePort } = require('../support.js');
 const { OPERATOR, TIMEOUT_MS, programs, run, until, withCluster } = require('./cluster.js');
@@ -53,6 +54,30 @@ for (const kind of ['natter', 'nats-server']) {
         await nc.close();
     }));
 }
+
+test('no forged token gets in through the gate or the relay', withCluster(async (cluster) => {
+    const operator = await Operator.create();
+    const { good, bad } = await forgeUsers(operator);
+    const daemon = await cluster.daemon();
+    await cluster.node({ config: `${operator.config()}authorization { timeout: 45 }` });
+    await until(async () => (await daemon.readyNodes()).length === 1);
+    const relay = async (jwt, path, options) => {
+        const { status, body } = await fetch(daemon.url + path,
+            { ...options, headers: { authorization: `Basic ${btoa(OPERATOR)}`, 'nats-authorization': `Bearer ${jwt}` } });
+        await body?.cancel();
+        return { 200: 'ok', 204: 'ok', 403: 'refused' }[status] ?? status;
+    };
+    const ways = {
+        gate: (jwt) => connect({ servers: `127.0.0.1:${daemon.gatePort}`, authenticator: jwtAuthenticator(jwt), timeout: TIMEOUT_MS })
+            .then((nc) => nc.close().then(() => 'ok'), (error) => (/authorization violation/i.test(error.message) ? 'refused' : error.message)),
+        publish: (jwt) => relay(jwt, '/publish/a', { method: 'POST', body: 'x' }),
+        subscribe: (jwt) => relay(jwt, '/subscribe?subject=a'),
+    };
+    for (const [name, tryToken] of Object.entries(ways)) {
+        assert.deepEqual(await findAccepted(bad, tryToken, 'refused'), [], name);
+        assert.equal(await tryToken(good), 'ok', name);
+    }
+}));
 
 test('monitoring, events and commands describe tokens, and never show one', withCluster(async (cluster, t) => {
     const operator = await Operator.create();
