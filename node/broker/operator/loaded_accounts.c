@@ -10,6 +10,7 @@
 #include "node/broker/operator/resolver.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/system_account/system_account.h"
+#include "node/broker/work_queue/work_queues.h"
 
 #include <stdlib.h>
 
@@ -114,7 +115,6 @@ static void configure_account(struct loaded_account *entry)
     struct shard *home = entry->all->home;
     struct account *account = entry->account;
     int64_t max_subscriptions = account->max_subscriptions;
-    bool had_work_queues = account->work_queues != NULL;
     bool is_complete;
 
     entry->retired = entry->linked;
@@ -127,7 +127,7 @@ static void configure_account(struct loaded_account *entry)
         account_links_pass_on_streams(entry);
     entry->has_fewer_subscriptions =
         (uint64_t)account->max_subscriptions < (uint64_t)max_subscriptions;
-    home->broker->accounts.has_new_options |= had_work_queues || account->work_queues != NULL;
+    work_queues_apply(home, account); /* before any shard can let a client in */
     if (entry->awaited == 0 || account->claims != NULL)
         account->claims = entry->claims;
     account_write(account);
@@ -189,12 +189,15 @@ static void finish_change(struct loaded_account *entry)
 {
     struct shard *home = entry->all->home;
     struct system_account *system = home->broker->system_hooks.arg;
+    struct value_exchanges *exchanges = &home->broker->value_exchanges;
     struct account *account = entry->account;
 
     if (entry->linked.claims != NULL) {
         account->has_new_streams = false;
         if (entry->needs_visit)
             last_values_note_reload(account, home->now_ns);
+        if (exchanges->account_changed != NULL)
+            exchanges->account_changed(exchanges, account);
         if (system != NULL && (entry->retired.claims == NULL ||
                                entry->retired.account.max_connections != account->max_connections))
             account_connections_limit_changed(system, account);

@@ -842,6 +842,15 @@ void value_exchange_options_changed(struct link *link, bool has_new_permissions)
         follow_option(link, a, has_new_permissions);
 }
 
+/* A leaf connection learns of the change like a client. */
+static void follow_account(struct value_exchanges *all, struct account *account)
+{
+    for (struct link_values *v = all->upstream; v != NULL; v = v->next) {
+        if (v->link->account == NULL && v->has_versions && !v->link->peer.is_closing)
+            follow_option(v->link, account, false);
+    }
+}
+
 void value_exchange_open(struct link *link, const char *server_id)
 {
     struct value_exchanges *all = all_of(link);
@@ -849,6 +858,7 @@ void value_exchange_open(struct link *link, const char *server_id)
     const struct leaf *leaf = leaf_of(&link->peer);
 
     all->step.act = on_step;
+    all->account_changed = follow_account;
     if (all->missed == NULL) /* lanes read it on other shards */
         all->missed = value_exchange_missed;
     values->link = link;

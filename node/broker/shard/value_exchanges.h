@@ -30,6 +30,8 @@ struct value_exchanges {
 
     /* value_exchange_missed(), for modules that cannot include it. It is set when the first link has opened. */
     void (*missed)(struct link *link, const struct account *account, struct bytes subject);
+    /* Set at the same time. Call it when the last_value of one account may have changed, without a reload. */
+    void (*account_changed)(struct value_exchanges *all, struct account *account);
 };
 
 /* Lets <step> run at <due_ns>, or earlier. If the timer cannot be set, the next PONG continues the exchanges. */

@@ -281,6 +281,13 @@ static bool apply_rules(struct shard *home, struct account *account)
     return is_complete;
 }
 
+void work_queues_apply(struct shard *home, struct account *account)
+{
+    if ((account->work_queues != NULL || account->work != NULL) && !apply_rules(home, account))
+        log_event(LOG_ERROR, "work_queue.missing", "account=%s reason=\"out of memory\"",
+                  account->name);
+}
+
 /* --- the end of a turn ------------------------------------------------------------------------ */
 
 static bool has_time(struct work_queue *q)
@@ -439,11 +446,8 @@ void work_queues_turn_end(struct shard *home)
     bool has_new_rank;
 
     for (struct account *a = broker->accounts.has_new_options ? broker->accounts.first : NULL;
-         a != NULL; a = accounts_next_local(a)) {
-        if ((a->work_queues != NULL || a->work != NULL) && !apply_rules(home, a))
-            log_event(LOG_ERROR, "work_queue.missing", "account=%s reason=\"out of memory\"",
-                      a->name);
-    }
+         a != NULL; a = accounts_next_local(a))
+        work_queues_apply(home, a);
     broker->accounts.has_new_options = false;
     if (work->first == NULL)
         return;
