@@ -208,8 +208,8 @@ struct account {
     _Atomic(const struct key_rules *) key_rules; /* of its queue groups */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
-    /* In operator mode, from its token. NULL: it is not loaded, has expired or was deleted. Any shard may use the claims
-     * until its turn ends, or take a reference. Other threads must not read the pointer. */
+    /* In operator mode, from its token. NULL: it is not loaded, has expired or was deleted. Any shard may use the
+     * claims until its turn ends, or take a reference. Other threads must not read the pointer. */
     _Atomic(struct account_claims *) claims;
     _Atomic bool
         is_withdrawn; /* it has lost its claims because resolver_preload no longer has it */
