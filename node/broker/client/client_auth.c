@@ -124,9 +124,8 @@ static enum status accept_client(struct peer *p, const struct user *user)
 
     connect_forget_secrets(&client_of(p)->connect);
     client_options_changed(p); /* the user may have its own max_payload */
-    if (st == STATUS_OK && user != NULL && user->kind == AUTH_OPERATOR &&
-        login_is_at_subscription_limit(p, 0))
-        st = STATUS_NO_SUBSCRIPTIONS_LEFT;
+    if (st == STATUS_OK)
+        st = login_check_subscription_limit(p);
     if (st == STATUS_OK)
         client_send_ok(client_of(p));
     return st;

@@ -360,6 +360,8 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     login->verification = NULL;
     login->has_task = false;
     peer_resume(p);
+    if (!p->is_closing) /* its own PING is not read yet, and it expects the PONG first */
+        keepalive_begin_pings(p, shard->now_ns);
     st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
     if (st != STATUS_OK)
         peer_refuse(p, st);
@@ -473,6 +475,12 @@ bool login_is_at_subscription_limit(const struct peer *p, uint32_t count)
 
     return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account) ||
            (user != NULL && count >= (uint32_t)user->max_subscriptions);
+}
+
+enum status login_check_subscription_limit(const struct peer *p)
+{
+    return has_operator(p) && login_is_at_subscription_limit(p, 0) ? STATUS_NO_SUBSCRIPTIONS_LEFT
+                                                                   : STATUS_OK;
 }
 
 /* --- reload and end --------------------------------------------------------------------------- */

@@ -173,6 +173,10 @@ void login_leave_account(struct peer *p, struct account *account);
 /* Whether a peer with <count> subscriptions has as many as the node, its account or its user allows. */
 bool login_is_at_subscription_limit(const struct peer *p, uint32_t count);
 
+/* For a peer that has just entered its account. As in nats-server, a token with the limit 0 closes it:
+ * STATUS_NO_SUBSCRIPTIONS_LEFT. */
+enum status login_check_subscription_limit(const struct peer *p);
+
 /* Returns the smallest max_payload of these three. */
 uint32_t login_payload_max(const struct peer *p, const struct account *account);
 

@@ -4,6 +4,7 @@
 #include "node/auth/operator/operator.h"
 #include "node/broker/client/client.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/link/link_interest.h"
 #include "node/broker/login/login.h"
 #include "node/broker/operator/account_links.h"
 #include "node/broker/operator/operator_login.h"
@@ -143,8 +144,9 @@ static void check_peer(const struct loaded_account *entry, struct peer *p)
     if (c != NULL)
         p->limits.payload_max = 0; /* as in nats-server, no INFO announces the new limit */
     p->kind->options_changed(p);
-    if (c != NULL && entry->has_fewer_subscriptions &&
-        login_is_at_subscription_limit(p, client_subscription_count(c)))
+    if (entry->has_fewer_subscriptions && !p->is_closing && login_of(p)->is_admitted &&
+        login_is_at_subscription_limit(p, c != NULL ? client_subscription_count(c)
+                                                    : (uint32_t)link_interest_count(link_of(p))))
         peer_close(p, STATUS_NO_SUBSCRIPTIONS_LEFT);
     if (p->is_closing) /* it may still point to the old imports */
         entry->all->callbacks.free_closing(p);

@@ -703,14 +703,13 @@ static void keep_closing(struct peer *p)
     (void)p; /* the test reads its error */
 }
 
-/* Gives the account "A" a token with these further members, at the start or by a reload. */
+/* Gives the account "A" a token with these members, at the start or by a reload. */
 static void set_token(const char *outer, const char *inner)
 {
     fixture.shards[0]->password_verifier = (struct verify_callbacks){.send = queue_task};
-    configure(
-        text_of("trusted_keys: %s\nresolver: MEMORY\nresolver_preload { %s: %s }", test_key("O"),
-                test_key("A"),
-                signed_token_with("O", "A", "account", outer, UNLIMITED_ACCOUNT "%s", inner)));
+    configure(text_of("trusted_keys: %s\nresolver: MEMORY\nresolver_preload { %s: %s }",
+                      test_key("O"), test_key("A"),
+                      signed_token_with("O", "A", "account", outer, "%s", inner)));
     if (fixture.broker.loaded_accounts == NULL)
         cr_assert(loaded_accounts_open(&loaded, fixture.shards[0],
                                        &(struct loaded_callbacks){.visit_shards = visit_shards,
@@ -731,11 +730,11 @@ static struct peer *open_with_token(const char *issuer, const char *limits)
     return p;
 }
 
-#define REVOKES_ALL ",'revocations':{'*':2000}"
+#define REVOKES_ALL UNLIMITED_ACCOUNT ",'revocations':{'*':2000}"
 
 static bool operator_token(void)
 {
-    set_token("", "");
+    set_token("", UNLIMITED_ACCOUNT);
     return is_refused(open_peer(), VIOLATION) &&
            is_refused(open_with_token("Another", UNLIMITED_USER), VIOLATION) &&
            accounts_find(&fixture.broker.accounts, bytes_of_str(test_key("Another"))) == NULL &&
@@ -747,7 +746,7 @@ static bool token_max_subscriptions(void)
     struct peer *p;
     bool has_room;
 
-    set_token("", "");
+    set_token("", UNLIMITED_ACCOUNT);
     p = open_with_token("A", "'subs':1,'payload':-1");
     subscribe(p, "a");
     has_room = count_of(hear(p), "-ERR") == 0;
@@ -755,12 +754,25 @@ static bool token_max_subscriptions(void)
     return has_room && count_of(hear(p), "-ERR 'maximum subscriptions exceeded'") == 1;
 }
 
+static bool token_leaves_no_subscriptions(void)
+{
+    struct peer *p;
+
+    set_token("", UNLIMITED_ACCOUNT);
+    p = open_with_token("A", UNLIMITED_USER);
+    subscribe(p, "a");
+    set_token("", "'limits':{'conn':-1,'leaf':-1,'payload':-1,'subs':1}");
+    run_tasks(UINT_MAX);
+    return is_refused(p, "maximum subscriptions exceeded") &&
+           is_refused(open_with_token("A", "'subs':0"), "maximum subscriptions exceeded");
+}
+
 static bool token_max_payload(void)
 {
     struct peer *p;
     bool has_room;
 
-    set_token("", "");
+    set_token("", UNLIMITED_ACCOUNT);
     p = open_with_token("A", "'subs':-1,'payload':0");
     publish(p, "a", "");
     has_room = answers_ping(p) && fixture.broker.losses.by_reason[LOSS_TOO_LARGE] == 0;
@@ -775,7 +787,7 @@ static bool account_token_expires(void)
 
     fixture.broker.system_hooks.wall_ns = NULL; /* the wall clock follows that of the shards */
     set_token(text_of("'exp':%llu", (unsigned long long)(fixture.now_ns / CLOCK_NS_A_SECOND) + 5),
-              "");
+              UNLIMITED_ACCOUNT);
     p = open_with_token("A", UNLIMITED_USER);
     pass(4);
     has_stayed = answers_ping(p);
@@ -790,7 +802,7 @@ static bool revoked_after(unsigned steps)
 {
     struct peer *p;
 
-    set_token("", "");
+    set_token("", UNLIMITED_ACCOUNT);
     p = begin_with_token("A", UNLIMITED_USER);
     run_tasks(steps);
     set_token("", REVOKES_ALL);
@@ -802,11 +814,24 @@ static bool leaves_after(unsigned steps)
 {
     struct peer *p;
 
-    set_token("", "");
+    set_token("", UNLIMITED_ACCOUNT);
     p = begin_with_token("A", UNLIMITED_USER);
     run_tasks(steps);
     fixture_part(p);
     return answers_ping(open_with_token("A", UNLIMITED_USER));
+}
+
+/* Clients take a PING in place of their first PONG for an error. */
+static bool no_ping_during_login(void)
+{
+    struct peer *p;
+
+    set_token("", UNLIMITED_ACCOUNT);
+    p = begin_with_token("A", UNLIMITED_USER);
+    pass(1.9);
+    run_tasks(UINT_MAX);
+    pass(1);
+    return count_of(hear(p), "PING") == 0 && answers_ping(p);
 }
 
 static void open_node(void)
@@ -910,10 +935,12 @@ static const struct row {
     {ROW(service_export), FOR_ALL},
     {ROW(operator_token), FOR_LOGINS},
     {ROW(token_max_subscriptions), FOR_LOGINS},
+    {ROW(token_leaves_no_subscriptions), FOR_LOGINS},
     {ROW(token_max_payload), FOR_LOGINS},
     {ROW(account_token_expires), FOR_LOGINS},
     {ROW(revoked_during_login), FOR_LOGINS},
     {ROW(leaves_during_login), FOR_LOGINS},
+    {ROW(no_ping_during_login), FOR_LOGINS},
 };
 
 static void check_cell(const struct row *row, size_t index)
