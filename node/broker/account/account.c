@@ -68,12 +68,17 @@ uint32_t account_payload_max(const struct account *account, int64_t node_max)
     return (uint32_t)(max >= 0 && max < node_max ? max : node_max);
 }
 
+/* A token always sets max_leafnodes, so there -1 means no limit at all. */
+static bool counts_leafs_as_clients(const struct account *account)
+{
+    return atomic_load(&account->max_leafnodes) < 0 && atomic_load(&account->claims) == NULL;
+}
+
 /* Whether max_connections is exceeded if this node has <clients> in the account. */
 static bool is_above_max_connections(const struct account *account, int64_t clients)
 {
     int64_t max = atomic_load(&account->max_connections);
-    int64_t leafs =
-        atomic_load(&account->max_leafnodes) < 0 ? atomic_load(&account->leaf_logins) : 0;
+    int64_t leafs = counts_leafs_as_clients(account) ? atomic_load(&account->leaf_logins) : 0;
 
     return max >= 0 && clients + leafs + (int64_t)atomic_load(&account->remote_connections) > max;
 }
@@ -82,8 +87,9 @@ bool account_has_too_many_leafs(const struct account *account)
 {
     int64_t max = atomic_load(&account->max_leafnodes);
 
-    return max >= 0 ? atomic_load(&account->leaf_logins) > max
-                    : is_above_max_connections(account, atomic_load(&account->connections));
+    return counts_leafs_as_clients(account)
+               ? is_above_max_connections(account, atomic_load(&account->connections))
+               : max >= 0 && atomic_load(&account->leaf_logins) > max;
 }
 
 bool account_enter(struct account *account)

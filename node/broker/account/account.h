@@ -289,8 +289,8 @@ uint32_t account_payload_max(const struct account *account, int64_t node_max);
 bool account_enter(struct account *account);
 void account_leave(struct account *account);
 
-/* Whether <leaf_logins> is above max_leafnodes. An account without that limit counts leaf nodes towards max_connections
- * instead, together with its clients. Any thread. */
+/* Whether <leaf_logins> is above max_leafnodes. A configured account without that limit counts leaf nodes towards
+ * max_connections instead, together with its clients. Any thread. */
 bool account_has_too_many_leafs(const struct account *account);
 
 /* Adds a client's subscription to the interest, and tells other nodes later. On failure nothing

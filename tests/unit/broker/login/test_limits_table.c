@@ -767,6 +767,21 @@ static bool token_leaves_no_subscriptions(void)
            is_refused(open_with_token("A", "'subs':0"), "maximum subscriptions exceeded");
 }
 
+/* Clients count only towards "conn", and leaf nodes only towards "leaf". */
+static bool token_max_connections(void)
+{
+    bool is_leaf = column->peer_type == PEER_LEAF;
+
+    set_token("", text_of("'limits':{'conn':%d,'leaf':%d,'subs':-1}", is_leaf ? -1 : 1,
+                          is_leaf ? 1 : -1));
+    if (!answers_ping(open_with_token("A", UNLIMITED_USER)) ||
+        !is_refused(open_with_token("A", UNLIMITED_USER), ACCOUNT_IS_FULL))
+        return false;
+    set_token("", is_leaf ? "'limits':{'leaf':-1,'subs':-1}" : "'limits':{'conn':-1,'subs':-1}");
+    run_tasks(UINT_MAX);
+    return answers_ping(open_with_token("A", UNLIMITED_USER));
+}
+
 static bool token_max_payload(void)
 {
     struct peer *p;
@@ -936,6 +951,7 @@ static const struct row {
     {ROW(operator_token), FOR_LOGINS},
     {ROW(token_max_subscriptions), FOR_LOGINS},
     {ROW(token_leaves_no_subscriptions), FOR_LOGINS},
+    {ROW(token_max_connections), FOR_LOGINS},
     {ROW(token_max_payload), FOR_LOGINS},
     {ROW(account_token_expires), FOR_LOGINS},
     {ROW(revoked_during_login), FOR_LOGINS},
