@@ -186,7 +186,7 @@ uint32_t login_payload_max(const struct peer *p, const struct account *account);
  * its reference to *user, also after an error.
  *   STATUS_NOT_AUTHORIZED   the user is gone, has other credentials, or may not use this type of connection
  *   STATUS_ACCOUNT_CHANGED  the user has another account, or has to show its token again
- *   STATUS_AUTH_REVOKED, STATUS_ACCOUNT_EXPIRED  in operator mode, where a new token of the account counts as a reload */
+ *   STATUS_AUTH_REVOKED, STATUS_ACCOUNT_EXPIRED  in operator mode, where a new token counts as a reload */
 enum status login_find_again(struct peer *p, const struct user **user);
 
 /* Call it before the peer is freed, when it has no subscriptions. It cancels a running check. */

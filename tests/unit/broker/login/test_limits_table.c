@@ -8,9 +8,9 @@
 #include "node/auth/credentials.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/operator/loaded_accounts.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_operator.h"
 #include "tests/unit/broker/fake_route.h"
 #include "tests/unit/support/signed_token.h"
 
@@ -666,54 +666,14 @@ static bool service_export(void)
 
 /* --- operator mode ---------------------------------------------------------------------------- */
 
-static struct loaded_accounts loaded;
-static struct task *tasks[16]; /* all are for the home shard */
-static unsigned tasks_sent, tasks_done;
-
-static void queue_task(void *arg, struct shard *from, struct task *task, unsigned to)
-{
-    (void)arg, (void)from;
-    cr_assert(to == SHARD_HOME && tasks_sent - tasks_done < 16);
-    tasks[tasks_sent++ % 16] = task;
-}
-
-/* Runs up to <count> tasks. */
-static void run_tasks(unsigned count)
-{
-    while (count-- > 0 && tasks_done < tasks_sent) {
-        struct task *task = tasks[tasks_done++ % 16];
-
-        if (task->work != NULL && !task->is_abandoned)
-            task->work(task);
-        task->done(task, fixture.shards[SHARD_HOME]);
-    }
-    pass(0.001);
-}
-
-static void visit_shards(void *arg, void (*visit)(void *context, struct shard *shard),
-                         void *context)
-{
-    (void)arg;
-    for (unsigned i = 0; i < fixture.shard_count; i++)
-        visit(context, fixture.shards[i]);
-}
-
-static void keep_closing(struct peer *p)
-{
-    (void)p; /* the test reads its error */
-}
-
 /* Gives the account "A" a token with these members, at the start or by a reload. */
 static void set_token(const char *outer, const char *inner)
 {
-    fixture.shards[0]->password_verifier = (struct verify_callbacks){.send = queue_task};
     configure(text_of("trusted_keys: %s\nresolver: MEMORY\nresolver_preload { %s: %s }",
                       test_key("O"), test_key("A"),
                       signed_token_with("O", "A", "account", outer, "%s", inner)));
     if (fixture.broker.loaded_accounts == NULL)
-        cr_assert(loaded_accounts_open(&loaded, fixture.shards[0],
-                                       &(struct loaded_callbacks){.visit_shards = visit_shards,
-                                                                  .free_closing = keep_closing}));
+        fake_operator_open();
 }
 
 static struct peer *begin_with_token(const char *issuer, const char *limits)
@@ -856,19 +816,10 @@ static void open_node(void)
     fake_leafs_begin();
 }
 
-static void close_node(void)
-{
-    run_tasks(UINT_MAX);
-    loaded_accounts_stop(&loaded);
-    fixture_close();
-    loaded_accounts_fini(&loaded);
-    loaded = (struct loaded_accounts){0};
-}
-
 static bool holds_after_each_step(bool (*holds)(unsigned steps))
 {
     for (unsigned steps = 0; steps < 8; steps++) {
-        close_node();
+        fake_operator_close();
         open_node();
         if (!holds(steps))
             return false;
@@ -967,7 +918,7 @@ static void check_cell(const struct row *row, size_t index)
         return;
     open_node();
     cr_expect(row->holds(), "%s does not hold for a %s", row->name, column->name);
-    close_node();
+    fake_operator_close();
 }
 
 Test(limits_table, each_rule_holds_for_each_kind_of_connection)
