@@ -314,10 +314,11 @@ enum status login_check(struct peer *p)
         return rules->accept(p, result.user);
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
-    if (has_operator(p))
+    if (has_operator(p)) {
         return connect->jwt != NULL || auth_of(p)->trust->default_sentinel != NULL
                    ? p->shard->broker->begin_operator_login(p)
                    : refuse_login(p, "CONNECT has no jwt");
+    }
     verdict = credentials_check(auth_of(p), &credentials, &result);
     asks_service =
         callout_decides(auth_of(p)->callout, result.user,
@@ -491,7 +492,7 @@ enum status login_find_again(struct peer *p, const struct user **user)
     bool is_token_user = login->user != NULL && login->user->kind == AUTH_JWT;
     bool is_found;
 
-    if (has_operator(p))
+    if (has_operator(p) && login->user != NULL)
         return judge_by_account(p, login->user, user);
     if (login_is_required(p) && login->has_credentials && login->verification == NULL) {
         *user = find_current(p, login->user);
