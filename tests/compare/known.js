@@ -203,7 +203,7 @@ const KNOWN = [
             rule.key === 'subs' && !(rule.account && rule.when) && setup.steps.some(({ action }) => action === 'reload'),
     },
     {
-        line: 'They also count towards the `max_connections` of an account that has no `max_leafnodes`.',
+        line: 'They also count towards the `max_connections` of an account that has no `max_leafnodes`',
         omits: ({ key, owner, account }, setup) =>
             key === 'conn' && setup.remotes.some((remote) => remote.hub === owner && remote.hubAccount === account),
     },
