@@ -114,8 +114,9 @@ static void read_resolver(struct auth_reading *r, const struct conf_value *value
     struct bytes text = bytes_of_str(type == NULL ? "" : text_of(type));
 
     if (type == value && text.len > 4 && strncasecmp(text.data, "URL(", 4) == 0) {
-        const char *url = text.data + 4 + strspn(text.data + 4, "\" ");
+        const char *url = text.data + strcspn(text.data, "(");
 
+        url += strspn(url, "(\" ");
         set_url(r, value->place, bytes_of(url, strcspn(url, "\" )")), "");
     } else if (type != value &&
                (bytes_equal_nocase(text, "full") || bytes_equal_nocase(text, "cache"))) {
