@@ -87,7 +87,7 @@ static bool find_member_here(struct interest_entry *entry, void *arg)
  * the sender has served its own members. */
 static bool may_return(const struct delivery *d)
 {
-    return d->current.rule.groups != GROUPS_ALL;
+    return d->current.rule.groups != GROUPS_ALL && d->source.kind != SOURCE_REFUSED_RENAMED;
 }
 
 static bool find_next_node(struct interest_entry *entry, void *arg)
@@ -317,8 +317,9 @@ struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct pee
 /* Sends the chain of messages to the home shard. */
 static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t first)
 {
+    enum source_kind kind = may_return(shard->delivery) ? SOURCE_REFUSED : SOURCE_REFUSED_RENAMED;
     struct shard_batch batch =
-        delivery_chain_for_shard(shard->delivery, SHARD_HOME, SOURCE_REFUSED, names, first);
+        delivery_chain_for_shard(shard->delivery, SHARD_HOME, kind, names, first);
 
     shard_messages_send(shard, &batch);
     return batch.count;
@@ -331,8 +332,7 @@ static void lose_chain(struct shard *shard, enum loss reason, uint16_t first)
     const struct delivery *d = shard->delivery;
     uint32_t count = 0;
 
-    for (uint32_t at = first; at != BATCH_END && d->current.rule.groups != GROUPS_ALL;
-         at = d->scratch.next[at])
+    for (uint32_t at = first; at != BATCH_END && may_return(d); at = d->scratch.next[at])
         count++;
     delivery_lose(shard, reason, count, NULL);
 }

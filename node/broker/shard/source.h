@@ -33,8 +33,9 @@ enum source_kind {
     SOURCE_HUB_RENAMED,
     /* The message is only for a queue group, and has already been to other servers: see queue_reroute.h. */
     SOURCE_ROUTE_REROUTED,
-    SOURCE_LEAF_REROUTED, /* also from a hub */
-    SOURCE_REFUSED,       /* this node cannot or may not deliver it to its queue groups */
+    SOURCE_LEAF_REROUTED,   /* also from a hub */
+    SOURCE_REFUSED,         /* this node cannot or may not deliver it to its queue groups */
+    SOURCE_REFUSED_RENAMED, /* the same for SOURCE_LEAF_RENAMED, from another shard */
     SOURCE_STORED, /* a last value that has come from another server: see session/value_exchange.h */
     /* Another shard has chosen this one. */
     SOURCE_SHARD,
