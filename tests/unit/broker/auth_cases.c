@@ -79,6 +79,7 @@ void configure(const char *text)
             .authorization = conf_find(conf_root(current.conf), "authorization"),
             .accounts = conf_find(conf_root(current.conf), "accounts"),
             .default_js_domain = conf_find(conf_root(current.conf), "default_js_domain"),
+            .mappings = conf_find(conf_root(current.conf), "mappings"),
             .unrouted = conf_find(conf_root(current.conf), "unrouted"),
             .last_value = conf_find(conf_root(current.conf), "last_value"),
             .work_queues = conf_find(conf_root(current.conf), "work_queues"),

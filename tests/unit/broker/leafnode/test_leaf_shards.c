@@ -58,6 +58,31 @@ Test(leaf_shards, message_reaches_each_connection_once_wherever_it_is)
     cr_expect_eq(count_of(fake_route_heard(other_node), "news 2\r\nhi\r\n"), 1);
 }
 
+static struct leaf *node_of_west_joins(const char *name, unsigned shard)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(leaf, text_of("CONNECT {\"name\":\"%s\",\"version\":\"2.10.0-natter\","
+                                "\"cluster\":\"west\",\"remote_account\":\"A\"}\r\n",
+                                name));
+    fake_leaf_heard(leaf);
+    return fake_leaf_moves(leaf, shard);
+}
+
+/* The sender's cluster has already served its own member. */
+Test(leaf_shards, mapped_message_does_not_return_for_a_queue_group)
+{
+    struct leaf *sender, *neighbour;
+
+    configure("mappings { old.x: new.x }");
+    sender = node_of_west_joins("west-1", 1);
+    neighbour = node_of_west_joins("west-2", 2);
+    fake_leaf_say(neighbour, "LS+ *.x q 1\r\n");
+    fake_leaf_say(sender, "LMSG old.x 2\r\nhi\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(sender), "LMSG"), 0);
+    cr_expect_eq(count_of(fake_leaf_heard(neighbour), "LMSG"), 0);
+}
+
 Test(leaf_shards, messages_between_other_shards_leave_the_home_shard_alone)
 {
     struct leaf *west = natter_joins("west", 1);
