@@ -254,7 +254,10 @@ const KNOWN = [
         explains: (difference, setup) =>
             difference.queue &&
             natterDeliversMore(difference) &&
-            difference.actual.length === 1 &&
+            // A stream import can bring the message to the same group under a second subject.
+            (difference.actual.length === 1 ||
+                (difference.actual.length === difference.expected.length + 1 &&
+                    rulesOf(setup, 'import').some(({ type }) => type === 'stream'))) &&
             renamingsAfar(setup, difference).length > 0 &&
             membersFor(setup, difference).some(({ queue }) => queue !== difference.queue),
     },
@@ -403,6 +406,15 @@ const KNOWN = [
         explains: (difference, setup) =>
             isClosedOnlyByNatsServers(difference, setup) &&
             setup.steps.some(({ id, size }) => id === difference.round && size > 0),
+    },
+    {
+        // With the token in its header, nats-server's request is above a small max_payload.
+        line: 'With an operator, pages, events and `Nats-Request-Info` have no `jwt`',
+        explains: (difference, setup) =>
+            isClosedOnlyByNatsServers(difference, setup) &&
+            setup.servers.some(({ site }) => operatorOf(setup, site)) &&
+            rulesOf(setup, 'import').some(({ type }) => type === 'service') &&
+            setup.rules.some(({ key }) => /payload/.test(key)),
     },
     {
         line: "A subscription to one of JetStream's subjects never closes a leaf connection.",
