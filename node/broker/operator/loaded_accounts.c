@@ -41,7 +41,9 @@ static void remove_entry(struct loaded_account *entry)
 {
     timers_cancel(&entry->all->home->timers, &entry->deadline.timer);
     table_remove(&entry->all->by_key, bytes_hash(bytes_of_str(entry->key)), entry);
+#ifndef __clang_analyzer__ /* it cannot follow the counts, and takes each release for the last one */
     free(entry);
+#endif
 }
 
 static void remove_if_needless(struct loaded_account *entry)
@@ -333,7 +335,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
         }
     }
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
-    if (claims == NULL && entry->claims != NULL)
+    if (claims == NULL && entry->claims != NULL && entry->account != NULL)
         entry->account->is_withdrawn = is_withdrawn;
     if (claims != NULL || before != NULL) /* anybody can cause a fetch that fails */
         loaded_accounts_change(entry);

@@ -10,6 +10,7 @@
 #include "node/broker/operator/loaded_accounts.h"
 #include "node/broker/shard/broker.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -112,12 +113,13 @@ static void on_back_from_home(struct task *task, struct shard *shard)
     if (p == NULL)
         return;
     account = l->held == NULL ? NULL : l->held->claims;
-    if (account == NULL)
+    if (account == NULL) {
         reason = l->held == NULL ? l->refusal : "the account has ended";
-    else
+    } else {
         reason = nats_jwt_peek(&l->claims.jwt,
                                bytes_of_str(l->token != NULL ? l->token : connect_of(p)->jwt),
                                NATS_JWT_USER);
+    }
     if (reason != NULL)
         end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);
     else
@@ -233,6 +235,7 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
         free_login(&l->task);
         return STATUS_VERIFIER_FULL;
     }
+    assert(login_of(p) != NULL);
     memcpy(l->nonce, login_of(p)->nonce, sizeof l->nonce);
     login_wait(p, &l->task);
     task_send(p->shard, &l->task, l->shard);
