@@ -102,10 +102,11 @@ const struct user *auth_find_again(const struct auth *auth, const struct user *u
 {
     const struct user *current = &auth->sole;
 
-    if (user->is_issued)
+    if (user->is_issued) {
         return auth_has_account(auth, user->account) && !callout_is_exposed(auth->callout, user)
                    ? user
                    : NULL;
+    }
     if (auth->kind == AUTH_OPEN)
         return current;
     if (auth->kind != user->kind)

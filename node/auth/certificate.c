@@ -150,11 +150,12 @@ void certificate_add_pem(struct certificate **certificate, struct bytes der)
     if (*certificate == NULL && (*certificate = calloc(1, sizeof **certificate)) == NULL)
         return;
     buffer_put_str(&pem, "-----BEGIN CERTIFICATE-----\n");
-    for (size_t at = 0; at < der.len; at += 48)
+    for (size_t at = 0; at < der.len; at += 48) {
         buffer_printf(&pem, "%s\n",
                       sodium_bin2base64(line, sizeof line, (const uint8_t *)der.data + at,
                                         der.len - at < 48 ? der.len - at : 48,
                                         sodium_base64_VARIANT_ORIGINAL));
+    }
     buffer_put_str(&pem, "-----END CERTIFICATE-----\n");
     (*certificate)->pem = buffer_finish(&pem);
 }

@@ -85,7 +85,8 @@ static void put_client(struct buffer *out, struct peer *p, const struct connect_
     json_put_open(out, "client_info", '{');
     json_put_str(out, "host", p->ip);
     json_put_number(out, "id", p->cid);
-    json_put_str_if(out, "user", user == NULL && facts != NULL ? shown->nkey : user);
+    json_put_str_if(out, "user",
+                    user == NULL && shown != NULL && facts != NULL ? shown->nkey : user);
     json_put_str_if(out, "name", connect->name);
     json_put_str_if(out, "name_tag", facts == NULL ? NULL : facts->name);
     if (facts != NULL && json_array_size(facts->tags) > 0) {
