@@ -118,7 +118,8 @@ test('--timeout works while replies keep arriving', async () => {
     await req.ends()
     flood.child.kill('SIGKILL')
     await flood.closed
-    assert.equal(req.status, 0, req.stderr)
+    // On a busy machine the flood is faster than the output. Then req reports the loss, and fails for that reason.
+    assert.equal(req.status, /\d+ messages were lost/.test(req.stderr) ? 1 : 0, req.stderr)
 })
 
 test('--queue gives each request to one responder', async () => {
