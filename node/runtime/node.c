@@ -73,12 +73,15 @@ static void on_addresses_changed(void *arg)
 
 static void free_idle_accounts(struct node *node, void *arg)
 {
+    uint64_t freed = node->broker.accounts.freed;
     struct shard *shards[SHARDS_MAX];
 
     (void)arg;
     for (unsigned i = 0; i < node->worker_count; i++)
         shards[i] = &node->workers[i].shard;
     idle_accounts_free(&node->idle_accounts, shards, node->worker_count);
+    if (node->broker.accounts.freed != freed)
+        worker_trim_soon(&node->workers[SHARD_HOME]);
 }
 
 static void look_for_idle_accounts(struct ev_loop *loop, ev_timer *timer, int events)
