@@ -309,7 +309,7 @@ static void put_operator(struct page *page, const struct auth *auth)
 /* Lookup daemons report these as problems: see lookupd/registry/members/condition.h. */
 static void put_condition(struct page *page, const struct monitor_facts *facts)
 {
-    struct last_value_stats last_values = {0};
+    struct last_value_stats last_values = facts->broker->accounts.last_values.freed;
 
     for (const struct account *a = facts->broker->accounts.first; a != NULL;
          a = accounts_next_local(a))

@@ -161,7 +161,7 @@ struct work_hooks {
     void (*receive)(struct shard *shard, const struct shard_messages_record *record,
                     const struct event *message);
     void (*client_left)(struct client *c); /* one with <has_jobs> */
-    void (*free)(struct account *account); /* after all clients and shards */
+    void (*free)(struct account *account); /* while the shards are stopped or gone */
 };
 
 struct account {

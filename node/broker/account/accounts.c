@@ -9,6 +9,13 @@
 static_assert(AUTH_ACCOUNT_NAME_MAX <= ACCOUNT_NAME_MAX, "configured names are valid");
 static_assert(AUTH_ACCOUNTS_MAX <= ACCOUNTS_MAX / 4, "configured accounts always have room");
 
+/* Each page but the first has its accounts in one piece. Vacant accounts that were scattered over the heap would keep
+ * most of it from returning to the system. */
+struct further_page {
+    struct account_page page; /* first */
+    struct account accounts[ACCOUNTS_A_PAGE];
+};
+
 void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks)
 {
     *accounts =
@@ -19,18 +26,23 @@ void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks
                           .last_values = {.due_ns = UINT64_MAX, .presence_due_ns = UINT64_MAX}};
 }
 
+static void free_stores(struct account *account)
+{
+    last_values_fini(account);
+    if (account->work != NULL)
+        atomic_load(&account->work_hooks)->free(account);
+}
+
 void accounts_fini(struct accounts *accounts)
 {
     for (uint32_t i = 0; i < accounts->count; i++) {
         struct account *account = accounts_at(accounts, i);
 
-        last_values_fini(account);
-        if (account->work != NULL)
-            atomic_load(&account->work_hooks)->free(account);
-        if (account->is_owned) {
+        free_stores(account);
+        if (account->is_owned)
             account_fini(account);
+        if (account->is_owned && i < ACCOUNTS_A_PAGE)
             free(account);
-        }
     }
     for (size_t i = 1; i < ACCOUNTS_MAX / ACCOUNTS_A_PAGE; i++)
         free(accounts->pages[i]);
@@ -176,8 +188,13 @@ static bool add_vacant(struct accounts *accounts)
     if (*page == NULL && accounts->more_buckets == NULL)
         accounts->more_buckets = calloc(ACCOUNTS_MORE_BUCKETS, sizeof *accounts->more_buckets);
     if (*page == NULL && accounts->more_buckets != NULL)
-        *page = calloc(1, sizeof **page);
-    if (*page == NULL || (account = malloc(sizeof *account)) == NULL)
+        *page = calloc(1, sizeof(struct further_page));
+    if (*page == NULL)
+        return false;
+    account = accounts->count < ACCOUNTS_A_PAGE
+                  ? malloc(sizeof *account)
+                  : &((struct further_page *)*page)->accounts[accounts->count % ACCOUNTS_A_PAGE];
+    if (account == NULL)
         return false;
     account_clear(account, accounts->lock.callbacks);
     leave_vacant(accounts, account);
@@ -215,6 +232,8 @@ void accounts_free(struct accounts *accounts, struct account *account)
     account_configure(account, NULL);
     if (accounts->on_free != NULL)
         accounts->on_free(accounts->on_free_arg, account);
+    free_stores(account);
+    accounts->freed_inserts += account->interest.added_count;
     before = atomic_load(bucket_of(account));
     while (before != account && before->next_in_bucket != account)
         before = before->next_in_bucket;

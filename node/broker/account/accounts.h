@@ -62,6 +62,7 @@ struct accounts {
     _Atomic uint32_t local_count;
     _Atomic uint32_t sizes[ACCOUNT_SETS];
     uint64_t freed;           /* since the start */
+    uint64_t freed_inserts;   /* the subscriptions that these accounts have had */
     _Atomic uint64_t ignored; /* names from other nodes, because there are too many accounts */
     struct account *first;
     struct account *vacant;         /* linked by <next_in_bucket> */
@@ -78,7 +79,10 @@ struct accounts {
     /* Optional: called in the same way before some local accounts with <is_idle> are freed. It may save any of them
      * with <is_needed>. */
     void (*on_sweep)(void *arg);
-    void *on_free_arg;                                   /* for both */
+    /* Called in the same way for an account with <is_loaded> that is unused but for interest, and has rules of
+     * last_value or work_queues. The function must take these rules away soon. */
+    void (*on_idle_rules)(void *arg, struct account *account);
+    void *on_free_arg;                                   /* for all three */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
     _Atomic(struct account *) *_Atomic more_buckets;     /* NULL until there is a second page */
     struct account_page *pages[ACCOUNTS_MAX / ACCOUNTS_A_PAGE];

@@ -504,7 +504,8 @@ bool history_tick(struct last_value_store *store)
         h->progress.settled = h->settling;
         cover_all(h, &h->settling);
     }
-    if (first == NULL || KEPT_OF(first, by_expiry)->expires_ns > (uint64_t)store->now_ns)
+    if (first == NULL || (KEPT_OF(first, by_expiry)->expires_ns > (uint64_t)store->now_ns &&
+                          atomic_load(&store->rule_count) > 0))
         return false;
     remove_kept(store, KEPT_OF(first, by_expiry), true);
     return true;
@@ -514,7 +515,6 @@ void history_free(struct last_value_store *store)
 {
     if (store->history == NULL)
         return;
-    store->all->largest = store; /* other stores may be gone */
     while (history_evict(store))
         continue;
     table_fini(&store->history->subjects);

@@ -80,6 +80,19 @@ uint64_t last_values_number(const struct account *account)
     return atomic_fetch_add(&account->all_last_values->number, 0); /* a load would order nothing */
 }
 
+bool last_values_are_empty(const struct account *account)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    bool is_empty;
+
+    if (store == NULL)
+        return true;
+    stored_read(store, 0);
+    is_empty = store->by_subject == NULL && store->notice_bytes == 0 && store->kept_count == 0;
+    stored_read_end(store);
+    return is_empty;
+}
+
 void last_values_add_stats(const struct account *account, struct last_value_stats *sum)
 {
     struct last_value_store *store = atomic_load(&account->last_values);
@@ -238,6 +251,8 @@ static struct last_value_store *new_store(struct account *account)
     store->merged_ns = store->reloaded_ns = INT64_MIN;
     store->lock.callbacks = account->lock.callbacks;
     store->next = all->first;
+    if (store->next != NULL)
+        store->next->previous = store;
     if (all->largest == NULL)
         all->largest = store;
     all->first = store;
@@ -297,6 +312,24 @@ void last_values_set_subscribed(struct account *account, bool is_subscribed)
     }
 }
 
+static void unlist_store(struct last_value_store *store)
+{
+    struct last_values *all = store->all;
+
+    if (store->previous == NULL)
+        all->first = store->next;
+    else
+        store->previous->next = store->next;
+    if (store->next != NULL)
+        store->next->previous = store->previous;
+    if (all->ticked == store)
+        all->ticked = store->next;
+    if (all->largest == store)
+        all->largest = all->first;
+    all->freed.evicted += store->stats.evicted;
+    all->freed.refused += store->stats.refused;
+}
+
 void last_values_fini(struct account *account)
 {
     struct last_value_store *store = atomic_load(&account->last_values);
@@ -310,6 +343,7 @@ void last_values_fini(struct account *account)
     table_fini(&store->by_hash);
     stored_free_presence(store);
     history_free(store);
+    unlist_store(store);
     free(store->gone);
     free(store);
     atomic_store(&account->last_values, NULL);

@@ -7,7 +7,7 @@
  *
  * Cursors and sweeps remember a key, not an entry. So entries can be freed at any time.
  *
- * Threads    Everything needs the store's lock, except the atomics, <all>, <account> and <next>. */
+ * Threads    Everything needs the store's lock, except the atomics, <all>, <account>, <next> and <previous>. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LAST_VALUE_STORE_H
 #define NATTER_NODE_BROKER_ACCOUNT_LAST_VALUE_STORE_H
 
@@ -68,6 +68,7 @@ struct last_value_store {
     struct last_values *all;
     struct account *account;
     struct last_value_store *next;
+    struct last_value_store *previous;
     struct account_lock lock;
     int64_t now_ns;  /* the latest time that a writer has passed */
     bool needs_room; /* the stores have too much memory, and a larger one must give way */
@@ -183,7 +184,7 @@ static inline bool stored_has_many_notices(const struct last_value_store *store)
 
 void stored_add_notice(struct last_value_store *store, struct bytes subject, enum value_end why);
 
-/* Also frees the collected notices of all accounts. */
+/* If the store has notices, it also frees the collected ones of all accounts. */
 void stored_free_presence(struct last_value_store *store);
 
 /* --- history.c ------------------------------------------------------------------------------- */
@@ -196,7 +197,7 @@ void stored_count_bytes(struct last_value_store *store, uint64_t added, uint64_t
 void stored_evict_some(struct last_value_store *store);
 
 /* In history.c. history_new() returns NULL when out of memory. history_evict() frees the oldest message, and
- * history_tick() one that has expired; both return false if there is none. */
+ * history_tick() one that has expired, or any if no rule is left; both return false if there is none. */
 struct history *history_new(void);
 bool history_evict(struct last_value_store *store);
 bool history_tick(struct last_value_store *store);

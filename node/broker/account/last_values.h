@@ -55,6 +55,14 @@ struct value_notices {
     struct value_notice *newest;
 };
 
+struct last_value_stats {
+    uint64_t values;
+    uint64_t deletions; /* that are remembered */
+    uint64_t bytes;     /* of both, as the limits count them */
+    uint64_t evicted;   /* values and deletions that made room, since the start */
+    uint64_t refused;   /* messages that could not be stored, since the start */
+};
+
 /* State that the stores of all accounts share. Part of struct accounts. */
 struct last_values {
     struct peer *peer; /* of the node's own subscriptions */
@@ -67,6 +75,8 @@ struct last_values {
 
     _Atomic(struct last_value_store *) first;
     _Atomic(struct last_value_store *) largest; /* as far as known */
+
+    struct last_value_stats freed; /* <evicted> and <refused> of the accounts that were freed */
 
     /* the home shard's */
     uint64_t peak_bytes;             /* since <wants_trim> was set */
@@ -222,7 +232,10 @@ bool last_values_configure(struct account *account, const struct last_value_opti
  * runs. */
 void last_values_set_subscribed(struct account *account, bool is_subscribed);
 
-/* Frees the account's store, when the node ends. */
+/* Whether the account has no value, deletion, message of a history, or notice. */
+bool last_values_are_empty(const struct account *account);
+
+/* Frees the account's store, while all shards are stopped. Unless the node ends, the store must be empty. */
 void last_values_fini(struct account *account);
 
 /* Sets the node's memory budget; 0: it has none. While memory is short, a store with more than a sixteenth of it does
@@ -247,14 +260,6 @@ typedef bool last_values_is_over_fn(void *arg);
  * last_values_next_due(). */
 void last_values_tick(struct last_values *all, uint64_t now_ns, last_values_is_over_fn *is_over,
                       void *arg);
-
-struct last_value_stats {
-    uint64_t values;
-    uint64_t deletions; /* that are remembered */
-    uint64_t bytes;     /* of both, as the limits count them */
-    uint64_t evicted;   /* values and deletions that made room, since the start */
-    uint64_t refused;   /* messages that could not be stored, since the start */
-};
 
 /* Adds the account's figures to <sum>. */
 void last_values_add_stats(const struct account *account, struct last_value_stats *sum);

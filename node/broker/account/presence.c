@@ -419,7 +419,7 @@ void stored_free_presence(struct last_value_store *store)
     void *item;
 
     append_notices(&store->all->notices, &store->notices);
-    while ((item = store->all->notices.oldest) != NULL) {
+    while (store->notice_bytes > 0 && (item = store->all->notices.oldest) != NULL) {
         store->all->notices.oldest = store->all->notices.oldest->newer;
         free(item);
     }

@@ -37,19 +37,33 @@ static void drop_claims(struct loaded_account *entry)
     linked_account_fini(&entry->linked);
 }
 
-static void remove_entry(struct loaded_account *entry)
+static void send_task(struct loaded_accounts *all)
 {
-    timers_cancel(&entry->all->home->timers, &entry->deadline.timer);
-    table_remove(&entry->all->by_key, bytes_hash(bytes_of_str(entry->key)), entry);
-#ifndef __clang_analyzer__ /* it cannot follow the counts, and takes each release for the last one */
-    free(entry);
-#endif
+    if (!all->is_task_sent)
+        task_send(all->home, &all->task, SHARD_HOME);
+    all->is_task_sent = true;
 }
 
+/* The task frees the entry, so the callers' pointers stay valid. */
 static void remove_if_needless(struct loaded_account *entry)
 {
-    if (entry->holds == 0 && entry->uses == 0 && entry->account == NULL)
-        remove_entry(entry);
+    struct loaded_accounts *all = entry->all;
+
+    if (entry->holds > 0 || entry->uses > 0 || entry->account != NULL)
+        return;
+    timers_cancel(&all->home->timers, &entry->deadline.timer);
+    table_remove(&all->by_key, bytes_hash(bytes_of_str(entry->key)), entry);
+    entry->next_changed = all->removed;
+    all->removed = entry;
+    send_task(all);
+}
+
+static void free_removed(struct loaded_accounts *all)
+{
+    for (struct loaded_account *next; all->removed != NULL; all->removed = next) {
+        next = all->removed->next_changed;
+        free(all->removed);
+    }
 }
 
 void loaded_accounts_release(struct loaded_account *entry)
@@ -107,9 +121,7 @@ void loaded_accounts_change(struct loaded_account *entry)
     entry->is_changed = true;
     entry->next_changed = all->changed;
     all->changed = entry;
-    if (!all->is_task_sent)
-        task_send(all->home, &all->task, SHARD_HOME);
-    all->is_task_sent = true;
+    send_task(all);
 }
 
 /* An account without claims keeps its limits and mappings, because its clients publish until they are closed. */
@@ -123,6 +135,10 @@ static void configure_account(struct loaded_account *entry)
     entry->retired = entry->linked;
     is_complete =
         account_links_make(entry, entry->claims != NULL ? entry->claims : entry->retired.claims);
+    if (entry->is_unloaded) {
+        entry->linked.account.last_value.rule_count = 0;
+        entry->linked.account.work_queues.rule_count = 0;
+    }
     if (!account_configure(account, &entry->linked.account) || !is_complete)
         log_ratelimited(LOG_ERROR, "account.incomplete", "account=%s reason=\"out of memory\"",
                         entry->key);
@@ -249,6 +265,7 @@ static void on_changes_due(struct task *task, struct shard *home)
     (void)task;
     all->is_task_sent = false;
     apply_changes(all);
+    free_removed(all);
 }
 
 /* --- tokens ----------------------------------------------------------------------------------- */
@@ -340,6 +357,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     if (claims != NULL || before != NULL) /* anybody can cause a fetch that fails */
         loaded_accounts_change(entry);
     entry->claims = claims;
+    entry->is_unloaded &= claims == NULL;
     set_deadline(entry);
     account_links_note_claims(entry, before);
     account_claims_unref(before);
@@ -384,12 +402,27 @@ static void on_changed(void *all, struct account_claims *claims)
     apply_changes(all);
 }
 
+/* Takes the claims away, and also the last values and work queues. An account that has only expired keeps those. */
+static void unload(struct loaded_account *entry, bool is_withdrawn)
+{
+    entry->is_unloaded = true;
+    if (entry->account != NULL)
+        loaded_accounts_change(entry);
+    set_claims(entry, NULL, is_withdrawn);
+}
+
+static void on_idle_rules(void *all, struct account *account)
+{
+    account->claims = NULL; /* at once, so that the next login loads the account again */
+    unload(loaded_accounts_find(all, account->name), false);
+}
+
 static void on_removed(void *all, const char *key, bool is_deleted)
 {
     struct loaded_account *entry = loaded_accounts_find(all, key);
 
     if (entry != NULL)
-        set_claims(entry, NULL, !is_deleted);
+        unload(entry, !is_deleted);
     apply_changes(all);
 }
 
@@ -511,6 +544,7 @@ bool loaded_accounts_open(struct loaded_accounts *all, struct shard *home,
     broker->begin_operator_login = operator_login_begin;
     broker->accounts.on_free = on_account_freed;
     broker->accounts.on_sweep = account_links_sweep;
+    broker->accounts.on_idle_rules = on_idle_rules;
     broker->accounts.on_free_arg = all;
     if (broker->system_hooks.arg != NULL)
         account_connections_follow(broker->system_hooks.arg);
@@ -557,5 +591,6 @@ void loaded_accounts_fini(struct loaded_accounts *all)
         account_links_free(entry);
         free(entry);
     }
+    free_removed(all);
     table_fini(&all->by_key);
 }

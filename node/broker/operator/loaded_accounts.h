@@ -48,7 +48,8 @@ struct loaded_accounts {
     struct account_resolver *resolver;
     struct table by_key;            /* struct loaded_account */
     struct loaded_account *changed; /* linked by <next_changed> */
-    struct task task;               /* applies these changes */
+    struct loaded_account *removed; /* the same; they are no longer in <by_key> */
+    struct task task;               /* applies these changes, and frees these entries */
     bool is_task_sent;
 };
 
@@ -64,8 +65,9 @@ struct loaded_account {
     bool is_fetching;
 
     /* for loaded_accounts.c */
-    uint32_t uses;  /* by waiters, a fetch, a change and the pin; these also hold <account> */
-    bool is_pinned; /* the configuration names it */
+    uint32_t uses;    /* by waiters, a fetch, a change and the pin; these also hold <account> */
+    bool is_pinned;   /* the configuration names it */
+    bool is_unloaded; /* it was deleted or idle, and gets no rules of last_value or work_queues */
     struct account_waiter *waiters;
     struct linked_account linked; /* <account> points into it */
     bool is_changed;

@@ -5,8 +5,10 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/link/link_interest.h"
+#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/traffic.h"
+#include "node/broker/work_queue/work_queues.h"
 
 static struct route *first_route(const struct broker *broker)
 {
@@ -35,12 +37,17 @@ static bool has_news(struct broker *broker, const struct account *a)
             has_interest(broker, &broker->system));
 }
 
+static bool has_rules(const struct account *a)
+{
+    return last_values_are_kept(a) || a->work_queues != NULL;
+}
+
 static bool is_unused(struct broker *broker, struct account *a)
 {
     return account_is_in(a, ACCOUNTS_ALL) && a->is_owned && !a->is_configured && a->holds == 0 &&
            a->connections + a->leaf_logins + a->remote_connections == 0 && a->client_bytes == 0 &&
-           a->last_values == NULL && a->work == NULL && a->work_queues == NULL &&
-           !has_interest(broker, a) && !has_news(broker, a);
+           last_values_are_empty(a) && work_queues_are_empty(a) &&
+           (has_rules(a) ? a->is_loaded : !has_interest(broker, a)) && !has_news(broker, a);
 }
 
 bool idle_accounts_look(struct idle_accounts *idle, struct shard *home)
@@ -86,6 +93,12 @@ void idle_accounts_free(struct idle_accounts *idle, struct shard *const *shards,
         struct account *a = idle->found[--idle->count];
 
         if (broker->accounts.readers > 0 || !a->is_idle || a->is_needed || !is_unused(broker, a))
+            continue;
+        if (has_rules(a)) {
+            broker->accounts.on_idle_rules(broker->accounts.on_free_arg, a);
+            continue;
+        }
+        if (!value_exchange_forget(&broker->value_exchanges, a))
             continue;
         log_event(LOG_DEBUG, "account.freed", "account=\"%s\"", a->name);
         for (struct route *r = first_route(broker); r != NULL; r = r->next)

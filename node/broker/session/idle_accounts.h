@@ -3,10 +3,14 @@
  * The runtime lets the home shard look at all accounts, with a pause of account_idle_time between two looks. An account
  * is freed if it is unused at two looks, and was not used in between. These things use an account:
  *
- *     the configuration, and rules of last_value or work_queues, also former ones
+ *     the configuration
+ *     last values, also remembered deletions, and jobs
  *     a connection here, or one that another node has reported
  *     interest, except that of lookup daemons; changes of interest that other nodes have yet to learn
  *     account_hold(): requests that wait for responses, output that waits for a route or a closed connection
+ *
+ * Rules of last_value and work_queues are interest, so the nodes of a cluster would keep each other's accounts. An
+ * operator's account therefore first loses its rules, if only interest uses it. Two later looks can then free it.
  *
  * Accounts are freed while all shards are stopped, and no message is between them. The shards then forget what they
  * have cached about these accounts. So a later account with the same struct gets no message of the former one.

@@ -240,6 +240,13 @@ static void end_holds(const struct value_exchange *x)
     presence_leave(x->account->all_last_values, x->account, x->link->peer.cid, VALUE_NODE_LOST);
 }
 
+static void repeat_holds(struct value_exchange *x)
+{
+    if (x->holds.told != 0)
+        send_line(x->link, account_name(x->account), " RESET\r\n");
+    x->holds.told = 0;
+}
+
 void value_exchange_holds_changed(void *home, struct account *account, bool lacks_values)
 {
     struct value_exchanges *all = &((struct shard *)home)->broker->value_exchanges;
@@ -740,8 +747,10 @@ static enum status on_request(struct value_exchange *x, struct bytes word, struc
     } else if (bytes_equal_str(word, "ASK")) {
         x->was_asked = true;
         x->due = OFFER_ALL;
-        if (x->was_refused)
+        if (x->was_refused) { /* the other side has had no rules, and may have freed the account */
             plan_ask(x);
+            repeat_holds(x);
+        }
     } else if (bytes_equal_str(word, "NONE") && x->has_asked) {
         x->has_asked = false;
         x->was_refused = true;
@@ -793,6 +802,8 @@ enum status value_exchange_handle(struct link *link, const struct route_event *e
     if ((x != NULL || (account != NULL && lane_of(&link->peer) != NULL)) &&
         (bytes_equal_str(word, "AT") || bytes_equal_str(word, "HEAD")))
         return on_position(link, account, bytes_equal_str(word, "HEAD"), args);
+    if (x == NULL && bytes_equal_str(word, "OFFER")) /* this node has freed the account */
+        send_line(link, e->account, " WANT -\r\n");
     if (!bytes_equal_str(word, "ASK") || (x != NULL && x->option != 0))
         return x == NULL ? STATUS_OK : on_request(x, word, args);
     send_line(link, e->account, " NONE\r\n");
@@ -821,12 +832,10 @@ static void follow_option(struct link *link, struct account *account, bool has_n
         return;
     x->option = option;
     plan_ask(x);
-    if (has_new_permissions && x->holds.told != 0) {
-        x->holds.told = 0;
-        send_line(link, account_name(account), " RESET\r\n");
-    }
-    if (has_new_permissions)
+    if (has_new_permissions) {
+        repeat_holds(x);
         plan_offer(x, OFFER_ALL);
+    }
 }
 
 void value_exchange_options_changed(struct link *link, bool has_new_permissions)
@@ -924,12 +933,35 @@ void value_exchange_fini(struct link *link)
         timers_cancel(&link->peer.shard->timers, &all->step.timer);
 }
 
+static bool is_at_rest(const struct value_exchange *x)
+{
+    return !x->is_waiting && !x->has_asked && x->in == IN_IDLE && x->out == OUT_IDLE;
+}
+
+bool value_exchange_forget(struct value_exchanges *all, const struct account *account)
+{
+    struct value_exchange *x;
+
+    if (account->last_values == NULL)
+        return true;
+    for (struct link_values *v = all->upstream; v != NULL; v = v->next) {
+        if ((x = find_exchange(v->link, account)) != NULL && !is_at_rest(x))
+            return false;
+    }
+    for (struct link_values *v = all->upstream; v != NULL; v = v->next) {
+        if ((x = find_exchange(v->link, account)) != NULL)
+            table_remove(&v->exchanges, account->index, x);
+        free(x);
+    }
+    return true;
+}
+
 bool value_exchange_is_at_rest(const struct link *link)
 {
     const struct value_exchange *x;
 
     for (uint32_t at = 0; (x = table_next(&link->values.exchanges, &at)) != NULL;) {
-        if (x->is_waiting || x->has_asked || x->in != IN_IDLE || x->out != OUT_IDLE)
+        if (!is_at_rest(x))
             return false;
     }
     return true;

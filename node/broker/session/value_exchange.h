@@ -24,6 +24,7 @@
 
 #include "lib/nats/route_parser.h"
 #include "node/broker/link/link.h"
+#include "node/broker/shard/value_exchanges.h"
 
 /* Call it when a link to a node, leaf node or hub is registered. Set link->values.has_versions before.
  * <server_id> identifies the other side; on a leaf connection, the name of its cluster does. */
@@ -60,6 +61,10 @@ void value_exchange_pong(struct link *link);
  *   STATUS_PROTOCOL_ORDER  a line about an offer comes twice, or too early
  *   STATUS_OUT_OF_MEMORY */
 enum status value_exchange_handle(struct link *link, const struct route_event *e);
+
+/* Ends the exchanges of an account that has no rules and no leaf connections, and is about to be freed. False, without
+ * a change, if one of them has something left to do. */
+bool value_exchange_forget(struct value_exchanges *all, const struct account *account);
 
 /* Whether no exchange of the link has anything left to do. */
 bool value_exchange_is_at_rest(const struct link *link);

@@ -568,10 +568,9 @@ void system_requests_close(struct system_account *system)
     system->home->broker->system.node_services = NULL;
     timers_cancel(&system->home->timers, &system->requests.deadline.timer);
     for (size_t i = 0; i < REQUEST_QUEUES; i++) {
-        struct waiting_request *request;
-
-        while ((request = system->requests.queues[i].oldest) != NULL) {
-            /* Freed requests have left the queue: NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+        for (struct waiting_request *request = system->requests.queues[i].oldest, *next;
+             request != NULL; request = next) {
+            next = request->newer;
             if (request->answer != NULL) {
                 system->callbacks.abandon_answer(system->callbacks.arg, request->answer);
                 free(end_answer(request));

@@ -122,6 +122,7 @@ struct work_queue {
 
 struct work_account {
     struct work_account *next;
+    struct work_account **back;
     struct account *account;
     struct shard *home;
     struct work_queue *queues; /* locked */

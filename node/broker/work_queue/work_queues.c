@@ -135,6 +135,18 @@ static void free_queue(struct work_queue *q)
     free(q);
 }
 
+/* The account has no other jobs. */
+static void free_spare_jobs(struct work_account *all)
+{
+    for (struct job *job = all->spare, *next; job != NULL; job = next) {
+        next = job->newer;
+        free(job);
+    }
+    all->spare = NULL;
+    all->spare_count = 0;
+    all->bytes = 0;
+}
+
 static void free_account(struct account *account)
 {
     struct work_account *all = account->work;
@@ -145,10 +157,8 @@ static void free_account(struct account *account)
             account_unsubscribe(account, q->intake);
         free_queue(q);
     }
-    for (struct job *job = all->spare, *next; job != NULL; job = next) {
-        next = job->newer;
-        free(job);
-    }
+    free_spare_jobs(all);
+    LIST_REMOVE(all);
     table_fini(&all->flying);
     free(all);
 }
@@ -259,10 +269,10 @@ static bool apply_rules(struct shard *home, struct account *account)
         all = calloc(1, sizeof *all);
         if (all == NULL)
             return false;
-        *all = (struct work_account){
-            .next = home->broker->work.first, .account = account, .home = home};
+        *all = (struct work_account){.account = account, .home = home};
         random_init(&all->random, random_next(&home->random));
-        home->broker->work.first = account->work = all;
+        LIST_ADD(&home->broker->work.first, all);
+        account->work = all;
     }
     account_write(account);
     atomic_store(&account->work_hooks, &hooks);
@@ -286,6 +296,20 @@ void work_queues_apply(struct shard *home, struct account *account)
     if ((account->work_queues != NULL || account->work != NULL) && !apply_rules(home, account))
         log_event(LOG_ERROR, "work_queue.missing", "account=%s reason=\"out of memory\"",
                   account->name);
+}
+
+static bool has_jobs(const struct work_queue *q)
+{
+    return q->stats.depth + q->stats.in_flight > 0 || q->abandoned.oldest != NULL;
+}
+
+bool work_queues_are_empty(const struct account *account)
+{
+    const struct work_queue *q = account->work == NULL ? NULL : account->work->queues;
+
+    while (q != NULL && account->work_queues != NULL && !has_jobs(q))
+        q = q->next;
+    return q == NULL;
 }
 
 /* --- the end of a turn ------------------------------------------------------------------------ */
@@ -420,8 +444,7 @@ static void serve_account(struct work_account *all, bool is_for_all)
             serve_queue(q);
             step_end(home);
         }
-        if (q->is_removed && q->stats.depth + q->stats.in_flight == 0 &&
-            q->abandoned.oldest == NULL) {
+        if (q->is_removed && !has_jobs(q)) {
             account_write(all->account);
             *at = q->next;
             account_write_end(all->account);
@@ -432,6 +455,8 @@ static void serve_account(struct work_account *all, bool is_for_all)
             home->broker->work.due_ns = q->due_ns;
         at = &q->next;
     }
+    if (all->queues == NULL)
+        free_spare_jobs(all);
     if (all->bytes != all->charged) {
         atomic_fetch_add(&all->account->job_bytes, all->bytes - all->charged);
         home->waiting_bytes += all->bytes - all->charged;

@@ -43,6 +43,9 @@ void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void
 /* Applies the rules of one account at once, after account_configure(). Hold no lock. */
 void work_queues_apply(struct shard *home, struct account *account);
 
+/* Whether the account has no jobs. An account without rules must not have a queue any more either. */
+bool work_queues_are_empty(const struct account *account);
+
 /* Applies new rules, gives jobs to workers, and ends those that are too old. Call it at the end of each turn, and at
  * the time that work_queues_next_due() returns. That is UINT64_MAX if nothing is due, and on other shards. */
 void work_queues_turn_end(struct shard *home);

@@ -44,3 +44,26 @@ it('accounts come and go, with their imports, and each client gets only its own 
         for (const node of [first, second]) await until(async () => await countAccounts(node) === 2, 'only $G and the system account are left');
     }
 });
+
+it('rules keep no empty account in a cluster, and a node that has freed one gets its values again', async (t) => {
+    const operator = await Operator.create();
+    const shop = await operator.account('shop');
+    const user = await shop.user('ann');
+    const text = 'account_idle_time: "5ms"\nlast_value: price\nwork_queues: { subject: job, group: w }';
+    const options = { resolver: 'MEMORY', preload: [operator.system, shop], text, isEmpty: true };
+    const first = await start(t, operator, { ...options, routes: [] });
+    const second = await start(t, operator, { ...options, routes: [first] });
+    const hasAccounts = (node, count) => until(async () => await countAccounts(node) === count, `the node has ${count} accounts`);
+
+    const [one, other] = [await login(t, first, user), await login(t, second, user)];
+    await other.close();
+    await one.close();
+    for (const node of [first, second]) await hasAccounts(node, 2);
+
+    const writer = await login(t, first, user);
+    writer.publish('price', Buffer.from('7'));
+    await writer.drain();
+    let price;
+    (await login(t, second, user)).subscribe('price', { callback: (error, message) => { price = String(Buffer.from(message.data)); } });
+    await until(() => price === '7', 'the value arrives');
+});

@@ -106,16 +106,21 @@ static void wait_for(double seconds)
     settle();
 }
 
-static void start(void)
+static void start_with(const char *options)
 {
     fixture_open(SHARDS);
-    configure(text_of("trusted_keys: %s\nresolver: MEMORY", test_key("O")));
+    configure(text_of("trusted_keys: %s\nresolver: MEMORY\n%s", test_key("O"), options));
     fixture.options.ping_interval_ns = 3600 * (int64_t)CLOCK_NS_A_SECOND;
     for (unsigned i = 0; i < SHARDS; i++)
         fixture.shards[i]->password_verifier = (struct verify_callbacks){.send = queue_task};
     cr_assert(loaded_accounts_open(
         &loaded, fixture.shards[SHARD_HOME],
         &(struct loaded_callbacks){.visit_shards = visit_shards, .free_closing = fixture_part}));
+}
+
+static void start(void)
+{
+    start_with("");
 }
 
 static void finish(void)
@@ -435,6 +440,73 @@ Test(account_links, an_importer_that_outlives_its_exporter_loads_it_again)
     cr_assert(exists("Aweb") && !exists("Ashop"));
     web = log_in(1, "Aweb", "SUB a 1\r\n");
     cr_expect_eq(arrivals(log_in(2, "Ashop", ""), "a", web), 1);
+}
+
+static void start_with_rules(void)
+{
+    start_with("last_value: { subject: a, keep: 5 }\n"
+               "work_queues: { subject: j, group: w, max_wait: 9m }");
+}
+
+TestSuite(account_rules, .init = start_with_rules, .fini = finish);
+
+/* Returns the number of values and jobs that a new client gets. */
+static size_t count_kept(const char *name)
+{
+    struct client *c = log_in(2, name, "");
+    size_t count;
+
+    say(c, "SUB a 1\r\nSUB j w 2\r\n");
+    wait_for(0.1);
+    count = count_of(heard(c), "MSG ");
+    leave(c);
+    return count;
+}
+
+Test(account_rules, rules_keep_only_an_account_that_has_values_or_jobs)
+{
+    push("Avalue", "");
+    push("Ajob", "");
+    push("Aempty", both("Avalue", "b"));
+    leave(log_in(1, "Avalue", "PUB a 1\r\n1\r\n"));
+    leave(log_in(1, "Ajob", "PUB j 1\r\n1\r\n"));
+    leave(log_in(1, "Aempty", ""));
+    free_unused();
+    leave(log_in(1, "Aempty", "PUB a 1\r\n1\r\n"));
+    cr_expect_eq(count_kept("Aempty"), 1, "it has got its rules again");
+    push("Aother", "");
+    leave(log_in(1, "Aother", ""));
+    free_unused();
+    free_unused();
+    cr_expect_not(exists("Aother"));
+    cr_expect_eq(count_kept("Avalue") + count_kept("Ajob"), 2);
+}
+
+Test(account_rules, a_deleted_account_loses_its_values_and_jobs_and_is_freed)
+{
+    for (int round = 0; round < 2; round++) {
+        push("Ashop", "");
+        cr_expect_eq(count_kept("Ashop"), 0);
+        leave(log_in(1, "Ashop", "PUB a 1\r\n1\r\nPUB j 1\r\n1\r\n"));
+        listener.removed(listener.arg, test_key("Ashop"), true);
+        wait_for(0.1);
+    }
+    free_unused();
+    cr_expect_not(exists("Ashop"));
+}
+
+Test(account_rules, an_expired_account_keeps_its_values_for_its_next_token)
+{
+    push_with(
+        "Ashop",
+        test_json("'exp':%llu",
+                  (unsigned long long)(broker_wall_ns(fixture.shards[0]) / CLOCK_NS_A_SECOND) + 5),
+        EXPORTS_ALL);
+    leave(log_in(1, "Ashop", "PUB a 1\r\n1\r\n"));
+    wait_for(7);
+    free_unused();
+    push("Ashop", "");
+    cr_expect_eq(count_kept("Ashop"), 1);
 }
 
 Test(account_links, lack_of_memory_during_a_change_leaves_no_link_behind)

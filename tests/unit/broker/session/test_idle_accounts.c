@@ -80,7 +80,7 @@ Test(idle_accounts, clients_interest_holds_and_the_configuration_keep_an_account
 {
     struct client *c;
 
-    configure("accounts { shop {}, prices { last_value: [ a ] } }");
+    configure("accounts { shop {} }");
     cr_expect(survives("shop"));
     configure("");
     account_hold(find("shop"));
@@ -93,7 +93,27 @@ Test(idle_accounts, clients_interest_holds_and_the_configuration_keep_an_account
     cr_expect(survives("shop"));
     leave(c);
     cr_expect_not(survives("shop"));
-    cr_expect(survives("prices"), "its store of last values stays");
+}
+
+Test(idle_accounts, account_that_has_lost_its_rules_is_freed_and_others_keep_their_values)
+{
+    const char *rules =
+        "{ last_value: { subject: a, keep: 5 }, work_queues: { subject: j, group: w } }";
+    struct client *c;
+
+    configure(text_of("accounts { first %s, shop %s, last %s }", rules, rules, rules));
+    c = join_account(1, "shop");
+    say(c, "PUB a 5\r\nlarge\r\nPUB j 1\r\n1\r\n");
+    leave(c);
+    say(join_account(1, "last"), "PUB a 1\r\n2\r\n");
+    configure(text_of("accounts { first %s, last %s }", rules, rules));
+    cr_expect_not(survives("shop"));
+    cr_expect_eq(fixture.broker.accounts.last_values.bytes, find("last")->last_value_bytes);
+    cr_expect_eq(fixture.shards[SHARD_HOME]->waiting_bytes, 0);
+    c = join_account(2, "last");
+    say(c, "PUB a 1\r\n3\r\nSUB a 1\r\n");
+    pass(2);
+    cr_expect_eq(count_of(heard(c), "\r\n3\r\n"), 1);
 }
 
 Test(idle_accounts, output_that_waits_for_a_slow_route_keeps_its_account)

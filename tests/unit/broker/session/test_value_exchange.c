@@ -1,4 +1,5 @@
 /* Versions and the exchange of last values, line by line. tests/sim plays them between whole nodes. */
+#include "node/broker/session/idle_accounts.h"
 #include "tests/unit/broker/session/value_lines.h"
 
 TestSuite(value_exchange, .fini = fixture_close);
@@ -596,4 +597,52 @@ Test(value_exchange, importing_account_gets_a_value_that_wins)
     settle();
     fake_route_sayf(b, "LVAL A p.x %llu 8 0 0 1\r\n1\r\n", in(0));
     cr_expect_eq(count_of(heard(c), "MSG a.p.x 1 "), 1);
+}
+
+/* --- freed accounts --------------------------------------------------------------------------- */
+
+static bool is_shop_freed(void)
+{
+    for (int i = 0; i < 2; i++) {
+        struct idle_accounts idle = {0};
+
+        settle();
+        idle_accounts_look(&idle, fixture.shards[SHARD_HOME]);
+        idle_accounts_free(&idle, fixture.shards, fixture.shard_count);
+    }
+    return accounts_find(&fixture.broker.accounts, bytes_of_str("shop")) == NULL;
+}
+
+Test(value_exchange, account_is_freed_after_its_exchange_and_a_later_offer_is_still_answered)
+{
+    struct fake_route *b;
+
+    begin(1, "accounts { shop { last_value: a } }");
+    b = new_node("b");
+    settle();
+    fake_route_say(b, "LVSYNC shop OFFER\r\n");
+    configure("");
+    cr_assert_not(is_shop_freed());
+    fake_route_say(b, "LVSYNC shop END\r\n");
+    cr_assert(is_shop_freed());
+    fake_route_heard(b);
+    fake_route_say(b, "LVSYNC shop OFFER\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "LVSYNC shop WANT -\r\n");
+    configure("accounts { shop { last_value: a } }");
+    settle();
+    cr_expect_eq(count_of(fake_route_heard(b), "LVSYNC shop ASK"), 1);
+}
+
+Test(value_exchange, node_that_had_no_rules_learns_of_all_holds_again)
+{
+    struct fake_route *b;
+
+    begin(1, "last_value: { subject: a, ends_with_client: true }");
+    say(join(0), "PUB a 1\r\n1\r\n");
+    b = new_node("b");
+    ask(b);
+    fake_route_say(b, "LVSYNC $G NONE\r\n");
+    cr_assert_eq(count_of(fake_route_heard(b), "HOLD a"), 1);
+    ask(b);
+    cr_expect_eq(count_of(fake_route_heard(b), "HOLD a"), 1);
 }
