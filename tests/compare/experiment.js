@@ -91,7 +91,8 @@ class Experiment {
     async settle() {
         await this.waitUntilIdle();
         for (const [name, server] of this.servers) if (server.hasEnded) this.fail(name, 'ended');
-        for (const tap of this.taps) if (tap.state === 'closed') this.fail(tap.link.name, 'closed');
+        for (const { state, link, hasPassedLargeToken } of this.taps)
+            if (state === 'closed') this.fail(link.name, hasPassedLargeToken ? 'closed after a large token' : 'closed');
     }
 
     config(server, time) {

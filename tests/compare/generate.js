@@ -1,7 +1,7 @@
 'use strict';
 // generate: makes a set-up from a seed. setup.js describes the result.
 
-const { serversOf, usersOf } = require('./setup');
+const { SMALL_PAYLOAD, serversOf, usersOf } = require('./setup');
 const { overlap } = require('./subjects');
 
 // Few subjects, so that rules, subscriptions and messages often meet.
@@ -254,7 +254,7 @@ class Generator {
                 [random.pick(accounts)]: random.pick(['d', '']),
             });
 
-        this.maybeAddOption(0.1, site, 'server', 'max_payload', 1000);
+        this.maybeAddOption(0.1, site, 'server', 'max_payload', SMALL_PAYLOAD);
         this.maybeAddOption(0.05, site, 'server', 'max_subscriptions', 50);
         this.maybeAddOption(0.2, site, 'cluster', 'no_advertise', true);
         this.maybeAddOption(0.15, site, 'leafnodes', 'no_advertise', true);
@@ -306,7 +306,7 @@ class Generator {
             );
         }
         if (random.chance(0.05)) this.addChangeable({ kind: 'limit', owner, key: 'subs', value: random.between(1, 4) });
-        if (random.chance(0.05)) this.addChangeable({ kind: 'limit', owner, key: 'payload', value: 1000 });
+        if (random.chance(0.05)) this.addChangeable({ kind: 'limit', owner, key: 'payload', value: SMALL_PAYLOAD });
         if (this.hasReload && random.chance(0.08))
             setup.rules.push({
                 kind: 'lockout',
@@ -322,7 +322,7 @@ class Generator {
             random.chance(probability) && this.addChangeable({ kind: 'limit', owner, account, key, value });
         for (const user of usersOf(setup, owner, account)) this.addUserRules(user);
         if (random.chance(0.15)) this.addPermissions(owner, { kind: 'default', account });
-        maybeLimit(0.08, 'payload', 1000);
+        maybeLimit(0.08, 'payload', SMALL_PAYLOAD);
         // The servers of a cluster tell each other their connections some time later.
         if (serversOf(setup, owner).length === 1) maybeLimit(0.1, 'conn', random.between(1, 2));
         if (setup.remotes.length === 0) maybeLimit(0.1, 'subs', random.between(2, 5));

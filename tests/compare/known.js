@@ -15,7 +15,6 @@ const {
     isBelow,
     linksOf,
     named,
-    operatorOf,
     pruned,
     renamingOf,
     serverOfClient,
@@ -82,6 +81,15 @@ function mayForbid(setup, owner, action, step) {
     );
 }
 
+// Tells whether a server or an account at either end of a remote has a limit of payload.
+const limitsPayload = (setup, remote) =>
+    setup.rules.some(
+        ({ key, owner, account }) =>
+            /payload/.test(key) &&
+            ((owner === remote.site && (!account || account === remote.account)) ||
+                (owner === remote.hub && (!account || account === remote.hubAccount))),
+    );
+
 // --- questions about a difference
 
 function isWithin(values, others) {
@@ -114,6 +122,20 @@ function renamingsAfar(setup, difference) {
 // Returns the subscriptions of queue groups that a message may match.
 const membersFor = (setup, difference) =>
     setup.steps.filter(({ queue, subject }) => queue && mayMatch(setup, stepOf(setup, difference), subject));
+
+// Returns the stream imports that can bring a message to a member of the queue group, as one more copy.
+const streamsToGroup = (setup, difference) =>
+    rulesOf(setup, 'import').filter(
+        (rule) =>
+            rule.type === 'stream' &&
+            mayMatch(setup, stepOf(setup, difference), rule.subject) &&
+            membersFor(setup, difference).some(
+                ({ queue, client, subject }) =>
+                    queue === difference.queue &&
+                    usersOf(setup, rule.owner, rule.account).includes(client) &&
+                    overlap(subject, renamingOf(rule)[1].replace(/\$\d/g, '*')),
+            ),
+    );
 
 // Tells whether a leaf connection has closed in only one run, and had no natter-node in that run.
 function isClosedOnlyByNatsServers({ kind, name, actual }, setup) {
@@ -254,10 +276,7 @@ const KNOWN = [
         explains: (difference, setup) =>
             difference.queue &&
             natterDeliversMore(difference) &&
-            // A stream import can bring the message to the same group under a second subject.
-            (difference.actual.length === 1 ||
-                (difference.actual.length === difference.expected.length + 1 &&
-                    rulesOf(setup, 'import').some(({ type }) => type === 'stream'))) &&
+            difference.actual.length <= 1 + streamsToGroup(setup, difference).length &&
             renamingsAfar(setup, difference).length > 0 &&
             membersFor(setup, difference).some(({ queue }) => queue !== difference.queue),
     },
@@ -408,13 +427,11 @@ const KNOWN = [
             setup.steps.some(({ id, size }) => id === difference.round && size > 0),
     },
     {
-        // With the token in its header, nats-server's request is above a small max_payload.
-        line: 'With an operator, pages, events and `Nats-Request-Info` have no `jwt`',
+        line: 'With the `jwt`, a small request can exceed a limit of payload, and nats-server closes the leaf connection.',
         explains: (difference, setup) =>
             isClosedOnlyByNatsServers(difference, setup) &&
-            setup.servers.some(({ site }) => operatorOf(setup, site)) &&
-            rulesOf(setup, 'import').some(({ type }) => type === 'service') &&
-            setup.rules.some(({ key }) => /payload/.test(key)),
+            [...difference.expected, ...difference.actual].includes('closed after a large token') &&
+            limitsPayload(setup, named(linksOf(setup), difference.name).remote),
     },
     {
         line: "A subscription to one of JetStream's subjects never closes a leaf connection.",

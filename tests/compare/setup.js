@@ -26,6 +26,9 @@
 
 const { covers, rename } = require('./subjects');
 
+// The value of all limits of payload.
+const SMALL_PAYLOAD = 1000;
+
 const serversOf = (setup, site) => setup.servers.filter((server) => server.site === site);
 const named = (list, name) => list.find((item) => item.name === name);
 const serverOfClient = (setup, name) => named(setup.servers, named(setup.clients, name).server);
@@ -100,6 +103,7 @@ function isBelow(setup, site, top) {
 }
 
 module.exports = {
+    SMALL_PAYLOAD,
     serversOf,
     named,
     serverOfClient,

@@ -5,9 +5,16 @@
 const net = require('node:net');
 const { once } = require('node:events');
 const { Connection } = require('./connection');
+const { SMALL_PAYLOAD } = require('./setup');
 
 // nats-server gives a handshake only a second or two, so a busy machine can break one.
 const HANDSHAKES_MAX = 5;
+
+// Tells whether only the token in its header makes a message larger than the small limit of payload.
+function isLargeByToken(line, text) {
+    const size = Number(line.split(' ').at(-1));
+    return size > SMALL_PAYLOAD && size - (/"jwt":"[^"]*",?/.exec(text)?.[0].length ?? 0) <= SMALL_PAYLOAD;
+}
 
 class Tap {
     // <link> is from linksOf(). <onTraffic> gets a description of each operation except PING and PONG.
@@ -54,6 +61,7 @@ class Tap {
         this.ends[1 - from].forward(line, text);
         if (operation !== 'PING' && operation !== 'PONG')
             this.onTraffic(`${names[from]} > ${names[1 - from]}: ${line}`);
+        if (operation === 'HMSG' && isLargeByToken(line, text)) this.hasPassedLargeToken = true;
         if (operation === '-ERR' && !/Stale|Timeout/.test(line)) this.attempts = HANDSHAKES_MAX;
         if (operation !== this.awaited[from][0]) return;
         this.awaited[from].shift();

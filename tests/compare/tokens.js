@@ -17,7 +17,6 @@ const USER_TAGS = ['first:a', 'first:b', 'last:y'];
 const library = () => require('../system/js/operator.js');
 
 const keys = new Map();
-const accountNames = new Map(); // by public key
 
 function keyOf(kind, label) {
     if (!keys.has(kind + label)) keys.set(kind + label, new (library().Key)(kind, kind + label));
@@ -25,14 +24,10 @@ function keyOf(kind, label) {
 }
 
 // Returns the name that servers of <site> use for <account>.
-function accountAt(setup, site, account) {
-    if (!operatorOf(setup, site)) return account;
-    accountNames.set(keyOf('A', account).public, account);
-    return keyOf('A', account).public;
-}
+const accountAt = (setup, site, account) => (operatorOf(setup, site) ? keyOf('A', account).public : account);
 
 // The reverse.
-const accountNamed = (name) => accountNames.get(name) ?? name;
+const accountNamed = (name) => [...keys].find(([, key]) => key.public === name)?.[0].slice(1) ?? name;
 
 function permissionsOf(rules, hasEmptyLists) {
     const lists = (action) => {
