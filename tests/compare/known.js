@@ -13,6 +13,7 @@ const path = require('node:path');
 const { INBOX_SID } = require('./client');
 const {
     isBelow,
+    isPushed,
     linksOf,
     named,
     pruned,
@@ -46,6 +47,7 @@ const ownersOf = (setup, { kind, owner, account }) =>
 const hasOption = (setup, key, owner) => rulesOf(setup, 'option', owner).some((rule) => rule.key === key);
 const stepOf = (setup, difference) => setup.steps.find(({ id }) => id === difference.step);
 const siteOf = (setup, client) => serverOfClient(setup, client).site;
+const targetOf = (rule) => renamingOf(rule)[1].replace(/\$\d/g, '*');
 const mayMatch = (setup, step, pattern) => subjectsOf(setup, step).some((subject) => covers(pattern, subject));
 
 // Tells whether <pattern> has ">" where the entry of a permission has "*". nats-server takes that for a match.
@@ -123,19 +125,18 @@ function renamingsAfar(setup, difference) {
 const membersFor = (setup, difference) =>
     setup.steps.filter(({ queue, subject }) => queue && mayMatch(setup, stepOf(setup, difference), subject));
 
-// Returns the stream imports that can bring a message to a member of the queue group, as one more copy.
-const streamsToGroup = (setup, difference) =>
-    rulesOf(setup, 'import').filter(
-        (rule) =>
-            rule.type === 'stream' &&
-            mayMatch(setup, stepOf(setup, difference), rule.subject) &&
+// Returns the imports that can bring a message to a member of the queue group, each as one more copy.
+const importsToGroup = (setup, difference) =>
+    rulesOf(setup, 'import').filter((rule) => {
+        const receivers = usersOf(setup, rule.owner, rule.type === 'stream' ? rule.account : rule.from);
+        return (
+            mayMatch(setup, stepOf(setup, difference), renamingOf(rule)[0]) &&
             membersFor(setup, difference).some(
                 ({ queue, client, subject }) =>
-                    queue === difference.queue &&
-                    usersOf(setup, rule.owner, rule.account).includes(client) &&
-                    overlap(subject, renamingOf(rule)[1].replace(/\$\d/g, '*')),
-            ),
-    );
+                    queue === difference.queue && receivers.includes(client) && overlap(subject, targetOf(rule)),
+            )
+        );
+    });
 
 // Tells whether a leaf connection has closed in only one run, and had no natter-node in that run.
 function isClosedOnlyByNatsServers({ kind, name, actual }, setup) {
@@ -222,7 +223,9 @@ const KNOWN = [
     {
         line: 'A new token of an account closes a client at its limit of subscriptions only if the limit is lower than before.',
         omits: (rule, setup) =>
-            rule.key === 'subs' && !(rule.account && rule.when) && setup.steps.some(({ action }) => action === 'reload'),
+            rule.key === 'subs' &&
+            !(rule.account && rule.when) &&
+            setup.steps.some(({ action }) => action === 'reload'),
     },
     {
         line: 'They also count towards the `max_connections` of an account that has no `max_leafnodes`',
@@ -276,7 +279,7 @@ const KNOWN = [
         explains: (difference, setup) =>
             difference.queue &&
             natterDeliversMore(difference) &&
-            difference.actual.length <= 1 + streamsToGroup(setup, difference).length &&
+            difference.actual.length <= 1 + importsToGroup(setup, difference).length &&
             renamingsAfar(setup, difference).length > 0 &&
             membersFor(setup, difference).some(({ queue }) => queue !== difference.queue),
     },
@@ -390,6 +393,48 @@ const KNOWN = [
             ),
     },
     {
+        line: 'If they send a message for such a queue member, the hub gives it to another member.',
+        explains: (difference, setup) =>
+            difference.queue &&
+            difference.expected.length === 0 &&
+            difference.actual.length === 1 &&
+            membersFor(setup, difference).some(({ queue, client }) => {
+                const [step, hub] = [stepOf(setup, difference), siteOf(setup, client)];
+                return (
+                    queue === difference.queue &&
+                    hub !== siteOf(setup, step.client) &&
+                    isBelow(setup, siteOf(setup, step.client), hub) &&
+                    mayForbid(setup, { name: hub }, 'subscribe', step)
+                );
+            }),
+    },
+    {
+        line: 'A message for a queue group ends if all members are denied its subject.',
+        explains: ({ name, actual }, setup) => {
+            const isDenied = ({ queue, client, subject }) =>
+                queue && deniedTo(setup, { name: client }, 'subscribe').some((denied) => overlap(denied, subject));
+            const members = setup.steps.filter(isDenied);
+            const serverOf = ({ client }) => serverOfClient(setup, client);
+            return (
+                name === 'traffic' &&
+                actual.length === 0 &&
+                members.some((a) => members.some((b) => a.queue === b.queue && serverOf(a) !== serverOf(b)))
+            );
+        },
+    },
+    {
+        line: 'An account can import not only services, but also *streams*, that another account has itself imported.',
+        explains: (difference, setup) => {
+            const streams = rulesOf(setup, 'import').filter(({ type }) => type === 'stream');
+            const follows = (first, second) =>
+                first.owner === second.owner &&
+                first.account === second.from &&
+                overlap(targetOf(first), second.subject) &&
+                [first, second].every(({ subject }) => mayMatch(setup, stepOf(setup, difference), subject));
+            return natterDeliversMore(difference) && streams.some((a) => streams.some((b) => follows(a, b)));
+        },
+    },
+    {
         line: 'A reload can remove the last of the global `mappings`.',
         omits: (rule, setup) =>
             rule.kind === 'mapping' &&
@@ -449,6 +494,14 @@ const KNOWN = [
             Object.values(rule.value).includes('d') &&
             (setup.steps.some(({ action }) => action === 'reload') ||
                 rulesOf(setup, 'mapping', rule.owner).some(({ account }) => account === '$G')),
+    },
+    {
+        line: 'With a full resolver, nats-server also forgets it if a route names the account before a client does.',
+        omits: (rule, setup) =>
+            rule.key === 'default_js_domain' &&
+            Object.values(rule.value).includes('d') &&
+            isPushed(setup, rule.owner) &&
+            serversOf(setup, rule.owner).length > 1,
     },
     {
         line: '`acc` in the header `Nats-Request-Info` keeps the name that the account has where the service is imported.',
