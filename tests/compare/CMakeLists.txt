@@ -1,6 +1,8 @@
 # The same experiments with nats-server and with natter: see README.md.
 set(with_node ${CMAKE_COMMAND} -E env NATTER_NODE=$<TARGET_FILE:natter-node>
     sh -c ". ${CMAKE_SOURCE_DIR}/tests/system/needs.sh && need_node && exec \"$@\"" -)
+set(with_packages ${CMAKE_COMMAND} -E env NATTER_NODE=$<TARGET_FILE:natter-node>
+    sh -c ". $0/needs.sh && need_node $0/js && exec \"$@\"" ${CMAKE_SOURCE_DIR}/tests/system)
 
 natter_add_test(compare/self LABELS compare
     COMMAND ${with_node} ${CMAKE_SOURCE_DIR}/tests/system/node-test ${CMAKE_CURRENT_SOURCE_DIR}/self.test.js)
@@ -9,3 +11,8 @@ natter_add_test(compare/self LABELS compare
 natter_add_test(compare/seeds LABELS compare slow TIMEOUT 1200
     COMMAND ${with_node} ${CMAKE_CURRENT_SOURCE_DIR}/run --jobs 4
         1-5 7-23 25-87 89-92 94-150 152-182 184-194 196-200)
+
+# In these set-ups, the choice of a queue member cannot change the result.
+natter_add_test(compare/operator LABELS compare slow
+    COMMAND ${with_packages} ${CMAKE_CURRENT_SOURCE_DIR}/run --jobs 4 --operator
+        1 3 5 8 21 25 43 45 59 64 70 77 81 115 171 173 182 189 201 203 205 208 209 215 216 224 227 228 249 256 257)
