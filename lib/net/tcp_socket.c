@@ -1,10 +1,12 @@
 #include "lib/net/tcp_socket.h"
 
+#include <ev.h>
 #include <linux/sock_diag.h>
 #include <linux/sockios.h>
 #include <linux/tcp.h> /* netinet/tcp.h has an older struct tcp_info */
 #include <netinet/in.h>
 #include <stddef.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 
 #define RECEIVE_BUFFER_MAX (128u << 10)
@@ -116,4 +118,18 @@ bool tcp_socket_is_quiet(int fd, unsigned ms)
         ioctl(fd, SIOCOUTQ, &unacknowledged_bytes) != 0)
         return true;
     return unacknowledged_bytes == 0 && info.tcpi_last_data_sent >= ms;
+}
+
+/* libev has no function that returns its epoll descriptor, but the watcher that embeds a loop is set to it. */
+void tcp_socket_leave_loop(struct ev_loop *loop, struct ev_io *watcher)
+{
+    ev_embed embed;
+
+    ev_embed_init(&embed, NULL, loop);
+    ev_embed_start(loop, &embed);
+    epoll_ctl(embed.io.fd, EPOLL_CTL_DEL, watcher->fd, NULL); /* fails if it is not in the set */
+    ev_embed_stop(loop, &embed);
+    ev_io_stop(loop, watcher);
+    ev_io_set(watcher, watcher->fd,
+              watcher->events); /* so that its next start adds it in any case */
 }

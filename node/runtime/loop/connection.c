@@ -156,7 +156,7 @@ struct stream connection_take_stream(struct connection *conn)
 {
     struct stream stream = conn->stream;
 
-    ev_io_stop(conn->worker->loop, &conn->watcher);
+    tcp_socket_leave_loop(conn->worker->loop, &conn->watcher);
     conn->stream = (struct stream){.fd = -1};
     tls_stream_leave_thread();
     return stream;
@@ -214,7 +214,7 @@ bool connection_move(struct connection *conn, struct worker *to)
         return false;
     }
     leave_paused_list(conn);
-    ev_io_stop(conn->worker->loop, &conn->watcher);
+    tcp_socket_leave_loop(conn->worker->loop, &conn->watcher);
     remove_from_worker(conn);
     tls_stream_leave_thread();
     conn->worker = to;

@@ -2,10 +2,12 @@
 
 #include <criterion/criterion.h>
 #include <errno.h>
+#include <ev.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/epoll.h>
 #include <unistd.h>
 
 Test(tcp_socket, has_the_options_for_an_event_loop)
@@ -21,6 +23,46 @@ Test(tcp_socket, has_the_options_for_an_event_loop)
     cr_assert_eq(getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &no_delay, &len), 0);
     cr_expect_neq(no_delay, 0);
     close(fd);
+}
+
+static void count_event(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    (void)loop, (void)events;
+    ++*(int *)watcher->data;
+}
+
+/* How many epoll sets of this process would report <fd>, which has input. */
+static int count_reports(int fd)
+{
+    struct epoll_event event;
+    int count = 0;
+
+    for (int epoll = 0; epoll < 1024; epoll++)
+        count += epoll_wait(epoll, &event, 1, 0) == 1 && (uint32_t)event.data.u64 == (uint32_t)fd;
+    return count;
+}
+
+Test(tcp_socket, leaves_the_epoll_set_of_a_loop_at_once_and_can_return)
+{
+    struct ev_loop *loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
+    int events = 0;
+    ev_io watcher = {.data = &events};
+    int pair[2];
+
+    cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
+    cr_assert_eq(write(pair[1], "x", 1), 1);
+    ev_io_init(&watcher, count_event, pair[0], EV_READ);
+    for (int round = 1; round <= 2; round++) {
+        ev_io_start(loop, &watcher);
+        ev_run(loop, EVRUN_NOWAIT);
+        cr_expect_eq(events, round);
+        cr_expect_eq(count_reports(pair[0]), 1);
+        tcp_socket_leave_loop(loop, &watcher);
+        cr_expect_eq(count_reports(pair[0]), 0);
+    }
+    ev_loop_destroy(loop);
+    close(pair[0]);
+    close(pair[1]);
 }
 
 /* ---- progress ---- */
