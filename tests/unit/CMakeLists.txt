@@ -87,6 +87,8 @@ foreach(folder link leafnode account shard login client cluster delivery system_
     natter_unit_tests(broker/${folder} natter_broker_fixture natter_out_of_memory natter_broker)
 endforeach()
 target_link_options(test_account_links PRIVATE LINKER:--wrap=resolver_open,--wrap=resolver_close,--wrap=resolver_fetch)
+target_sources(test_resolver_sync PRIVATE ${CMAKE_SOURCE_DIR}/node/runtime/account_files.c)
+target_link_libraries(test_resolver_sync PRIVATE natter::sodium)
 target_compile_definitions(test_source PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
 natter_unit_tests(monitor natter_broker_fixture natter_monitor natter::jansson)
 natter_unit_tests(runtime natter_runtime Threads::Threads)

@@ -10,6 +10,7 @@
 #include "node/broker/delivery/system_service.h"
 #include "node/broker/operator/resolver_job.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/system_account/system_event.h"
 
@@ -18,6 +19,7 @@
 
 #define SYNC_LOOK_NS (500 * CLOCK_NS_A_MS)     /* for new servers and expired tokens */
 #define SYNC_RETRY_NS (10 * CLOCK_NS_A_SECOND) /* after the last token of an incomplete sync */
+#define SYNC_LOOKUPS_MAX 64                    /* of RESOLVER_LOOKUPS_MAX */
 
 /* The pause between two steps of an answer to PACK. It grows with each byte that waits for the receiver. */
 #define PACK_PAUSE_NS (8 * CLOCK_NS_A_MS)
@@ -67,10 +69,13 @@ struct account_resolver {
     struct job_queue pausing;  /* all other jobs that are on no thread */
     struct fair_queue waiting; /* the fetches among them, until there is room in <asking> */
     struct resolver_job *packs[RESOLVER_PACKS_MAX];
-    uint64_t ready_ns;   /* see resolver_is_ready() */
-    uint64_t sync_ns;    /* when the last sync began, or last brought a token */
-    bool is_synced;      /* it has ended, and is complete */
-    uint64_t responders; /* see sum_responders() */
+    uint64_t ready_ns;     /* see resolver_is_ready() */
+    uint64_t sync_ns;      /* when the last sync began, or last brought a token */
+    bool is_synced;        /* it has ended, and is complete */
+    bool is_receiving;     /* the answer to PACK has begun, and not ended */
+    uint64_t responders;   /* see sum_responders() */
+    struct buffer missed;  /* the keys of tokens that came faster than the disk could take them */
+    uint32_t missed_asked; /* further ones, for which a job is under way */
     /* MEMORY: the token of each account that was ever needed. A push must outlast the time when it is not loaded. */
     json_t *used;
 };
@@ -80,41 +85,7 @@ static bool is_type(const struct account_resolver *r, unsigned types)
     return (types >> r->trust.resolver.type & 1) != 0;
 }
 
-/* --- tokens: any thread ------------------------------------------------------------------------ */
-
-const char *resolver_job_peek(struct resolver_job *job, struct bytes token, struct nats_jwt *jwt)
-{
-    const char *error = nats_jwt_peek(jwt, token, NATS_JWT_ACCOUNT);
-
-    if (error != NULL)
-        return error;
-    if (job->key[0] == '\0')
-        snprintf(job->key, sizeof job->key, "%s", jwt->subject);
-    if (strcmp(job->key, jwt->subject) != 0)
-        return "subject does not match jwt content";
-    if (operator_trusts(job->trust, jwt->issuer))
-        return NULL;
-    return strcmp(jwt->issuer, job->trust->key) == 0
-               ? "operator requires issuer to be a signing key"
-               : "the issuer of the account is not trusted";
-}
-
-bool resolver_job_read(struct resolver_job *job, struct bytes token)
-{
-    struct account_claims_error error;
-    struct nats_jwt jwt;
-
-    job->error = resolver_job_peek(job, token, &jwt);
-    nats_jwt_fini(&jwt);
-    if (job->error != NULL || (job->claims = account_claims_read(token, &error)) != NULL)
-        return job->error == NULL;
-    job->is_invalid = error.is_invalid;
-    job->error = "the token of the account is invalid";
-    buffer_fini(&job->out);
-    buffer_put_str(&job->out, error.text);
-    log_ratelimited(LOG_WARN, "resolver.invalid", "account=%s reason=\"%s\"", job->key, error.text);
-    return error.is_invalid;
-}
+/* --- the life of a job ------------------------------------------------------------------------- */
 
 static void work(struct task *task)
 {
@@ -128,8 +99,6 @@ static void work(struct task *task)
     else if (job->in.len > 0 || job->kind == JOB_UPDATE)
         resolver_job_read(job, buffer_bytes(&job->in));
 }
-
-/* --- the life of a job ------------------------------------------------------------------------- */
 
 static void on_worked(struct task *task, struct shard *shard);
 
@@ -327,7 +296,9 @@ static void look_up(struct account_resolver *r, struct resolver_job *job)
                        ? plan->plain_node_count
                        : UINT32_MAX;
     request(r, subject, job->key, bytes_of("", 0));
-    send_job_later(job, &r->asking, (uint64_t)r->trust.resolver.timeout_ns);
+    send_job_later(job, &r->asking,
+                   job->kind == JOB_MERGE ? 3 * SYNC_RETRY_NS
+                                          : (uint64_t)r->trust.resolver.timeout_ns);
 }
 
 static void ask_for_waiting(struct account_resolver *r)
@@ -448,8 +419,45 @@ bool resolver_is_ready(struct account_resolver *r)
     return r == NULL || r->home->now_ns >= r->ready_ns || sum_responders(r) == 0;
 }
 
-static void end_sync(struct account_resolver *r)
+/* A nats-server sends its tokens at its own pace, and a second PACK would block its route again. So the node notes only
+ * the keys of those that do not fit, and looks them up afterwards, at the pace of the disk. */
+static bool is_put_off(struct account_resolver *r, const struct resolver_job *job)
 {
+    r->is_receiving = true;
+    r->sync_ns = r->home->now_ns;
+    if (r->backlog_bytes < RESOLVER_BACKLOG_BYTES_MAX / 2 || !nkey_is_valid(NKEY_ACCOUNT, job->key))
+        return false;
+    buffer_put_str(&r->missed, job->key);
+    return true;
+}
+
+static void ask_for_missed(struct account_resolver *r)
+{
+    while (!r->is_receiving && r->missed.len > 0 && r->missed_asked < SYNC_LOOKUPS_MAX) {
+        struct bytes key = bytes_after(buffer_bytes(&r->missed), r->missed.len - NKEY_TEXT_LEN);
+        struct resolver_job *job = new_job(r, JOB_MERGE, key, bytes_of("", 0), bytes_of("", 0));
+
+        if (job == NULL)
+            return;
+        if (r->missed.has_failed)
+            r->has_dropped = true;
+        if ((r->missed.len -= NKEY_TEXT_LEN) == 0)
+            buffer_fini(&r->missed);
+        r->missed_asked++;
+        job->has_asked = true;
+        job->task.network = FOR_SYNC;
+        look_up(r, job);
+    }
+}
+
+static bool continue_sync_end(struct account_resolver *r, struct resolver_job *job)
+{
+    r->is_receiving &= job->has_asked;
+    job->has_asked = true;
+    if (r->missed.len > 0 || r->missed_asked > 0) {
+        send_job_later(job, &r->pausing, SYNC_LOOK_NS);
+        return true;
+    }
     r->is_synced = !atomic_exchange(&r->has_dropped, false);
     if (r->is_synced && r->ready_ns != 0) {
         log_event(LOG_INFO, "resolver.synced", "after_ms=%llu",
@@ -457,21 +465,29 @@ static void end_sync(struct account_resolver *r)
                                        CLOCK_NS_A_MS));
         r->ready_ns = 0;
     }
+    return false;
 }
 
-/* Sends the hash to one other server after each interval, and whenever there are other servers than before. */
+/* Sends the hash to one other server after each interval, and whenever there are other servers than before. It waits
+ * for the last answer, which a nats-server continues even over a new route. */
 static bool continue_sync(struct account_resolver *r, struct resolver_job *job)
 {
     uint64_t responders = sum_responders(r);
     uint64_t pause_ns = r->is_synced ? (uint64_t)r->trust.resolver.interval_ns : SYNC_RETRY_NS;
 
-    if (responders != 0 &&
-        (responders != r->responders || r->home->now_ns - r->sync_ns >= pause_ns)) {
-        r->sync_ns = r->home->now_ns;
-        r->is_synced = false;
-        request(r, SYSTEM_PACK_SUBJECT, "PACK", buffer_bytes(&job->out));
+    r->is_receiving &= r->home->now_ns - r->sync_ns < SYNC_RETRY_NS;
+    if (r->is_receiving || r->missed.len > 0 || r->missed_asked > 0) {
+        if (responders != r->responders)
+            r->has_dropped = true;
+    } else {
+        if (responders != 0 &&
+            (responders != r->responders || r->home->now_ns - r->sync_ns >= pause_ns)) {
+            r->sync_ns = r->home->now_ns;
+            r->is_synced = false;
+            request(r, SYSTEM_PACK_SUBJECT, "PACK", buffer_bytes(&job->out));
+        }
+        r->responders = responders;
     }
-    r->responders = responders;
     buffer_fini(&job->out);
     send_job_later(job, &r->pausing, SYNC_LOOK_NS);
     return true;
@@ -542,6 +558,13 @@ static void on_worked(struct task *task, struct shard *shard)
 
     if (job->kind == JOB_MERGE && task->network == FOR_SYNC)
         r->sync_ns = shard->now_ns;
+    if (job->kind == JOB_MERGE && job->has_asked) {
+        r->missed_asked--;
+        if (job->in.len == 0) { /* nobody has answered: the next sync begins anew */
+            r->has_dropped = true;
+            buffer_fini(&r->missed);
+        }
+    }
     if (task->is_refused)
         job->error = "out of memory or threads";
     if (job->kind == JOB_PACK)
@@ -553,7 +576,7 @@ static void on_worked(struct task *task, struct shard *shard)
     else if (job->kind == JOB_SYNC)
         goes_on = continue_sync(r, job);
     else if (job->kind == JOB_SYNC_END)
-        end_sync(r);
+        goes_on = continue_sync_end(r, job);
     else if (job->kind == JOB_DELETE)
         end_delete(r, job);
     else if (job->kind == JOB_MERGE || job->kind == JOB_UPDATE)
@@ -565,6 +588,7 @@ static void on_worked(struct task *task, struct shard *shard)
     if (!goes_on)
         end_job(job);
     ask_for_waiting(r);
+    ask_for_missed(r);
 }
 
 void resolver_reload(struct account_resolver *r)
@@ -613,7 +637,8 @@ static void on_received(struct task *task, struct shard *shard)
     }
     if (job->kind == JOB_ANSWER)
         take_answer(r, job);
-    if (job->kind == JOB_ANSWER || (job->kind == JOB_PACK && !add_pack(r, job)))
+    if (job->kind == JOB_ANSWER || (job->kind == JOB_PACK && !add_pack(r, job)) ||
+        (job->kind == JOB_MERGE && is_put_off(r, job)))
         end_job(job);
     else
         send_job(job);
@@ -637,7 +662,7 @@ static bool fits_pattern(const char *pattern, struct bytes subject, struct bytes
 }
 
 /* Any shard. */
-static bool receive(struct shard *shard, const struct event *message)
+static bool receive(struct shard *shard, struct peer *from, const struct event *message)
 {
     struct account_resolver *r = shard->broker->system_hooks.resolver;
     struct bytes in = bytes_after(message->payload, message->header_len);
@@ -657,6 +682,7 @@ static bool receive(struct shard *shard, const struct event *message)
         kind = in.len > 0 ? JOB_MERGE : JOB_SYNC_END;
         key = bytes_take_until(&in, '|');
         room -= room / 5;
+        keepalive_excuse(from); /* a nats-server reads nothing until it has sent all */
     }
     if (r->backlog_bytes < room)
         job = new_job(r, kind, key, in, message->reply);
@@ -713,6 +739,7 @@ struct account_resolver *resolver_open(struct shard *home, const struct resolver
     r->listener = *listener;
     r->ready_ns = home->now_ns + RESOLVER_READY_NS;
     r->callbacks = callbacks;
+    buffer_init(&r->missed, (size_t)RESOLVER_MISSED_MAX * NKEY_TEXT_LEN);
     r->trust = (struct operator_trust){
         .keys = json_incref(trust->keys), .key = r->operator_key, .resolver = trust->resolver};
     snprintf(r->operator_key, sizeof r->operator_key, "%s", trust->key);
@@ -746,6 +773,7 @@ void resolver_close(struct account_resolver *r)
     r->home->broker->system_hooks.resolver = NULL;
     free_jobs(r, &r->asking);
     free_jobs(r, &r->pausing);
+    buffer_fini(&r->missed);
     json_decref(r->used);
     json_decref(r->trust.keys);
     free(r);

@@ -14,7 +14,8 @@
  * Threads   the home shard's.
  * Limits    RESOLVER_LOOKUPS_MAX accounts are looked up at other servers at a time, or RESOLVER_GETS_MAX at the URL.
  *           RESOLVER_FETCHES_MAX more wait for their turn, each for the resolver's timeout. Others count as unknown.
- *           Requests beyond RESOLVER_BACKLOG_BYTES_MAX are dropped and counted, and tokens of a sync a little earlier.
+ *           Requests beyond RESOLVER_BACKLOG_BYTES_MAX are dropped and counted. A sync takes half of that. Of
+ *           RESOLVER_MISSED_MAX further tokens it keeps the keys, to look them up; beyond that it is repeated.
  *           At most RESOLVER_PACKS_MAX answers to PACK are under way; further requests get none. */
 #ifndef NATTER_NODE_BROKER_OPERATOR_RESOLVER_H
 #define NATTER_NODE_BROKER_OPERATOR_RESOLVER_H
@@ -25,6 +26,7 @@
 #define RESOLVER_GETS_MAX 32
 #define RESOLVER_FETCHES_MAX 16384
 #define RESOLVER_BACKLOG_BYTES_MAX ((size_t)40 << 20)
+#define RESOLVER_MISSED_MAX 500000
 #define RESOLVER_PACKS_MAX 16
 #define RESOLVER_READY_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 

@@ -54,7 +54,7 @@ struct resolver_job {
     bool is_unfinished; /* work() needs the job again */
 
     /* for resolver.c */
-    bool has_asked;   /* FETCH: other servers or the URL */
+    bool has_asked; /* FETCH, MERGE: other servers or the URL. SYNC_END: it has been here before */
     uint32_t awaited; /* servers that have not answered */
     void *get;        /* see resolver_callbacks.get() */
     size_t bytes;     /* its part of the backlog */

@@ -369,6 +369,11 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
         enter_watch_stage(p, WATCH_RESTING, now_ns); /* its timer is due earlier than that ends */
 }
 
+void keepalive_excuse(struct peer *p)
+{
+    p->write_progress_ns = p->shard->now_ns;
+}
+
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)
 {
     bool was_blocked = p->blocked_ns != 0;

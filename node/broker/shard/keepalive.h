@@ -66,6 +66,9 @@ void keepalive_expect(struct peer *p, uint64_t due_ns);
 /* Call this after writing to the socket: <n> bytes were written, and <is_blocked> if it accepts no more. */
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns);
 
+/* Call this when the peer has sent something that explains why it reads nothing. Its write_deadline begins again. */
+void keepalive_excuse(struct peer *p);
+
 /* Call this when a client in WATCH_IDLE was sent a message as a member of a queue group. If it sends nothing for half
  * of queue_member_timeout, it gets a PING, which counts neither towards ping_max nor for the round trip time. If it
  * neither sends anything nor works off a backlog in the other half, it is silent (peer_kind.set_silent) until it

@@ -65,7 +65,7 @@ void configure(const char *text)
 {
     struct auth_listener listener = {.complain = complain};
     struct conf_error error;
-    const struct conf_value *no_auth_user;
+    const struct conf_value *no_auth_user, *system;
     bool is_whole;
 
     former = current;
@@ -74,6 +74,7 @@ void configure(const char *text)
         fprintf(stderr, "%s\n", error.message);
     assert(current.conf != NULL);
     no_auth_user = conf_find(conf_root(current.conf), "no_auth_user");
+    system = conf_find(conf_root(current.conf), "system_account");
     current.auth = auth_build(
         &(struct auth_sources){
             .authorization = conf_find(conf_root(current.conf), "authorization"),
@@ -88,6 +89,7 @@ void configure(const char *text)
             .trusted_keys = conf_find(conf_root(current.conf), "trusted_keys"),
             .resolver = conf_find(conf_root(current.conf), "resolver"),
             .resolver_preload = conf_find(conf_root(current.conf), "resolver_preload"),
+            .system_account = system == NULL ? NULL : system->text,
             .maps_certificates = conf_find(conf_root(current.conf), "verify_and_map") != NULL,
             .is_in_cluster = fixture.broker.cluster != NULL,
             .no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text,

@@ -1,0 +1,40 @@
+#include "node/broker/operator/resolver_job.h"
+
+#include "lib/base/log.h"
+#include "node/auth/operator/account_claims.h"
+
+#include <stdio.h>
+
+const char *resolver_job_peek(struct resolver_job *job, struct bytes token, struct nats_jwt *jwt)
+{
+    const char *error = nats_jwt_peek(jwt, token, NATS_JWT_ACCOUNT);
+
+    if (error != NULL)
+        return error;
+    if (job->key[0] == '\0')
+        snprintf(job->key, sizeof job->key, "%s", jwt->subject);
+    if (strcmp(job->key, jwt->subject) != 0)
+        return "subject does not match jwt content";
+    if (operator_trusts(job->trust, jwt->issuer))
+        return NULL;
+    return strcmp(jwt->issuer, job->trust->key) == 0
+               ? "operator requires issuer to be a signing key"
+               : "the issuer of the account is not trusted";
+}
+
+bool resolver_job_read(struct resolver_job *job, struct bytes token)
+{
+    struct account_claims_error error;
+    struct nats_jwt jwt;
+
+    job->error = resolver_job_peek(job, token, &jwt);
+    nats_jwt_fini(&jwt);
+    if (job->error != NULL || (job->claims = account_claims_read(token, &error)) != NULL)
+        return job->error == NULL;
+    job->is_invalid = error.is_invalid;
+    job->error = "the token of the account is invalid";
+    buffer_fini(&job->out);
+    buffer_put_str(&job->out, error.text);
+    log_ratelimited(LOG_WARN, "resolver.invalid", "account=%s reason=\"%s\"", job->key, error.text);
+    return error.is_invalid;
+}
