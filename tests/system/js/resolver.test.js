@@ -3,6 +3,7 @@
 
 const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
+const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
 const { TIMEOUT_MS, until } = require('../support.js');
@@ -161,6 +162,41 @@ describe('resolver', { concurrency: 4 }, () => {
         await node.logs(/resolver\.write_failed/);
         assert.equal(storedToken(node.dir, shop), before);
         await assert.rejects(start(t, operator, { dir: `${tokenFile(node.dir, shop)}/below` }), /resolver\.directory_failed/);
+    });
+
+    it('tells the pusher and the log why it cannot write, and leaves nothing half written', async (t) => {
+        const [shop, added] = [await newAccount('shop'), await newAccount('added')];
+        const before = shop.jwt;
+        const node = await start(t, operator, { dir: writeTokens(newDirectory(), [shop, operator.system]), preload: [] });
+        const names = fs.readdirSync(node.dir);
+        const refuses = async (reason) => {
+            for (const token of [await shop.update({}), added.jwt])
+                assert.equal((await node.admin.push(token)).error.description, `jwt update resulted in error - ${reason}`);
+            assert.deepEqual(fs.readdirSync(node.dir), names);
+            assert.equal(await node.admin.lookup(shop.public), before);
+            assert.deepEqual(await node.admin.list(), keysOf(operator.system, shop));
+        };
+        const limitFiles = (bytes) => execFileSync('prlimit', [`--pid=${node.process.pid}`, `--fsize=${bytes}:`]);
+
+        limitFiles(100); // as on a full disk, the first part of a token fits
+        await refuses('File too large');
+        await node.logs(/resolver\.write_failed account=A\w+ reason="File too large"/);
+        limitFiles('unlimited');
+        if (process.getuid() !== 0) {
+            fs.chmodSync(node.dir, 0o500);
+            await refuses('Permission denied').finally(() => fs.chmodSync(node.dir, 0o700));
+        }
+        assert.equal((await node.admin.push(added.jwt)).data.code, 200);
+    });
+
+    it('reports a deletion that it cannot store, and still closes the clients', async (t) => {
+        const shop = await newAccount('shop');
+        const node = await start(t, operator, { dir: writeTokens(newDirectory(), [shop]), more: 'allow_delete: true' });
+        const ann = await login(t, node, shop.ann);
+        fs.mkdirSync(`${tokenFile(node.dir, shop)}.deleted`);
+        assert.equal((await node.admin.delete(deletion(operator.key, [shop]))).error.description, 'deleted 0 accounts, failed for 1 - Is a directory');
+        await closes(ann);
+        await node.logs(/resolver\.delete .*Is a directory/);
     });
 
     it('fills an empty node before it is ready, and answers a pull once', async (t) => {
