@@ -33,6 +33,7 @@ natter_fuzz(client_auth natter_broker)
 natter_fuzz(accounts natter_broker)
 natter_fuzz(route_session natter_broker)
 natter_fuzz(leaf_session natter_broker)
+natter_fuzz(resolver natter_broker natter::sodium)
 natter_fuzz(gate natter_registry natter::jansson)
 natter_fuzz(api natter_lookupd_api natter::jansson)
 natter_fuzz(answers natter_lookupd_api natter::jansson)
@@ -45,6 +46,8 @@ target_sources(fuzz_accounts PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${f
     ${fixture}/fake_leaf.c ${fixture}/fake_route.c)
 target_sources(fuzz_route_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_route.c
     ${fixture}/auth_cases.c)
+target_sources(fuzz_resolver PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_route.c
+    ${fixture}/auth_cases.c ${fixture}/fake_operator.c ${CMAKE_SOURCE_DIR}/node/runtime/account_files.c)
 target_sources(fuzz_leaf_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_leaf.c
     ${fixture}/auth_cases.c)
 
