@@ -19,10 +19,11 @@ bool credentials_check_options(const struct command_common *common, struct args_
     int ways = (common->user != NULL || common->password != NULL) + (common->token != NULL) +
                (common->nkey != NULL) + (common->creds != NULL);
 
-    if (ways <= 1)
+    /* With auth callout, clients share one JWT and add a password or a token of their own. */
+    if (ways <= 1 + (common->creds != NULL && common->nkey == NULL))
         return true;
     snprintf(error->text, sizeof error->text,
-             "use only one of --user, --token, --nkey and --creds");
+             "use only one of --user, --token and --nkey; --creds can go with the first two");
     return false;
 }
 
@@ -210,11 +211,13 @@ bool credentials_need_retry(void)
 
 natsStatus credentials_set(const struct credentials *c, natsOptions *options)
 {
+    natsStatus s = NATS_OK;
+
     if (c->nkey != NULL)
         return natsOptions_SetNKey(options, identity.key.public_key, sign_nonce, NULL);
     if (c->creds != NULL)
-        return natsOptions_SetUserCredentialsCallbacks(options, copy_jwt, NULL, sign_nonce, NULL);
-    return c->user != NULL || c->token != NULL ? set_user(c, options) : NATS_OK;
+        s = natsOptions_SetUserCredentialsCallbacks(options, copy_jwt, NULL, sign_nonce, NULL);
+    return s == NATS_OK && (c->user != NULL || c->token != NULL) ? set_user(c, options) : s;
 }
 
 void credentials_put_login(struct buffer *connect, const struct credentials *c, const char *nonce)
@@ -228,7 +231,8 @@ void credentials_put_login(struct buffer *connect, const struct credentials *c, 
 
         user_key_sign(&identity.key, nonce, signature);
         json_put_str(connect, "sig", signature);
-    } else if (c->password != NULL) {
+    }
+    if (c->password != NULL) {
         json_put_str(connect, "user", c->user);
         json_put_str(connect, "pass", c->password);
     } else if (c->token != NULL || c->user != NULL) {

@@ -20,8 +20,8 @@
 #define CREDENTIALS_BAD_ESCAPE                                                                     \
     "in a user or password, two hexadecimal digits follow '%'; a '%' itself is written %25"
 
-/* At most one way to log in. All members are NULL if the URLs contain the credentials, or if
- * there are none. */
+/* At most one way to log in, but <creds> can have a user or a token beside it. All members are NULL if the URLs
+ * contain the credentials, or if there are none. */
 struct credentials {
     const char *user;
     const char *password; /* NULL: <user> is a token */

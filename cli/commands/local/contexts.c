@@ -105,9 +105,17 @@ static enum command_status run_add(const void *options)
     const struct context_options *o = options;
     bool is_new = !context_exists(o->name);
     const char *copied = o->common.context != NULL ? o->common.context : is_new ? NULL : o->name;
-    json_t *context = copied != NULL ? context_load(copied) : json_object();
-    bool is_saved = context != NULL && fill_context(context, o) && context_save(o->name, context);
+    json_t *context;
+    bool is_saved;
 
+    if (o->common.creds != NULL &&
+        (o->common.user != NULL || o->common.password != NULL || o->common.token != NULL)) {
+        report_error(
+            "a context has one way to log in; use only one of --user, --token and --creds");
+        return COMMAND_USAGE;
+    }
+    context = copied != NULL ? context_load(copied) : json_object();
+    is_saved = context != NULL && fill_context(context, o) && context_save(o->name, context);
     json_decref(context);
     if (!is_saved || (o->is_selected && !context_select(o->name)))
         return COMMAND_FAILED;

@@ -105,6 +105,15 @@ test('--creds sends the JWT of a credentials file and signs with its seed', asyn
     }
 })
 
+test('--creds can have a password or a token beside it, for an auth callout', async () => {
+    const file = write('sentinel.creds', `-----BEGIN NATS USER JWT-----\na.b.c\n------END NATS USER JWT------\n${seed}\n`)
+    for (const [args, added] of [[['--user', 'ali', '--password', 'p'], { user: 'ali', pass: 'p' }], [['--token', 't'], { auth_token: 't' }]]) {
+        const { sig, ...rest } = await credentialsOf((host) => ['-s', host, '--creds', file, ...args])
+        assert.ok(isSignedBy(sig, publicKey))
+        assert.deepEqual(rest, { jwt: 'a.b.c', ...added })
+    }
+})
+
 test('natter connects again if libnats cannot send the signature', async () => {
     const creds = write('nul.creds', `-----BEGIN NATS USER JWT-----\na.b.c\n------END NATS USER JWT------\n${seed}\n`)
     for (const args of [['--nkey', write('nul.nk', seed)], ['--creds', creds]]) {
@@ -173,7 +182,9 @@ const errors = [
     [['pub', 'a', 'x', '-s', 'me:SECRET://word@host'], /in a password '\/' is written %2F/],
     [['pub', 'a', 'x', '--pasword=SECRET'], /unknown option '--pasword' \(did you mean '--password'\?\); see/],
     [['pub', 'a', 'x', '--password', 'SECRET'], /--password needs --user/],
-    [['pub', 'a', 'x', '--user', 'me', '--token', 'SECRET'], /use only one of --user, --token, --nkey and --creds/],
+    [['pub', 'a', 'x', '--user', 'me', '--token', 'SECRET'], /use only one of --user, --token and --nkey/],
+    [['pub', 'a', 'x', '--creds', 'a', '--nkey', 'b'], /use only one of/],
+    [['context', 'add', 'both', '--creds', 'a', '--token', 'SECRET'], /a context has one way to log in/],
     [['--nkey', 'me.nk', 'nodes'], /'nodes' does not support --nkey and --creds/],
     [['pub', 'a', 'x', '--nkey', path.join(folder, 'none')], /--nkey: cannot read .*none: No such file/],
     [['pub', 'a', 'x', '--nkey', folder], /--nkey: cannot read .*: Is a directory/],
