@@ -22,7 +22,9 @@ async function decide({ user_nkey, connect_opts: { user, pass } }) {
 
 async function answer(message) {
     const serverKey = message.headers?.get('Nats-Server-Xkey');
-    const request = decode(Buffer.from(serverKey ? xkey.open(message.data, serverKey) : message.data).toString()).nats;
+    const plain = serverKey ? xkey && xkey.open(message.data, serverKey) : message.data;
+    if (!plain) throw new Error('the request is encrypted; set XKEY_SEED to the seed of the option xkey');
+    const request = decode(Buffer.from(plain).toString()).nats;
     const verdict = await decide(request);
     const response = Buffer.from(await encodeAuthorizationResponse(request.user_nkey, request.server_id.id, issuer, verdict));
     message.respond(serverKey ? xkey.seal(response, serverKey) : response);

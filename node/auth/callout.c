@@ -154,6 +154,24 @@ static void deny_to_user(struct auth_reading *r, struct user *user)
         auth_report(r, user->place, "out of memory");
 }
 
+/* Only a warning, since the service can also connect to another server. */
+static void check_service_user(struct auth_reading *r, struct conf_place place)
+{
+    const struct callout_rules *rules = r->auth->callout;
+
+    for (size_t i = 0; i <= r->auth->user_count; i++) {
+        const struct user *user = i < r->auth->user_count ? &r->auth->users[i] : &r->auth->sole;
+
+        if (callout_is_service(rules, user) && strcmp(user->account, rules->account) == 0)
+            return;
+    }
+    auth_warn(
+        r, place,
+        "auth_callout: none of auth_users is a user of the account \"%.255s\", so the service "
+        "cannot answer at this node; check auth_users and account",
+        rules->account);
+}
+
 void callout_read(struct auth_reading *r, const struct conf_value *block)
 {
     struct callout_rules *rules = block->kind == CONF_MAP ? malloc(sizeof *rules) : NULL;
@@ -183,6 +201,8 @@ void callout_read(struct auth_reading *r, const struct conf_value *block)
     if (rules->issuer[0] == '\0' || json_array_size(rules->users) == 0)
         auth_report(r, block->key_place, "Authorization callouts require %s to be specified",
                     rules->issuer[0] == '\0' ? "an issuer" : "authorized users");
+    if (r->errors == 0)
+        check_service_user(r, block->key_place);
     for (size_t i = 0; i < r->auth->user_count; i++)
         deny_to_user(r, &r->auth->users[i]);
     deny_to_user(r, &r->auth->sole);

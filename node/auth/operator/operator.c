@@ -7,6 +7,7 @@
 #include "node/auth/auth_read.h"
 #include "node/auth/operator/user_rights.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #define FILE_BYTES_MAX ((size_t)64 << 10)
@@ -153,7 +154,7 @@ static void read_preload(struct auth_reading *r, const struct conf_value *block,
             error = "it is the token of another account";
         if (error != NULL)
             auth_report(r, m->place, "resolver_preload: invalid account JWT: %s", error);
-        else if (!operator_trusts(r->auth->trust, jwt.issuer)) {
+        else if (r->errors == 0 && !operator_trusts(r->auth->trust, jwt.issuer)) {
             auth_warn(r, m->place,
                       "resolver_preload: no trusted key has signed this account, so its users "
                       "cannot log in");
@@ -171,7 +172,7 @@ static const char *read_operator_token(const struct conf_value *value, struct na
 {
     struct bytes text = bytes_of_str(text_of(value));
     char *room = malloc(FILE_BYTES_MAX);
-    const char *error = "cannot read the file; expected the operator's token, or a file with it";
+    const char *error;
     struct bytes token = bytes_of_str("");
 
     if (bytes_start_with(text, bytes_of_str("eyJ")) ||
@@ -182,6 +183,8 @@ static const char *read_operator_token(const struct conf_value *value, struct na
             bytes_take_word(&line, &token);
         }
         error = nats_jwt_read(jwt, token, NATS_JWT_OPERATOR);
+    } else {
+        error = strerror(errno); /* without the name of the file, which may be a seed */
     }
     free(room);
     return error;
@@ -232,12 +235,14 @@ static const char *read_operators(struct auth_reading *r, const struct auth_sour
         const char *error = read_operator_token(item, &jwt);
         const char *named = nats_jwt_text(jwt.nats, "system_account", &error);
 
-        if (error == NULL)
-            error = add_operator(r, sources, &jwt);
-        if (error != NULL)
+        if (error != NULL) {
+            auth_report(r, item->place,
+                        "operator: %s; expected the operator's token, or a file with it", error);
+        } else if ((error = add_operator(r, sources, &jwt)) != NULL) {
             auth_report(r, item->place, "operator: %s", error);
-        else if (system[0] == '\0' || (named[0] != '\0' && strcmp(named, configured) == 0))
+        } else if (system[0] == '\0' || (named[0] != '\0' && strcmp(named, configured) == 0)) {
             system = auth_keep(r, named);
+        }
         nats_jwt_fini(&jwt);
     }
     return system;
@@ -301,9 +306,11 @@ static void refuse_other_logins(struct auth_reading *r, const struct auth_source
     static const char *const in_tokens =
         "with an operator, this belongs into the tokens of accounts and users; remove it";
 
-    refuse_option(
-        r, s->accounts,
-        "operators do not allow Accounts to be configured directly; create them with nsc");
+    if (s->accounts != NULL && s->accounts->first != NULL) {
+        refuse_option(
+            r, s->accounts,
+            "operators do not allow Accounts to be configured directly; create them with nsc");
+    }
     refuse_option(r, s->mappings, in_tokens);
     refuse_option(r, s->unrouted, "not available with an operator; remove it");
     for (const struct conf_value *m = s->authorization == NULL ? NULL : s->authorization->first;

@@ -378,6 +378,20 @@ Test(auth, auth_callout_needs_an_issuer_users_and_known_accounts)
     cr_expect_null(build_auth("authorization { auth_callout: false }")->callout);
 }
 
+Test(auth, auth_callout_warns_if_its_service_has_no_user_in_its_account)
+{
+#define SERVICE "accounts { S { users: [ { user: s, password: p } ] } }\n"
+    cr_assert(build_auth(SERVICE CALLOUT(ISSUER ", users: [x, s], account: S")));
+    cr_expect_null(strstr(warnings, "auth_users"), "%s", warnings);
+    cr_assert(build_auth("authorization { user: s, password: p, auth_callout { " ISSUER
+                         ", users: [s] } }"));
+    cr_expect_null(strstr(warnings, "auth_users"), "%s", warnings);
+    cr_assert(build_auth(SERVICE CALLOUT(ISSUER ", users: [x], account: S")));
+    cr_expect(strstr(warnings, "none of auth_users is a user of the account \"S\""));
+    cr_assert(build_auth(SERVICE CALLOUT(ISSUER ", users: [s]")));
+    cr_expect(strstr(warnings, "none of auth_users is a user of the account \"$G\""));
+}
+
 Test(auth, unsupported_kind_of_login_is_an_error_unless_it_is_off)
 {
     cr_expect(

@@ -109,6 +109,7 @@ Test(settings_operator, no_other_login_exists_beside_an_operator)
 
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++)
         expect_error(in_memory(options[i][0]), options[i][1]);
+    trust_of(in_memory("accounts {}"));
     trust_of(in_memory(test_json("authorization { timeout: 3 }\nleafnodes { port: -1, remotes: [ { "
                                  "url: h, account: %s } ] }",
                                  test_key("A"))));
@@ -127,7 +128,10 @@ Test(settings_operator, mistakes_are_refused_with_advice_and_without_tokens)
 
     expect_error("resolver: MEMORY", "resolver: this needs an operator");
     expect_error("operator: [], resolver: MEMORY", "resolver: this needs an operator");
-    expect_error("operator: none.jwt", "operator: cannot read the file");
+    expect_error("operator: none.jwt", "operator: No such file or directory; expected the");
+    expect_error(test_json("operator: none.jwt, resolver: MEMORY, %s", preload("A")),
+                 "No such file");
+    cr_expect_null(strstr(err_text, "no trusted key"), "%s", err_text);
     expect_error(test_json("operator: %s", user), "operator: wrong type of token");
     expect_error(test_json("trusted_keys: %s", test_key("A")), "expected public keys: O");
     expect_error(with_operator("", ""), "operators require an account resolver");
