@@ -1,4 +1,4 @@
-/* tcp_socket: options and statistics of TCP sockets.
+/* tcp_socket: options and statistics of TCP sockets, and their way out of an event loop.
  *
  * Threads  Any. */
 #ifndef NATTER_LIB_NET_TCP_SOCKET_H

@@ -365,11 +365,11 @@ bool resolver_fetch(struct account_resolver *r, struct bytes key, uint64_t netwo
 
 /* --- the exchange of all tokens ---------------------------------------------------------------- */
 
-/* An empty message ends the answer. */
+/* An empty message ends the answer. A node that has to catch up gives none: its lookups would wait behind it. */
 static bool continue_pack(struct account_resolver *r, struct resolver_job *job)
 {
     struct bytes rest = buffer_bytes(&job->out);
-    size_t pending = 0;
+    size_t pending = r->missed.len > 0 ? SIZE_MAX : 0;
 
     while (rest.len > 0 && pending != SIZE_MAX && !job->out.has_failed)
         pending = publish(r, job->reply, "", bytes_take_until(&rest, '\0'));

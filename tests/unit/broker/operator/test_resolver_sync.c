@@ -64,6 +64,11 @@ static void overrun_the_disk(void)
         fake_resolver_sends(b, RESOLVER_INBOX "PACK", bytes_of(large, sizeof large));
         fake_operator_carry();
     }
+    wait_for(1);
+    fake_route_heard(b);
+    fake_resolver_sends(b, PACK, bytes_of("", 0));
+    wait_for(1);
+    cr_expect_not(is_asked("reply"), "a node that has to catch up answers no PACK");
     send_end();
     wait_for(1);
 }
@@ -100,6 +105,9 @@ Test(resolver_sync, tokens_that_overrun_the_disk_are_looked_up_without_a_second_
     cr_expect(is_stored(test_key("A1")));
     cr_expect(is_ready());
     cr_expect_not(is_asked(PACK));
+    fake_resolver_sends(b, PACK, bytes_of("", 0));
+    wait_for(1);
+    cr_expect(is_asked("reply"));
 }
 
 Test(resolver_sync, sync_is_repeated_if_nobody_answers_its_lookups)
