@@ -7,6 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Flows outlive their accounts. Single ones all over the heap would keep its pages from returning to the system. */
+#define GROUP_FLOWS 64
+
 void flows_init(struct flows *flows)
 {
     *flows = (struct flows){.unauthenticated.key = FLOW_UNAUTHENTICATED, .last_key = FLOW_NONE};
@@ -14,26 +17,27 @@ void flows_init(struct flows *flows)
 
 void flows_fini(struct flows *flows)
 {
-    for (uint32_t i = 0; i < flows->by_key_cap; i++)
-        free(flows->by_key[i]);
-    free(flows->by_key);
+    for (uint32_t i = 0; i < flows->group_cap; i++)
+        free(flows->groups[i]);
+    free(flows->groups);
     flows_init(flows);
 }
 
 struct flow *flows_get(struct flows *flows, uint32_t key)
 {
-    uint32_t before = flows->by_key_cap;
+    uint32_t before = flows->group_cap;
+    uint32_t at = key / GROUP_FLOWS;
 
     if (key == FLOW_UNAUTHENTICATED ||
-        !array_grow(&flows->by_key, &flows->by_key_cap, key + (size_t)1, sizeof *flows->by_key))
+        !array_grow(&flows->groups, &flows->group_cap, at + (size_t)1, sizeof *flows->groups))
         return &flows->unauthenticated;
-    memset(flows->by_key + before, 0, (flows->by_key_cap - before) * sizeof *flows->by_key);
-    if (flows->by_key[key] == NULL)
-        flows->by_key[key] = calloc(1, sizeof **flows->by_key);
-    if (flows->by_key[key] == NULL)
+    memset(flows->groups + before, 0, (flows->group_cap - before) * sizeof *flows->groups);
+    if (flows->groups[at] == NULL)
+        flows->groups[at] = calloc(GROUP_FLOWS, sizeof **flows->groups);
+    if (flows->groups[at] == NULL)
         return &flows->unauthenticated;
-    flows->by_key[key]->key = key;
-    return flows->by_key[key];
+    flows->groups[at][key % GROUP_FLOWS].key = key;
+    return &flows->groups[at][key % GROUP_FLOWS];
 }
 
 /* --- taking turns ------------------------------------------------------------------------------ */
@@ -147,8 +151,8 @@ static void check_flow(const struct flow *flow)
 void flows_check(const struct flows *flows)
 {
     check_flow(&flows->unauthenticated);
-    for (uint32_t i = 0; i < flows->by_key_cap; i++) {
-        if (flows->by_key[i] != NULL)
-            check_flow(flows->by_key[i]);
+    for (uint32_t i = 0; i < flows->group_cap; i++) {
+        for (uint32_t k = 0; flows->groups[i] != NULL && k < GROUP_FLOWS; k++)
+            check_flow(&flows->groups[i][k]);
     }
 }

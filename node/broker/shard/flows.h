@@ -57,8 +57,8 @@ struct flows {
     uint32_t last_key;        /* of the flow whose clients were active last; or FLOW_NONE */
     uint64_t shared_ns;       /* when others had been active before them */
     struct flow unauthenticated;
-    struct flow **by_key; /* by key; NULL until needed */
-    uint32_t by_key_cap;
+    struct flow **groups; /* each has the flows of some consecutive keys; NULL until needed */
+    uint32_t group_cap;
 };
 
 void flows_init(struct flows *flows);
