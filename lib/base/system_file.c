@@ -19,11 +19,17 @@ bool system_file_open_standard(void)
 void system_file_raise_limit(void)
 {
     struct rlimit limit;
+    rlim_t count;
+    int fd;
 
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= limit.rlim_max)
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return;
     limit.rlim_cur = limit.rlim_max;
     (void)setrlimit(RLIMIT_NOFILE, &limit);
+    count = limit.rlim_max < SYSTEM_FILE_PREPARED ? limit.rlim_max : SYSTEM_FILE_PREPARED;
+    fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, (int)count - 1); /* the table never shrinks */
+    if (fd >= 0)
+        close(fd);
 }
 
 bool system_file_is_special(const char *path)

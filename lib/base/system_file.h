@@ -17,7 +17,12 @@
  * written to it. Returns false if /dev/null is needed and cannot be opened; then end the program. */
 bool system_file_open_standard(void);
 
-/* Raises the limit of open files as far as the system permits. Each connection needs one. */
+/* The kernel takes 8 bytes for each. */
+#define SYSTEM_FILE_PREPARED 32768
+
+/* Raises the limit of open files as far as the system permits. Each connection needs one. Also makes Linux enlarge its
+ * table of descriptors to SYSTEM_FILE_PREPARED. Call it before the first thread starts: afterwards, each doubling of
+ * that table stops accept() for 10 to 20 ms. */
 void system_file_raise_limit(void);
 
 /* Whether something other than a regular file has this name: a device, a pipe, a folder or a symbolic link. natter

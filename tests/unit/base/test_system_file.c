@@ -103,3 +103,18 @@ Test(system_file, raise_limit_permits_all_files_of_the_system)
     cr_assert_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
     cr_expect_eq(limit.rlim_cur, limit.rlim_max);
 }
+
+Test(system_file, table_of_descriptors_is_large_before_connections_arrive)
+{
+    char status[4096];
+    struct rlimit limit;
+    const char *line;
+
+    system_file_raise_limit();
+    cr_assert_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    cr_assert(system_file_read("/proc/self/status", status, sizeof status, &text));
+    line = memmem(text.data, text.len, "FDSize:", 7);
+    cr_assert_not_null(line);
+    cr_expect_geq(strtoul(line + 7, NULL, 10),
+                  limit.rlim_cur < SYSTEM_FILE_PREPARED ? limit.rlim_cur : SYSTEM_FILE_PREPARED);
+}
