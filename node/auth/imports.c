@@ -33,7 +33,8 @@ const struct export *exports_find(const struct export *exports, size_t count,
     for (size_t i = 0; i < count; i++) {
         const struct export *e = &exports[i];
 
-        if (e->kind != wanted->kind || strcmp(e->account, wanted->account) != 0 ||
+        if (e->kind != wanted->kind || strncmp(e->subject, wanted->subject, e->literal_len) != 0 ||
+            strcmp(e->account, wanted->account) != 0 ||
             !subject_covers(bytes_of_str(e->subject), subject) ||
             (e->account_position > 0 &&
              !bytes_equal_str(import_token_at(wanted->subject, e->account_position),

@@ -84,7 +84,8 @@ struct export
     const char *account;
     enum import_kind kind;
     const char *subject;
-    /* NULL: any account may import it. Otherwise the list "accounts", or the export's JSON in a token. */
+    size_t literal_len; /* so many bytes at its start are no wildcard; 0 is always right */
+    /* NULL: any account may import it. Otherwise the list "accounts", or in a token the JSON of its revocations. */
     const void *restriction;
     size_t account_position; /* account_token_position, from 1; 0: none */
     enum response_kind response;

@@ -217,6 +217,8 @@ bool permissions_have_same_lists(const struct permissions *a, const struct permi
 {
     static const struct permissions none;
 
+    if (a == b)
+        return true;
     a = a == NULL ? &none : a;
     b = b == NULL ? &none : b;
     return a->answers_only == b->answers_only && a->is_personal == b->is_personal &&

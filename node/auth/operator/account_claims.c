@@ -110,13 +110,15 @@ static void read_response(struct reading *r, const json_t *entry, struct export 
 static void read_export(struct reading *r, const json_t *entry, struct export *export)
 {
     int64_t position = nats_jwt_number(entry, "account_token_position", &r->undecodable);
+    const json_t *revocations = nats_jwt_revocations(entry, &r->undecodable);
 
     export->account = r->claims->key;
     export->kind = read_kind(r, entry, "export");
     export->subject = read_subject(r, entry, "subject", true);
-    export->restriction = nats_jwt_flag(entry, "token_req", &r->undecodable) ? entry : NULL;
+    export->literal_len = strcspn(export->subject, "*>");
+    if (nats_jwt_flag(entry, "token_req", &r->undecodable))
+        export->restriction = revocations != NULL ? revocations : json_null();
     export->account_position = (size_t)position;
-    nats_jwt_revocations(entry, &r->undecodable);
     read_response(r, entry, export);
     require(r, position == 0 || subject_is_star(import_token_at(export->subject, (size_t)position)),
             "account token position must match a * in \"%.100s\"", export->subject);
@@ -366,11 +368,14 @@ static void read_body(struct reading *r)
     struct account_claims *claims = r->claims;
     const json_t *nats = claims->nats;
     const json_t *limits = nats_jwt_object(nats, "limits", &r->undecodable);
-    const char *why = user_claims_check_account(nats);
+    const char *why;
 
-    claims->signing_keys = nats_jwt_list(nats, "signing_keys", &r->undecodable);
+    nats_jwt_list(nats, "signing_keys", &r->undecodable); /* only for its type */
     claims->revocations = nats_jwt_revocations(nats, &r->undecodable);
     claims->default_permissions = nats_jwt_object(nats, "default_permissions", &r->undecodable);
+    why = user_claims_read_account(claims);
+    if (why != NULL && strcmp(why, OUT_OF_MEMORY) == 0)
+        r->undecodable = OUT_OF_MEMORY;
     if (why == NULL)
         why = callout_read_claim(&claims->callout, nats_jwt_member(nats, "authorization"),
                                  claims->key);
@@ -434,6 +439,8 @@ void account_claims_unref(struct account_claims *claims)
     mappings_free(claims->account.mappings);
     free(claims->exports);
     free(claims->imports);
+    user_unref(claims->defaults);
+    json_decref(claims->signers);
     json_decref(claims->json);
     free(claims);
 }

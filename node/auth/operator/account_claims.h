@@ -49,9 +49,12 @@ struct account_claims {
 
     /* Members of "nats", or NULL if absent. Their JSON type is right. */
     const json_t *tags;                /* array of strings */
-    const json_t *signing_keys;        /* array */
     const json_t *revocations;         /* object */
     const json_t *default_permissions; /* object */
+
+    /* Each may be NULL. Only user_claims.c reads them. */
+    json_t *signers;             /* by signing key: true, or [scope, digest of the scope] */
+    const struct user *defaults; /* has the default permissions, which all users share */
 
     struct export *exports;
     size_t export_count;

@@ -1,5 +1,6 @@
 #include "node/auth/operator/linked_account.h"
 
+#include "lib/nats/subject.h"
 #include "node/auth/operator/operator.h"
 #include "node/auth/operator/user_claims.h"
 
@@ -22,8 +23,7 @@ static bool is_activated(const struct export *export, const void *arg)
         *a->reason = "no key of the exporter has signed the activation token";
     else if (a->now_s < import->begins_s || (import->expires_s > 0 && a->now_s > import->expires_s))
         *a->reason = "the activation token has expired, or is not valid yet";
-    else if (nats_jwt_is_revoked(nats_jwt_member(export->restriction, "revocations"),
-                                 import->wanted.importer, import->issued_s))
+    else if (nats_jwt_is_revoked(export->restriction, import->wanted.importer, import->issued_s))
         *a->reason = "the activation token is revoked";
     else
         return true;
@@ -31,18 +31,25 @@ static bool is_activated(const struct export *export, const void *arg)
 }
 
 static void link_import(struct linked_account *linked, const struct claimed_import *import,
-                        const struct linking *with)
+                        const struct linking *with, size_t *comparisons)
 {
     const struct account_claims *exporter = with->find(with->arg, import->wanted.account);
     const char *reason = exporter == NULL ? "the exporter is unknown" : "no export allows it";
     struct activation activation = {import, exporter, with->now_s, &reason};
-    const struct export *export = exporter == NULL
-                                      ? NULL
-                                      : exports_find(exporter->exports, exporter->export_count,
-                                                     &import->wanted, is_activated, &activation);
+    const struct export *export = NULL;
     int64_t due_s = import->begins_s > with->now_s ? import->begins_s : import->expires_s + 1;
     struct transform_error refusal;
 
+    if (exporter != NULL) {
+        struct bytes subject = bytes_of_str(import->wanted.subject);
+
+        *comparisons += exporter->export_count * (subject_token_count(subject) + subject.len / 64);
+        if (*comparisons > LINKED_ACCOUNT_COMPARISONS_MAX)
+            reason = "the account has too many imports from accounts with many exports";
+        else
+            export = exports_find(exporter->exports, exporter->export_count, &import->wanted,
+                                  is_activated, &activation);
+    }
     if (due_s > with->now_s && due_s < linked->due_s)
         linked->due_s = due_s;
     if (export == NULL)
@@ -55,11 +62,12 @@ bool linked_account_init(struct linked_account *linked, struct account_claims *c
                          const struct linking *with)
 {
     struct auth_account *account = &linked->account;
+    size_t comparisons = 0;
     bool is_complete = true;
 
     *linked = (struct linked_account){claims->account, account_claims_ref(claims), INT64_MAX};
     for (size_t i = 0; i < claims->import_count; i++)
-        link_import(linked, &claims->imports[i], with);
+        link_import(linked, &claims->imports[i], with, &comparisons);
     operator_share_rules(with->auth, account);
     /* A domain adds mappings, and the claims must not change. */
     if (account->mappings != NULL && (with->auth->js_domain != NULL ||

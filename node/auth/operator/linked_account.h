@@ -10,6 +10,10 @@
 
 #include "node/auth/operator/account_claims.h"
 
+/* Linking blocks a shard. An import counts the tokens of its subject once for each export of its exporter. Each 64
+ * bytes count as one more token. Imports beyond this sum are inactive. */
+#define LINKED_ACCOUNT_COMPARISONS_MAX ((size_t)4 << 20)
+
 struct linked_account {
     struct auth_account account; /* for account_configure() */
     struct account_claims *claims;

@@ -5,6 +5,7 @@
 #include "node/auth/operator/operator.h"
 #include "node/auth/operator/user_rights.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 
 /* Has a reference to each JSON value and user. Any of them may be NULL. */
@@ -16,8 +17,8 @@ struct claimed_user {
     const struct user
         *origin; /* of a copy: owns the texts, and permissions other than the defaults */
     const struct user *settings; /* keeps the configuration that <user.slow_rules> point into */
-    json_t *scope;               /* of its signing key */
-    json_t *defaults;            /* the default_permissions, if it <uses_defaults> */
+    const struct user *defaults; /* that of its account, if it <uses_defaults> */
+    json_t *digest; /* of its signing key's scope; in <defaults>, of the default_permissions */
     int64_t issued_s;
     bool uses_defaults;
     bool is_bearer;
@@ -32,22 +33,31 @@ static const char *key_of(const json_t *signer)
     return json_string_value(json_is_object(signer) ? nats_jwt_member(signer, "key") : signer);
 }
 
-/* Whether <key> may sign users of <account>. *scope is NULL unless the key has one. */
+/* Whether <key> may sign users of <account>. *scope is [scope, digest], or NULL if the key has none. */
 static bool find_signer(const struct account_claims *account, const char *key, bool is_strict,
                         json_t **scope)
 {
+    json_t *signer = json_object_get(account->signers, key);
+
     *scope = NULL;
     if (!is_strict && strcmp(key, account->key) == 0)
         return true;
-    for (size_t i = json_array_size(account->signing_keys); i-- > 0;) {
-        json_t *signer = json_array_get(account->signing_keys, i);
+    *scope = json_is_array(signer) ? signer : NULL;
+    return signer != NULL;
+}
 
-        if (strcmp(key_of(signer), key) == 0) {
-            *scope = json_is_object(signer) ? signer : NULL;
-            return true;
-        }
-    }
-    return false;
+/* Each open connection compares its scope and defaults with those of a new token. Digests make that quick. Returns NULL
+ * when out of memory. */
+static json_t *new_digest(const json_t *value)
+{
+    char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS);
+    unsigned char digest[crypto_hash_sha256_BYTES];
+
+    if (text == NULL)
+        return NULL;
+    crypto_hash_sha256(digest, (unsigned char *)text, strlen(text));
+    free(text);
+    return json_stringn_nocheck((char *)digest, sizeof digest);
 }
 
 static bool is_strict(const struct auth *auth, const struct account_claims *account)
@@ -72,28 +82,23 @@ static const char *grant_defaults(const json_t *defaults, struct granted *out)
     return error != NULL ? error : user_rights_grant(&rights, NULL, NULL, out);
 }
 
-const char *user_claims_check_account(const json_t *nats)
+static const char *add_signer(struct account_claims *account, json_t *signer)
 {
     const char *error = NULL;
-    const json_t *signers = nats_jwt_list(nats, "signing_keys", &error);
-    struct granted granted = {0};
     struct user_rights rights;
+    json_t *entry = json_true();
 
-    nats_jwt_revocations(nats, &error);
-    for (size_t i = 0; i < json_array_size(signers) && error == NULL; i++) {
-        const json_t *signer = json_array_get(signers, i);
-
-        if (!nkey_is_valid(NKEY_ACCOUNT, key_of(signer)))
-            return "a signing key is not the key of an account";
-        if (json_is_object(signer) &&
-            strcmp(nats_jwt_text(signer, "kind", &error), "user_scope") != 0)
-            return "a signing key has an unknown kind of scope";
-        error = user_rights_read(&rights, nats_jwt_member(signer, "template"), -1);
-    }
-    if (error == NULL)
-        error = grant_defaults(nats_jwt_member(nats, "default_permissions"), &granted);
-    granted_fini(&granted);
-    return error;
+    if (!nkey_is_valid(NKEY_ACCOUNT, key_of(signer)))
+        return "a signing key is not the key of an account";
+    if (json_is_object(signer) && strcmp(nats_jwt_text(signer, "kind", &error), "user_scope") != 0)
+        return "a signing key has an unknown kind of scope";
+    error = user_rights_read(&rights, nats_jwt_member(signer, "template"), -1);
+    if (error != NULL)
+        return error;
+    if (json_is_object(signer))
+        entry = json_pack("[Oo]", signer, new_digest(signer));
+    return json_object_set_new(account->signers, key_of(signer), entry) == 0 ? NULL
+                                                                             : "out of memory";
 }
 
 /* --- users ------------------------------------------------------------------------------------ */
@@ -104,11 +109,41 @@ static void free_user(struct user_owner *owner)
 
     granted_fini(&u->granted);
     json_decref(u->facts.tags);
-    json_decref(u->scope);
-    json_decref(u->defaults);
+    json_decref(u->digest);
+    user_unref(u->defaults);
     user_unref(u->settings);
     user_unref(u->origin);
     free(u);
+}
+
+const char *user_claims_read_account(struct account_claims *account)
+{
+    const char *error = NULL;
+    const json_t *signers = nats_jwt_list(account->nats, "signing_keys", &error);
+    struct claimed_user *u;
+
+    if (json_array_size(signers) > 0 && (account->signers = json_object()) == NULL)
+        return "out of memory";
+    for (size_t i = 0; i < json_array_size(signers) && error == NULL; i++)
+        error = add_signer(account, json_array_get(signers, i));
+    if (error != NULL || account->default_permissions == NULL)
+        return error;
+    u = malloc(sizeof *u);
+    if (u == NULL)
+        return "out of memory";
+    *u = (struct claimed_user){.owner = {.references = 1, .free = free_user},
+                               .user.owner = &u->owner};
+    account->defaults = &u->user;
+    error = grant_defaults(account->default_permissions, &u->granted);
+    u->user.permissions = u->granted.permissions;
+    if (u->user.permissions != NULL &&
+        (u->digest = new_digest(account->default_permissions)) == NULL)
+        return "out of memory";
+    if (error == NULL && u->user.permissions == NULL) { /* nsc writes empty ones into each token */
+        user_unref(account->defaults);
+        account->defaults = NULL;
+    }
+    return error;
 }
 
 const struct user_token_facts *user_claims_facts(const struct user *user)
@@ -131,6 +166,8 @@ static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
 {
     if (!callout_is_exposed(callout_rules_of(auth, account), &u->user))
         return NULL;
+    if (u->defaults != NULL && grant_defaults(account->default_permissions, &u->granted) != NULL)
+        return "out of memory";
     if (u->granted.permissions == NULL)
         u->granted.permissions = calloc(1, sizeof *u->granted.permissions);
     u->user.permissions = u->granted.permissions;
@@ -139,11 +176,9 @@ static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
 }
 
 /* Gives <u> its first reference, and everything that can change while it is connected. */
-static const char *complete_user(struct claimed_user *u, const struct auth *auth,
-                                 const struct account_claims *account)
+static void complete_user(struct claimed_user *u, const struct auth *auth,
+                          const struct account_claims *account)
 {
-    const char *error = NULL;
-
     atomic_init(&u->owner.references, 1);
     u->owner.free = free_user;
     u->user.owner = &u->owner;
@@ -151,13 +186,11 @@ static const char *complete_user(struct claimed_user *u, const struct auth *auth
     u->user.slow_rules.of[SLOW_OF_NODE] = slow_rules_for(auth, &u->user);
     u->settings = slow_rules_exist(&u->user.slow_rules) ? user_ref(&auth->sole) : NULL;
     json_incref(u->facts.tags);
-    json_incref(u->scope);
+    json_incref(u->digest);
     if (u->uses_defaults) {
-        u->defaults = json_incref((json_t *)account->default_permissions);
-        error = grant_defaults(u->defaults, &u->granted);
-        u->user.permissions = u->granted.permissions;
+        u->defaults = user_ref(account->defaults);
+        u->user.permissions = u->defaults == NULL ? NULL : u->defaults->permissions;
     }
-    return error;
 }
 
 static int32_t limit_of(int64_t claimed)
@@ -221,7 +254,7 @@ static const char *check_account(const struct nats_jwt *jwt, const struct user_a
     if (*scope != NULL && !rights->is_empty)
         return "the user of a scoped key has permissions or limits of its own";
     if (*scope != NULL)
-        user_rights_read(rights, nats_jwt_member(*scope, "template"), -1);
+        user_rights_read(rights, nats_jwt_member(json_array_get(*scope, 0), "template"), -1);
     if (!account_claims_are_current(account, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND)))
         return "the account has expired, or is not yet valid";
     if (rights->is_bearer && account->disallows_bearer)
@@ -254,7 +287,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
         *reason = "out of memory";
         return NULL;
     }
-    u->scope = scope;
+    u->digest = json_array_get(scope, 1);
     u->is_bearer = rights.is_bearer;
     u->uses_defaults = at->account != NULL && !rights.has_permissions;
     u->user.connection_types = rights.connection_types;
@@ -262,10 +295,11 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
     u->user.has_limits = at->account != NULL;
     u->user.max_subscriptions = limit_of(rights.max_subscriptions);
     u->user.max_payload = limit_of(rights.max_payload);
-    *reason = complete_user(u, at->auth, at->account);
-    if (!u->uses_defaults)
+    complete_user(u, at->auth, at->account);
+    if (!u->uses_defaults) {
         *reason = user_rights_grant(&rights, scope == NULL ? NULL : jwt, at->account, &u->granted);
-    u->user.permissions = u->granted.permissions;
+        u->user.permissions = u->granted.permissions;
+    }
     if (*reason == NULL && (*reason = hide_callout(u, at->auth, at->account)) == NULL)
         return &u->user;
     user_unref(&u->user);
@@ -277,6 +311,11 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
 static bool is_same_json(const json_t *a, const json_t *b)
 {
     return a == b || json_equal(a, b);
+}
+
+static const json_t *digest_of(const struct user *defaults)
+{
+    return defaults == NULL ? NULL : ((const struct claimed_user *)defaults->owner)->digest;
 }
 
 /* NULL when out of memory. */
@@ -291,11 +330,12 @@ static const struct user *renew_user(const struct claimed_user *before, const st
         .user = before->user,
         .facts = before->facts,
         .origin = user_ref(before->origin != NULL ? before->origin : &before->user),
-        .scope = before->scope,
+        .digest = before->digest,
         .issued_s = before->issued_s,
         .uses_defaults = before->uses_defaults,
         .is_bearer = before->is_bearer};
-    if (complete_user(u, auth, account) == NULL && hide_callout(u, auth, account) == NULL)
+    complete_user(u, auth, account);
+    if (hide_callout(u, auth, account) == NULL)
         return &u->user;
     user_unref(&u->user);
     return NULL;
@@ -316,9 +356,10 @@ enum user_verdict user_claims_judge(const struct user *user, const struct auth *
     if ((u->is_bearer && account->disallows_bearer) || !operator_admits_account(auth, account->key))
         return USER_NOT_AUTHORIZED;
     if (!find_signer(account, u->facts.issuer, is_strict(auth, account), &scope) ||
-        !is_same_json(scope, u->scope) || callout_is_exposed(callout_rules_of(auth, account), user))
+        !is_same_json(json_array_get(scope, 1), u->digest) ||
+        callout_is_exposed(callout_rules_of(auth, account), user))
         return USER_MUST_RECONNECT;
-    if ((!u->uses_defaults || is_same_json(u->defaults, account->default_permissions)) &&
+    if ((!u->uses_defaults || is_same_json(digest_of(u->defaults), digest_of(account->defaults))) &&
         user->confirms == auth->sole.confirms &&
         user->slow_rules.of[SLOW_OF_NODE] == slow_rules_for(auth, user))
         *current = user_ref(user);

@@ -79,8 +79,8 @@ enum user_verdict user_claims_judge(const struct user *user, const struct auth *
 /* Whether <key> is the key of <account>, or one of its signing keys. For activations and answers of a callout. */
 bool user_claims_is_signer(const struct account_claims *account, const char *key);
 
-/* Validates "signing_keys", "revocations" and "default_permissions" in the claim "nats" of an account. Returns NULL, or
- * what is wrong. */
-const char *user_claims_check_account(const json_t *nats);
+/* For account_claims_read(): validates "signing_keys" and <default_permissions>, and sets <signers> and <defaults>.
+ * Returns NULL, or what is wrong. */
+const char *user_claims_read_account(struct account_claims *account);
 
 #endif

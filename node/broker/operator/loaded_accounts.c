@@ -15,6 +15,10 @@
 
 #include <stdlib.h>
 
+/* An exporter may have thousands of importers. One turn links only so many of their imports again. */
+#define IMPORTS_A_TURN 512
+#define IMPORTS_LIKE_AN_ACCOUNT 3
+
 #define FETCH_AGAIN_NS CLOCK_NS_A_SECOND
 #define EXPIRY_LOOK_SECONDS 3600 /* the wall clock may be set meanwhile */
 
@@ -229,22 +233,44 @@ static void finish_change(struct loaded_account *entry)
     end_use(entry);
 }
 
+/* Takes the next entry from the list at **link. Once <imports_left> is used up, it skips the accounts that only need
+ * new links. That is safe unless their subscriptions point into imports that this step frees. */
+static struct loaded_account *take_changed(struct loaded_account ***link, int64_t *imports_left)
+{
+    for (struct loaded_account *entry; (entry = **link) != NULL; *link = &entry->next_changed) {
+        bool may_wait = entry->claims != NULL && entry->claims == entry->linked.claims &&
+                        !entry->passes_new_streams;
+
+        if (may_wait && *imports_left <= 0)
+            continue;
+        if (may_wait)
+            *imports_left -= (int64_t)entry->claims->import_count + IMPORTS_LIKE_AN_ACCOUNT;
+        **link = entry->next_changed;
+        return entry;
+    }
+    return NULL;
+}
+
 /* Each shard is between two turns when it is visited, so afterwards none uses the old claims. */
-static void apply_changes(struct loaded_accounts *all)
+static void apply_changes(struct loaded_accounts *all, int64_t imports_left)
 {
     struct loaded_account *first = NULL;
+    struct loaded_account **link = &all->changed;
     bool needs_visit = false;
 
-    while (all->changed != NULL) {
-        struct loaded_account *entry = all->changed;
+    for (struct loaded_account *entry; (entry = take_changed(&link, &imports_left)) != NULL;) {
+        bool did_pass = entry->passes_new_streams;
 
-        all->changed = entry->next_changed;
         entry->next_applied = first;
         first = entry;
         if (entry->claims != NULL || entry->linked.claims != NULL)
             configure_account(entry);
         needs_visit |= entry->needs_visit;
+        if (entry->passes_new_streams && !did_pass) /* its importers can no longer wait */
+            link = &all->changed;
     }
+    if (all->changed != NULL)
+        send_task(all);
     for (struct loaded_account *entry = first; entry != NULL; entry = entry->next_applied) {
         if (entry->passes_new_streams)
             entry->account->has_new_streams = true;
@@ -264,7 +290,7 @@ static void on_changes_due(struct task *task, struct shard *home)
 
     (void)task;
     all->is_task_sent = false;
-    apply_changes(all);
+    apply_changes(all, IMPORTS_A_TURN);
     free_removed(all);
 }
 
@@ -287,8 +313,8 @@ static struct account_claims *new_provisional(const struct loaded_account *entry
     if (entry->account != NULL || !auth_is_system_account(auth, entry->key) ||
         (type != RESOLVER_FULL && type != RESOLVER_CACHE))
         return NULL;
-    json =
-        json_pack("[s[s]]", json_object_iter_key(json_object_iter(auth->trust->keys)), entry->key);
+    json = json_pack("[s{sb}]", json_object_iter_key(json_object_iter(auth->trust->keys)),
+                     entry->key, true);
     claims = json == NULL ? NULL : malloc(sizeof *claims);
     if (claims == NULL) {
         json_decref(json);
@@ -300,12 +326,12 @@ static struct account_claims *new_provisional(const struct loaded_account *entry
                                       .id = "",
                                       .json = json,
                                       .issuer = json_string_value(json_array_get(json, 0)),
-                                      .signing_keys = json_array_get(json, 1),
+                                      .signers = json_incref(json_array_get(json, 1)),
                                       .account = {.max_connections = -1,
                                                   .max_subscriptions = -1,
                                                   .max_payload = -1,
                                                   .max_leafnodes = -1}};
-    claims->key = claims->account.name = json_string_value(json_array_get(claims->signing_keys, 0));
+    claims->key = claims->account.name = json_object_iter_key(json_object_iter(claims->signers));
     return claims;
 }
 
@@ -399,7 +425,7 @@ static void on_changed(void *all, struct account_claims *claims)
     if (entry != NULL &&
         (entry->claims == NULL || strcmp(entry->claims->token, claims->token) != 0))
         set_claims(entry, claims, false);
-    apply_changes(all);
+    apply_changes(all, IMPORTS_A_TURN);
 }
 
 /* Takes the claims away, and also the last values and work queues. An account that has only expired keeps those. */
@@ -423,7 +449,7 @@ static void on_removed(void *all, const char *key, bool is_deleted)
 
     if (entry != NULL)
         unload(entry, !is_deleted);
-    apply_changes(all);
+    apply_changes(all, IMPORTS_A_TURN);
 }
 
 static bool is_in_use(void *all, const char *key)
@@ -565,7 +591,7 @@ void loaded_accounts_reload(struct loaded_accounts *all)
         entry->is_pinned = false;
     }
     pin_configured(all);
-    apply_changes(all);
+    apply_changes(all, INT64_MAX); /* all accounts point into the old configuration */
 }
 
 void loaded_accounts_stop(struct loaded_accounts *all)

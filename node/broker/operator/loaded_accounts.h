@@ -5,7 +5,7 @@
  *
  * An account is only created when a trusted key has signed its token. A push applies at once, and other changes at
  * the end of the turn. Each shard checks the connections of the changed accounts as after a reload. Then the old claims
- * are freed.
+ * are freed. If an exporter has many importers, most of them follow in the next turns.
  *
  * Ownership  Owns an entry for each key that is fetched, held, or has an account. An entry has a reference to its
  *            claims, and ends when its account is freed (account/accounts.h).

@@ -440,3 +440,26 @@ Test(account_claims, lack_of_memory_never_loses_a_mapping_unnoticed)
         }
     }
 }
+
+/* Returns 512 entries, whose subjects are a number and <tail>. */
+static const char *numbered_streams(const char *tail, const char *more)
+{
+    struct buffer list;
+
+    buffer_init(&list, SIZE_MAX);
+    for (int i = 0; i < 512; i++)
+        buffer_printf(&list, "%s" STREAM "'%d%s'%s}", i > 0 ? "," : "", i, tail, more);
+    buffer_put(&list, bytes_of("", 1));
+    return test_keep(list.data);
+}
+
+Test(account_claims, imports_beyond_the_limit_of_comparisons_are_inactive)
+{
+    const char *from = test_json(",'account':'%s'", test_key("AEXP"));
+
+    cr_assert_str_eq(load_exporter("'exports':[%s]", numbered_streams(".>", "")), "");
+    load_importer("'imports':[%s]", numbered_streams(".2.3.4.5.6.7.8.9.a.b.c.d.e.f.g", from));
+    cr_expect_str_eq(link_at(NOW_S), "");
+    load_importer("'imports':[%s]", numbered_streams(".2.3.4.5.6.7.8.9.a.b.c.d.e.f.g.h", from));
+    cr_expect_not_null(strstr(link_at(NOW_S), "too many imports"));
+}

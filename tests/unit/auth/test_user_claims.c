@@ -457,6 +457,21 @@ Test(user_claims, new_default_permissions_apply_at_once)
     cr_expect_str_eq(user->nkey, test_key("U"));
 }
 
+Test(user_claims, users_share_the_default_permissions_and_keep_equal_ones)
+{
+    const struct user *first;
+
+    set_account("'default_permissions':{'pub':{'allow':['a']},'sub':{}}");
+    cr_assert_str_eq(log_in_plain(UNLIMITED_USER), "");
+    first = user_ref(user);
+    cr_assert_str_eq(log_in_plain(UNLIMITED_USER), "");
+    cr_expect_eq(user->permissions, first->permissions);
+    set_account("'default_permissions':{'sub':{},'pub':{'allow':['a']}}");
+    cr_expect(judge() == USER_STAYS && user->permissions == first->permissions);
+    user_unref(first);
+    cr_expect(may("pub a") && !may("pub b"));
+}
+
 Test(user_claims, reload_gives_users_the_rules_for_slow_subscribers)
 {
     cr_assert_str_eq(log_in_plain("'pub':{'allow':['a']}"), "");

@@ -533,3 +533,54 @@ Test(account_links, lack_of_memory_during_a_change_leaves_no_link_behind)
     free_unused();
     cr_expect_eq(table_count(&loaded.by_key), 0);
 }
+
+/* --- many importers --------------------------------------------------------------------------- */
+
+enum { IMPORTERS = 40, SERVICES = 16 };
+
+/* Every other one also imports the stream "a". */
+static void add_importers(struct client *clients[IMPORTERS], const char *exporter)
+{
+    const char *services = import("service", exporter, "ask", "ask");
+
+    for (int i = 1; i < SERVICES; i++)
+        services = text_of("%s,%s", services,
+                           import("service", exporter, text_of("s%d", i), text_of("s%d", i)));
+    for (unsigned i = 0; i < IMPORTERS; i++) {
+        push(text_of("A%u", i),
+             i % 2 == 0 ? services
+                        : text_of("%s,%s", services, import("stream", exporter, "a", "a")));
+        clients[i] = log_in(i % SHARDS, text_of("A%u", i), "SUB a 1\r\n");
+    }
+}
+
+Test(account_links, many_importers_follow_their_exporter_in_several_turns)
+{
+    struct client *clients[IMPORTERS], *service;
+
+    push("Ashop", "");
+    service = log_in(1, "Ashop", "SUB ask 1\r\n");
+    add_importers(clients, "Ashop");
+    visits = 0;
+    push_with("Ashop", "", "'exports':[]");
+    cr_expect_gt(visits, 1);
+    for (int i = 0; i < IMPORTERS; i++)
+        cr_expect_eq(arrivals(clients[i], "ask", service), 0);
+}
+
+Test(account_links, importers_of_changed_streams_do_not_wait_for_a_later_turn)
+{
+    struct client *clients[IMPORTERS], *source;
+
+    push("Ashop", "");
+    push("Amiddle", "");
+    source = log_in(1, "Ashop", "");
+    add_importers(clients, "Amiddle");
+    listener.changed(listener.arg,
+                     store("Amiddle", "",
+                           test_json("'exports':[{'type':'stream','subject':'a'}],'imports':[%s]",
+                                     import("stream", "Ashop", "a", "a"))));
+    say(source, "PUB a 0\r\n\r\n");
+    for (int i = 0; i < IMPORTERS; i++)
+        cr_expect_eq(count_of(heard(clients[i]), "MSG a"), (size_t)i % 2);
+}
