@@ -43,7 +43,10 @@ async function compare(wholeSetup, programs, repeats = REFERENCE_REPEATS) {
     const unstable = [];
     for (let i = 0; i < repeats && faults.length > 0; i++) {
         const varying = differencesOf(reference, await runExperiment(withoutNatter(setup), programs));
-        unstable.push(...faults.filter((fault) => varying.some(({ key }) => key === fault.key)));
+        // A failure hides all other observations of its round.
+        const varies = (fault) =>
+            varying.some(({ key, kind, round }) => key === fault.key || (kind === 'failure' && round === fault.round));
+        unstable.push(...faults.filter(varies));
         faults = faults.filter((fault) => !unstable.includes(fault));
     }
     return { setup, faults, known, unstable, compared: reference.length, failure: failureOf(reference) };
