@@ -74,6 +74,21 @@ static bool write_own_info(struct route *to, struct server_info *info)
     return is_written || gossip_write_info(to, info);
 }
 
+/* Adds the addresses of this node's ports for clients and for leaf nodes. */
+static void set_own_urls(const struct cluster *cluster, struct route *route,
+                         struct server_info *info)
+{
+    const struct broker *broker = cluster->home->broker;
+    bool may_send_clients =
+        leads_to_lookupd(route) ? !info->unready : !cluster->home->options->no_advertise;
+
+    for (enum port_kind kind = 0; may_send_clients && !info->ldm && kind < PORT_KINDS; kind++)
+        client_protocol_set_urls(kind, info,
+                                 broker_urls_for(&broker->own_urls[kind], route->peer.ip));
+    if (broker->leafnode_url != NULL)
+        info->leafnode_urls = (struct server_urls){.items = &broker->leafnode_url, .count = 1};
+}
+
 /* With no_advertise, only lookup daemons learn the URLs for clients: their gate sends clients there. They learn them
  * when this node is ready. Nodes learn them at once, since nats-servers ignore later ones; natter nodes do not use them
  * before.
@@ -83,10 +98,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
 {
     const struct broker *broker = cluster->home->broker;
     const struct options *options = cluster->home->options;
-    bool is_leaving = broker_is_leaving(broker);
     bool is_ready = cluster->admission.is_ready;
-    bool may_send_clients = leads_to_lookupd(route) ? is_ready : !options->no_advertise;
-    bool has_urls = may_send_clients && !is_leaving;
     bool has_tls = tls_is_configured(&options->cluster_tls);
     bool names_system = leads_to_lookupd(route) && strcmp(broker->system.name, "$SYS") != 0;
     struct server_info info = {
@@ -108,7 +120,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .cluster_adopted = !cluster->is_named,
         .zone = options->zone,
         .system_account = names_system ? broker->system.name : NULL,
-        .ldm = is_leaving,
+        .ldm = broker_is_leaving(broker),
         .unready = !is_ready,
         .stopping = cluster->is_stopping,
         .ws_http = options->websocket_http,
@@ -125,11 +137,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
     struct route_url url;
 
     route->info_number = cluster->info_number;
-    for (enum port_kind kind = 0; has_urls && kind < PORT_KINDS; kind++)
-        client_protocol_set_urls(kind, &info,
-                                 broker_urls_for(&broker->own_urls[kind], route->peer.ip));
-    if (broker->leafnode_url != NULL)
-        info.leafnode_urls = (struct server_urls){.items = &broker->leafnode_url, .count = 1};
+    set_own_urls(cluster, route, &info);
     if (options->cluster_advertise != NULL && options->cluster_advertise[0] != '\0' &&
         route_url_read(bytes_of_str(options->cluster_advertise), cluster->port, &url)) {
         route_url_write(url.host, url.port, url_text);
