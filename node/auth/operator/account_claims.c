@@ -1,5 +1,6 @@
 #include "node/auth/operator/account_claims.h"
 
+#include "lib/base/buffer.h"
 #include "lib/nats/subject.h"
 #include "node/auth/operator/user_claims.h"
 
@@ -227,13 +228,49 @@ static void read_import(struct reading *r, const json_t *entry, struct claimed_i
         read_activation(r, token, import);
 }
 
-/* Whether one service takes all requests to another one of the same exporter. "$1" counts as plain text. */
-static bool hides_service(const struct wanted_import *a, const struct wanted_import *b)
+/* Returns the importer's subject, for the caller to free. A "local_subject" gets "*" in place of each "$1". */
+static char *new_local_pattern(struct reading *r, const json_t *entry,
+                               const struct wanted_import *wanted)
 {
-    return a->kind == IMPORT_SERVICE && b->kind == IMPORT_SERVICE &&
-           strcmp(a->account, b->account) == 0 &&
-           subject_covers(bytes_of_str(a->to != NULL ? a->to : a->subject),
-                          bytes_of_str(b->to != NULL ? b->to : b->subject));
+    bool has_references = nats_jwt_text(entry, "local_subject", &r->undecodable)[0] != '\0';
+    struct bytes rest = bytes_of_str(wanted->to != NULL ? wanted->to : wanted->subject);
+    struct buffer text = {.max = SIZE_MAX};
+    struct bytes token;
+
+    while (subject_next_token(&rest, &token)) {
+        bool is_reference = has_references && token.len > 1 && token.data[0] == '$' &&
+                            strspn(token.data + 1, "0123456789") == token.len - 1;
+
+        buffer_put(&text, is_reference ? bytes_of_str("*") : token);
+        buffer_put_str(&text, rest.data != NULL ? "." : "");
+    }
+    return buffer_finish(&text);
+}
+
+/* No service may take all requests to another one of the same exporter. */
+static void check_overlaps(struct reading *r, const json_t *list, const struct claimed_import *all)
+{
+    char *patterns[ACCOUNT_CLAIMS_ENTRIES_MAX] = {0}; /* NULL for streams */
+
+    for (size_t i = 0; i < json_array_size(list) && !has_failed(r); i++) {
+        if (all[i].wanted.kind != IMPORT_SERVICE)
+            continue;
+        patterns[i] = new_local_pattern(r, json_array_get(list, i), &all[i].wanted);
+        if (patterns[i] == NULL)
+            r->undecodable = OUT_OF_MEMORY;
+        for (size_t j = 0; j < i && patterns[i] != NULL; j++) {
+            const char *a = patterns[j], *b = patterns[i];
+
+            require(r,
+                    a == NULL || strcmp(all[j].wanted.account, all[i].wanted.account) != 0 ||
+                        (!subject_covers(bytes_of_str(a), bytes_of_str(b)) &&
+                         !subject_covers(bytes_of_str(b), bytes_of_str(a))),
+                    "overlapping subject namespace for the imports \"%.100s\" and \"%.100s\"",
+                    all[j].wanted.subject, all[i].wanted.subject);
+        }
+    }
+    for (size_t i = 0; i < json_array_size(list); i++)
+        free(patterns[i]);
 }
 
 /* Each beginning or end of an activation links the account again, and rebuilds its imported subscriptions. So many of
@@ -259,18 +296,12 @@ static void read_imports(struct reading *r)
 
     r->claims->imports = all;
     r->claims->import_count = json_array_size(list);
-    for (size_t i = 0; all != NULL && i < json_array_size(list) && !has_failed(r); i++) {
+    if (all == NULL)
+        return;
+    for (size_t i = 0; i < json_array_size(list) && !has_failed(r); i++)
         read_import(r, json_array_get(list, i), &all[i]);
-        for (size_t j = 0; j < i && !has_failed(r); j++) {
-            const struct wanted_import *a = &all[j].wanted, *b = &all[i].wanted;
-
-            require(r, !hides_service(a, b) && !hides_service(b, a),
-                    "overlapping subject namespace for the imports \"%.100s\" and \"%.100s\"",
-                    a->subject, b->subject);
-        }
-    }
-    if (all != NULL)
-        round_activation_times(all, json_array_size(list));
+    check_overlaps(r, list, all);
+    round_activation_times(all, json_array_size(list));
 }
 
 /* --- mappings and limits --------------------------------------------------------------------- */
