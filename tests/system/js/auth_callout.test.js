@@ -172,3 +172,24 @@ describe('in operator mode', () => {
         await direct.closes();
     });
 });
+
+it('in operator mode, encrypts requests to the xkey of the account, and reads encrypted answers', async (t) => {
+    const [operator, serviceKey, xkey] = [await Operator.create(), new Key('U'), createCurve()];
+    const app = await operator.account('app');
+    const auth = await operator.account('auth', {
+        authorization: { auth_users: [serviceKey.public], allowed_accounts: [app.public], xkey: xkey.getPublicKey() },
+    });
+    const { jwt } = await auth.user('sentinel', { bearer_token: true });
+    const { creds } = await auth.user('service', {}, { key: serviceKey });
+    const node = await startNode(`${operator.config()}authorization { timeout: 45 }`);
+    t.after(() => node.stop());
+    const service = await startService({ servers: node.address, authenticator: credsAuthenticator(Buffer.from(creds)) }, auth.key,
+        (request) => (request.connect_opts.pass === 'sesame' ? admit(request, app.key) : { error: 'no' }), xkey);
+    t.after(() => service.close());
+
+    const ann = await logIn(node.port, { jwt, user: 'ann', pass: 'sesame' });
+    ann.write('SUB in 1\r\nPUB $SYS.REQ.USER.INFO in 0\r\n\r\n');
+    await ann.hears(new RegExp(`"account":"${app.public}"`));
+    ann.destroy();
+    assert.match((await logIn(node.port, { jwt, user: 'ann', pass: 'wrong' })).text, /Authorization Violation/);
+});

@@ -11,17 +11,20 @@ const admit = (request, signer, outer, nats = {}) => ({
 });
 
 // Answers with the members that decide(request) returns, signed by <signer>. <requests> has the claims of all requests.
-async function startService(options, signer, decide) {
+// With the pair <xkey>, the service understands only encrypted requests, and encrypts its answers.
+async function startService(options, signer, decide, xkey) {
     const nc = await connect({ reconnect: false, timeout: 45_000, ...options });
     const requests = [];
     nc.subscribe('$SYS.REQ.USER.AUTH', {
         queue: 'auth',
         callback: (_, message) => {
-            const claims = payloadOf(message.string());
+            const serverKey = message.headers?.get('Nats-Server-Xkey');
+            const claims = payloadOf(Buffer.from(xkey ? xkey.open(message.data, serverKey) : message.data).toString());
             const { user_nkey: sub, server_id: { id: aud } } = claims.nats;
             const { signer: other, ...members } = decide(claims.nats);
             requests.push(claims);
-            message.respond(signToken({ sub, aud, nats: { ...members, type: 'authorization_response', version: 2 } }, other ?? signer));
+            const answer = signToken({ sub, aud, nats: { ...members, type: 'authorization_response', version: 2 } }, other ?? signer);
+            message.respond(xkey ? xkey.seal(Buffer.from(answer), serverKey) : answer);
         },
     });
     await nc.flush();
