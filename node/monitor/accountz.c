@@ -11,7 +11,8 @@
 
 #include <stdlib.h>
 
-#define ACCOUNT_NAMES_SIZE 8192 /* for the parameter "acc" of /accstatz */
+#define ACCOUNT_NAMES_SIZE 8192       /* for the parameter "acc" of /accstatz */
+#define PAGE_RESERVE_BYTES (64 << 10) /* /accstatz begins no further account with less room */
 
 void put_last_values(struct page *page, const struct last_value_stats *stats)
 {
@@ -247,6 +248,9 @@ struct accstatz {
     char names[ACCOUNT_NAMES_SIZE];
     struct account_traffic traffic;
     struct account *next;
+    struct extent extent;
+    uint64_t found;
+    uint64_t shown;
 };
 
 /* The clients of a shard are visited in one step, since the traffic of one that disconnects meanwhile would be counted
@@ -256,6 +260,16 @@ static bool add_traffic(struct request *request, const struct shard *shard)
     struct accstatz *accstatz = request->state;
 
     account_traffic_add(&accstatz->traffic, shard);
+    return true;
+}
+
+/* Counts an account that matches. Returns whether it belongs on this page. */
+static bool takes_next(struct accstatz *accstatz, const struct buffer *out)
+{
+    if (accstatz->found++ < accstatz->extent.offset || accstatz->shown == accstatz->extent.limit ||
+        out->max - out->len < PAGE_RESERVE_BYTES)
+        return false;
+    accstatz->shown++;
     return true;
 }
 
@@ -275,7 +289,7 @@ static bool put_accounts(struct request *request, const struct shard *shard)
         if (account_is_in(a, set) && index < traffic->count &&
             (accstatz->shows_unused ||
              atomic_load(&a->connections) + atomic_load(&a->leafnodes) > 0) &&
-            is_named(accstatz->names, a)) {
+            is_named(accstatz->names, a) && takes_next(accstatz, request->page.out)) {
             put_account(request, a, &traffic->sums[index]);
             request_count(request, STEP_VISITS_AN_OPERATION);
         }
@@ -286,7 +300,13 @@ static bool put_accounts(struct request *request, const struct shard *shard)
 
 static void end_accounts(struct request *request)
 {
+    const struct accstatz *accstatz = request->state;
+
     page_close(&request->page, ']');
+    if (accstatz->shown < accstatz->found) {
+        page_number(&request->page, "total", accstatz->found);
+        page_number(&request->page, "offset", accstatz->extent.offset);
+    }
     request_end(request);
 }
 
@@ -322,10 +342,14 @@ void accstatz_write(struct request *request)
 {
     struct accstatz *accstatz = request_make_state(request, sizeof *accstatz, free_accstatz);
     struct account_traffic *traffic;
+    int64_t limit;
 
     if (accstatz == NULL || !request_flag(request, "unused", &accstatz->shows_unused) ||
-        !request_text(request, "acc", accstatz->names, sizeof accstatz->names))
+        !request_text(request, "acc", accstatz->names, sizeof accstatz->names) ||
+        !request_extent(request, &accstatz->extent) || !request_number(request, "limit", &limit))
         return;
+    if (limit < 1) /* the tools of nats-server expect all accounts */
+        accstatz->extent.limit = UINT64_MAX;
     traffic = &accstatz->traffic;
     traffic->count = atomic_load(&request->facts.broker->accounts.local_count);
     traffic->sums = calloc(traffic->count, sizeof *traffic->sums);

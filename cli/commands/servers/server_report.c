@@ -426,6 +426,52 @@ static void add_numbers(json_t *to, const json_t *from)
     }
 }
 
+/* Appends the accounts that did not fit into the <answer> of a node. */
+static enum command_status add_more_accounts(struct server_source *source, const json_t *answer)
+{
+    json_t *list = (json_t *)rows_find(answer, "data.account_statz");
+    size_t total = (size_t)json_integer_value(rows_find(answer, "data.total"));
+    enum command_status status = COMMAND_DONE;
+
+    for (size_t had = 0;
+         status == COMMAND_DONE && had < json_array_size(list) && json_array_size(list) < total;) {
+        json_t *rest = json_pack("{s:b, s:I, s:O*}", "include_unused", true, "offset",
+                                 (json_int_t)json_array_size(list), "server_name",
+                                 rows_find(answer, "server.name"));
+        struct server_question question = {.page = "ACCSTATZ",
+                                           .options = rest,
+                                           .id = json_string_value(rows_find(answer, "server.id"))};
+        json_t *more = NULL;
+
+        had = json_array_size(list);
+        status = server_source_ask(source, &question, &more);
+        json_array_extend(list, (json_t *)rows_find(json_array_get(more, 0), "data.account_statz"));
+        json_decref(more);
+        json_decref(rest);
+    }
+    return status;
+}
+
+/* Includes unused accounts. They may have lost messages, and servers without clients would otherwise stay silent. */
+static enum command_status ask_for_accounts(const struct report_options *o,
+                                            const struct rows_key *keys, json_t **answers)
+{
+    json_t *all = json_pack("{s:b}", "include_unused", true);
+    struct server_source source;
+    enum command_status status = ask(
+        &source, o, keys, &(struct server_question){.page = "ACCSTATZ", .options = all}, answers);
+
+    json_decref(all);
+    if (status != COMMAND_DONE)
+        return status;
+    for (size_t i = 0; status == COMMAND_DONE && i < json_array_size(*answers); i++)
+        status = add_more_accounts(&source, json_array_get(*answers, i));
+    server_source_close(&source);
+    if (status != COMMAND_DONE)
+        json_decref(*answers);
+    return status;
+}
+
 /* Sums up each account over all servers. */
 static json_t *sum_accounts(const json_t *answers, const char *only)
 {
@@ -468,19 +514,12 @@ static enum command_status run_accounts(const void *options)
                                          NULL,
                                          0};
     const struct report_options *o = options;
-    struct server_source source;
     json_t *answers;
     json_t *rows;
-    /* Otherwise servers without clients stay silent, and we would wait for them. */
-    json_t *all = json_pack("{s:b}", "include_unused", true);
-    enum command_status status =
-        ask(&source, o, account_keys, &(struct server_question){.page = "ACCSTATZ", .options = all},
-            &answers);
+    enum command_status status = ask_for_accounts(o, account_keys, &answers);
 
-    json_decref(all);
     if (status != COMMAND_DONE)
         return status;
-    server_source_close(&source);
     rows = sum_accounts(answers, o->account);
     json_decref(answers);
     return print_report(&report, o, rows);
@@ -908,17 +947,11 @@ static bool print_losses(const struct report_options *o, json_t *rows, json_t *o
 static enum command_status run_lost(const void *options)
 {
     const struct report_options *o = options;
-    struct server_source source;
     json_t *answers;
-    json_t *all = json_pack("{s:b}", "include_unused", true); /* the clients may have left */
-    enum command_status status =
-        ask(&source, o, lost_keys, &(struct server_question){.page = "ACCSTATZ", .options = all},
-            &answers);
+    enum command_status status = ask_for_accounts(o, lost_keys, &answers);
 
-    json_decref(all);
     if (status != COMMAND_DONE)
         return status;
-    server_source_close(&source);
     if (!print_losses(o, list_losses(answers, o->account), list_outages(answers, o->top)))
         status = COMMAND_FAILED;
     json_decref(answers);

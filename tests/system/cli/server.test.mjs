@@ -179,6 +179,20 @@ test('perhaps_lost comes after the real reasons', async () => {
     assert.match(stdout, /slow_consumer +1\n.*perhaps_lost +9\n/)
 })
 
+test('a report asks for the accounts that did not fit on the first page', async (t) => {
+    const accounts = ['A', 'B', 'C'].map((acc) => ({ acc, conns: 1, lost_msgs: { too_large: 1 } }))
+    const http = createServer((request, response) => {
+        const offset = Number(/offset=(\d+)/.exec(request.url)?.[1] ?? 0)
+        response.end(JSON.stringify({ server_name: 'n', server_id: 'N', account_statz: [accounts[offset]], total: 3 }))
+    })
+    await new Promise((resolve) => http.listen(0, '127.0.0.1', resolve))
+    t.after(() => http.close())
+    for (const report of ['accounts', 'lost']) {
+        const { stdout } = await run(['server', 'report', report, '--json', '--http', `127.0.0.1:${http.address().port}`])
+        assert.deepEqual(JSON.parse(stdout).map((row) => row.account).sort(), ['A', 'B', 'C'])
+    }
+})
+
 test('a server without routes says why, and an account shows its terms', async () => {
     const cluster = await Cluster.start(natterNode)
     const lost = await cluster.startServer(natterNode, 'lost', ['nats://127.0.0.1:1'], `accounts {

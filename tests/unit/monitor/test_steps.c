@@ -101,6 +101,26 @@ Test(steps, accounts_are_written_in_steps)
     cr_expect_lt(most_work, STEP_VISITS_MAX);
 }
 
+Test(steps, accstatz_lists_in_parts_if_the_accounts_do_not_fit_on_a_page)
+{
+    char text[64];
+    size_t shown;
+    json_t *page;
+
+    for (unsigned i = 0; i < 5998; i++) { /* beside $G and $SYS */
+        snprintf(text, sizeof text, "A%u", i);
+        cr_assert_not_null(broker_account(&fixture.broker, bytes_of_str(text)));
+    }
+    page = get_json("/accstatz?unused=1");
+    shown = json_array_size(json_object_get(page, "account_statz"));
+    cr_assert(shown > 4000 && shown < 6000, "%zu", shown);
+    expect_number(page, "total", 6000);
+    snprintf(text, sizeof text, "/accstatz?unused=1&offset=%zu", shown);
+    item(get_json(text), "account_statz", 0, 6000 - shown);
+    item(get_json("/accstatz?unused=1&offset=5990&limit=3"), "account_statz", 0, 3);
+    expect_missing(get_json("/accstatz?unused=1&acc=A1"), "total");
+}
+
 Test(steps, filter_subject_looks_only_at_subscriptions_of_the_account)
 {
     configure("accounts { SHOP { users: [ {user: ali, password: x} ] }\n"
