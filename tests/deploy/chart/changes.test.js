@@ -177,6 +177,30 @@ describe("an upgrade", () => {
     await refused(/operatorSecret: the pod .* has other accounts/, plain);
   });
 
+  it("replaces the nodes for another operator or resolver, but not for other accounts", async () => {
+    const conf = (operator, dir, token) => `// Operator ${token}\noperator: ${operator}\nresolver { type: full, dir: ${dir} }\n`
+      + `resolver_preload: {\n  # ${token}\n  A: ${token},\n}\ndefault_sentinel: ${token}\n`;
+    const hashes = async (values) => servers(await accepted(plain, values)).map(({ metadata }) =>
+      [metadata.labels["app.kubernetes.io/component"], metadata.annotations["natter/restart-options"]]);
+    const withFile = (...args) => {
+      apply([secret("edited", { "operator.conf": conf(...args) })], []);
+      return hashes({ operatorSecret: "edited" });
+    };
+    const replaced = (a, b) => a.filter(([, hash], i) => hash !== b[i][1]).map(([component]) => component);
+
+    const first = await withFile("one", "jwt", "old");
+    assert.deepEqual(replaced(first, await withFile("one", "jwt", "new")), []);
+    assert.deepEqual(replaced(first, await withFile("two", "jwt", "old")), ["node"]);
+    assert.deepEqual(replaced(first, await withFile("one", "other", "old")), ["node"]);
+
+    const config = { operator: "one", resolver: "MEMORY", resolver_preload: { A: "old" } };
+    const before = await hashes({ config });
+    const changed = async (change) => replaced(before, await hashes({ config: { ...config, ...change } }));
+    assert.deepEqual(await changed({ resolver_preload: { A: "new" } }), []);
+    assert.deepEqual(await changed({ operator: "two" }), ["node"]);
+    assert.deepEqual(await changed({ resolver: { type: "full", dir: "jwt" } }), ["node"]);
+  });
+
   it("publishes a port only if operatorSecret names an operator", async () => {
     const published = { ...plain, external: { type: "LoadBalancer" } };
     await install(published, { operatorSecret: "operator" });

@@ -198,6 +198,14 @@ websocket:
 {{- toYaml $options -}}
 {{- end }}
 
+{{/* The file in operatorSecret without comments, blanks, and the options that a reload applies. Empty if Helm cannot
+     read the Secret. Takes the root. */}}
+{{- define "natter.operatorRestartOptions" -}}
+{{- $text := lookup "v1" "Secret" (include "natter.namespace" .) .Values.operatorSecret | dig "data" "operator.conf" "" | b64dec -}}
+{{- $text = regexReplaceAll `(?m)(^|\s)(#|//).*` $text "" -}}
+{{- regexReplaceAll `(?i)"?(resolver_preload|resolver_pinned_accounts|default_sentinel)"?[\s:=]*(\{[^}]*\}|\[[^\]]*\]|\S+)` $text "" | nospace -}}
+{{- end }}
+
 {{/* A hash of the options that running pods cannot reload: if one of them changes, Kubernetes replaces the pods.
      The names of variables count, too, because a running pod does not get a new key of a Secret in `envFrom`. */}}
 {{- define "natter.restartHash" -}}
@@ -209,6 +217,9 @@ websocket:
 {{- $value = kindIs "map" $value | ternary (get (kindIs "map" $value | ternary $value dict) .) "" -}}
 {{- end -}}
 {{- if $value }}{{ $_ := set $needed . $value }}{{ end -}}
+{{- end -}}
+{{- if and (eq .component "node") .root.Values.operatorSecret -}}
+{{- $_ := set $needed "operator.conf" (include "natter.operatorRestartOptions" .root) -}}
 {{- end -}}
 {{- $access := eq .component "node" | ternary (pick .root.Values.config "authorization" "accounts") dict -}}
 {{- $variables := regexFindAll "<< *[$][A-Za-z0-9_]+" (toRawJson (list $options $access)) -1 | uniq | sortAlpha -}}
