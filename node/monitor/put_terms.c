@@ -1,5 +1,6 @@
 #include "node/monitor/put_terms.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/nats_jwt/nats_jwt.h"
 #include "node/auth/auth.h"
@@ -212,6 +213,26 @@ static void put_claimed_mappings(struct page *page, json_t *mappings)
     page_close(page, '}');
 }
 
+/* Writes each key with the time up to which its tokens are revoked, unless there are none. */
+static void put_revocations(struct page *page, const char *name, const json_t *revocations)
+{
+    const double max_s = (double)(INT64_MAX / CLOCK_NS_A_SECOND);
+    const char *key;
+    json_t *time;
+
+    if (json_object_size(revocations) == 0)
+        return;
+    page_open(page, name, '{');
+    json_object_foreach((json_t *)revocations, key, time)
+    {
+        double seconds = json_number_value(time);
+
+        seconds = seconds < 0 ? 0 : seconds < max_s ? seconds : max_s;
+        page_wall_time(page, key, (uint64_t)seconds * CLOCK_NS_A_SECOND);
+    }
+    page_close(page, '}');
+}
+
 static void put_claimed_terms(struct page *page, const struct account_claims *claims)
 {
     static const char *const limits[] = {"conn", "leaf", "subs", "payload"};
@@ -225,9 +246,11 @@ static void put_claimed_terms(struct page *page, const struct account_claims *cl
         page_str(page, "subject", e->subject);
         page_str(page, "type", e->kind == IMPORT_SERVICE ? "service" : "stream");
         page_flag(page, "token_req", e->restriction != NULL);
+        put_revocations(page, "revoked_activations", nats_jwt_revocations(e->restriction, &error));
         page_close(page, '}');
     }
     page_close(page, ']');
+    put_revocations(page, "revoked_user", claims->revocations);
     page_open(page, "limits", '{');
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         int64_t limit = nats_jwt_number(nats_jwt_member(claims->nats, "limits"), limits[i], &error);
@@ -246,8 +269,8 @@ void put_token(struct page *page, const struct options *options, const struct ac
     bool needs_token = options->auth != NULL && options->auth->trust != NULL &&
                        nkey_is_valid(NKEY_ACCOUNT, account->name);
 
-    page_flag(page, "expired", false);
-    page_flag(page, "complete", claims != NULL || !needs_token);
+    page_flag(page, "expired", claims == NULL && account->is_expired);
+    page_flag(page, "complete", claims != NULL || !needs_token || account->is_expired);
     if (claims == NULL)
         return;
     page_str(page, "issuer_key", claims->issuer);

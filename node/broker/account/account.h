@@ -213,6 +213,7 @@ struct account {
     _Atomic(struct account_claims *) claims;
     _Atomic bool
         is_withdrawn; /* it has lost its claims because resolver_preload no longer has it */
+    bool is_expired;  /* without claims: it has lost them for another reason; home shard */
     bool is_loaded; /* operator/loaded_accounts.h configures it, so a reload does not; home shard */
     struct table peers; /* only in operator mode: see login_enter_account(); under <lock> */
     /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards

@@ -378,8 +378,10 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
         }
     }
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
-    if (claims == NULL && entry->claims != NULL && entry->account != NULL)
+    if (claims == NULL && entry->claims != NULL && entry->account != NULL) {
         entry->account->is_withdrawn = is_withdrawn;
+        entry->account->is_expired = !is_withdrawn;
+    }
     if (claims != NULL || before != NULL) /* anybody can cause a fetch that fails */
         loaded_accounts_change(entry);
     entry->claims = claims;

@@ -35,6 +35,18 @@ enum status leaf_login_enter(struct leaf *leaf)
                                                      : login_check_subscription_limit(&leaf->peer);
 }
 
+bool leaf_login_lacks_account(const struct leaf *leaf)
+{
+    struct broker *broker = leaf->peer.shard->broker;
+    const struct account *account = leaf->account;
+
+    if (broker->loaded_accounts == NULL)
+        return false;
+    if (account == NULL)
+        account = accounts_find(&broker->accounts, bytes_of_str(leaf->remote->account));
+    return account == NULL || account->claims == NULL;
+}
+
 void leaf_login_leave(struct leaf *leaf)
 {
     if (!leaf->is_counted)
@@ -88,6 +100,11 @@ enum status leaf_login_options_changed(struct leaf *leaf)
             login_set_user(p, user);
         user_unref(user);
     }
+    if (st == STATUS_OK && leaf->account != NULL && leaf_login_lacks_account(leaf))
+        st = STATUS_ACCOUNT_EXPIRED;
+    if (st == STATUS_OK && leaf->is_counted && leaf->account->claims != NULL &&
+        account_has_too_many_leafs(leaf->account))
+        st = STATUS_ACCOUNT_FULL; /* closing it lowers the count, so the others may stay */
     login_rate_limit_reset(p);
     return st;
 }

@@ -29,8 +29,13 @@ bool leaf_login_set_permissions(struct leaf *leaf);
 enum status leaf_login_enter(struct leaf *leaf);
 void leaf_login_leave(struct leaf *leaf);
 
+/* Whether the node has an operator, and the connection's account has no valid token. The connection is either in its
+ * account, or is an open one to a hub. */
+bool leaf_login_lacks_account(const struct leaf *leaf);
+
 /* Call it after a reload, also for hubs and closing connections. Errors are those of login_find_again().
- * STATUS_ACCOUNT_CHANGED also says that the user has other permissions. */
+ * STATUS_ACCOUNT_CHANGED also says that the user has other permissions. With an operator, a hub can get
+ * STATUS_ACCOUNT_EXPIRED, and a leaf node above the limit of its account gets STATUS_ACCOUNT_FULL. */
 enum status leaf_login_options_changed(struct leaf *leaf);
 
 /* Frees its CONNECT. */

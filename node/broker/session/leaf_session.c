@@ -500,6 +500,10 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
     enum status st = STATUS_OK;
 
+    if (leaf_login_lacks_account(leaf)) {
+        snprintf(leaf->failure, sizeof leaf->failure, "the local account has no valid token");
+        return STATUS_ACCOUNT_EXPIRED;
+    }
     if (info->max_payload > 0)
         leaf->link.sent_payload_max = (size_t)info->max_payload;
     if (!leaf->link.has_connected) {
