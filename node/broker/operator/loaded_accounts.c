@@ -443,6 +443,7 @@ static void on_idle_rules(void *all, struct account *account)
 {
     account->claims = NULL; /* at once, so that the next login loads the account again */
     unload(loaded_accounts_find(all, account->name), false);
+    account->is_expired = false;
 }
 
 static void on_removed(void *all, const char *key, bool is_deleted)
