@@ -246,7 +246,7 @@ static void put_claimed_terms(struct page *page, const struct account_claims *cl
         page_str(page, "subject", e->subject);
         page_str(page, "type", e->kind == IMPORT_SERVICE ? "service" : "stream");
         page_flag(page, "token_req", e->restriction != NULL);
-        put_revocations(page, "revoked_activations", nats_jwt_revocations(e->restriction, &error));
+        put_revocations(page, "revoked_activations", e->restriction);
         page_close(page, '}');
     }
     page_close(page, ']');
