@@ -100,11 +100,13 @@ enum status leaf_login_options_changed(struct leaf *leaf)
             login_set_user(p, user);
         user_unref(user);
     }
-    if (st == STATUS_OK && leaf->account != NULL && leaf_login_lacks_account(leaf))
-        st = STATUS_ACCOUNT_EXPIRED;
-    if (st == STATUS_OK && leaf->is_counted && leaf->account->claims != NULL &&
-        account_has_too_many_leafs(leaf->account))
-        st = STATUS_ACCOUNT_FULL; /* closing it lowers the count, so the others may stay */
+    if (st == STATUS_OK && leaf->account != NULL) {
+        if (leaf_login_lacks_account(leaf))
+            st = STATUS_ACCOUNT_EXPIRED;
+        else if (leaf->is_counted && leaf->account->claims != NULL &&
+                 account_has_too_many_leafs(leaf->account))
+            st = STATUS_ACCOUNT_FULL; /* closing it lowers the count, so the others may stay */
+    }
     login_rate_limit_reset(p);
     return st;
 }
