@@ -104,7 +104,7 @@ class Config {
         const { setup, server } = this;
         const { resolver } = operatorOf(setup, server.site);
         const { jwt, system, accounts } = this.tokens.operator;
-        const isEmptyAtFirst = resolver === 'lookup' && server.name !== serversOf(setup, server.site)[0].name;
+        const isEmptyAtFirst = resolver === 'lookup' && server.name === serversOf(setup, server.site)[1]?.name;
         return {
             operator: jwt,
             resolver: resolver === 'memory' ? 'MEMORY' : { type: 'full', dir: `${server.name}.jwt`, timeout: '20s' },

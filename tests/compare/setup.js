@@ -15,7 +15,7 @@
 // These rules put a site into operator mode, or have an effect only there:
 //
 //   operator    { resolver, isStrict, hasEmptyLists }. 'memory' gets changes by a reload, and 'full' by a push.
-//               'lookup' is 'full' too, but only the site's first server starts with the tokens. The Go library leaves
+//               'lookup' is 'full' too, but the site's second server starts without the tokens. The Go library leaves
 //               empty lists of permissions out of a token, and the JavaScript library does not.
 //   signer      { type }: a signing 'key' or a 'scope' signs the user.
 //   default     { account, ... }: a permission of the account's users that have none of their own.
