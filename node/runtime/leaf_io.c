@@ -25,6 +25,7 @@
 #define FAILURES_KEPT 8
 #define LEARNED_MAX 64
 #define FETCH_SECONDS 0.005
+#define ACCOUNT_WAIT_NS (10 * CLOCK_NS_A_MS)
 
 /* After a hub has asked this node to move, a load balancer may still choose that node of the hub. */
 #define MOVE_RETRY_NS (100 * CLOCK_NS_A_MS)
@@ -404,6 +405,16 @@ static void start_dialler(struct leaf_dial *dial)
     dialler_start(&dial->dialler, &request);
 }
 
+/* Whether the token of the local account is on its way. A connection would fail without it. */
+static bool awaits_account(const struct leaf_dial *dial)
+{
+    const struct loaded_accounts *all = dial->leaf_io->home->shard.broker->loaded_accounts;
+    const struct loaded_account *entry =
+        all == NULL ? NULL : loaded_accounts_find(all, dial->remote->account);
+
+    return entry != NULL && entry->is_fetching && entry->claims == NULL;
+}
+
 static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct leaf_dial *dial = timer->data;
@@ -412,6 +423,10 @@ static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
+    if (awaits_account(dial)) {
+        connect_after(dial, ACCOUNT_WAIT_NS);
+        return;
+    }
     choose_url(dial, dial->remote->keeps_order
                          ? (dial->url_index + 1) % count
                          : leaf_io_next_url(dial->order_seed, dial->url_index, count));

@@ -15,4 +15,4 @@ natter_add_test(compare/seeds LABELS compare slow TIMEOUT 1200
 # In these set-ups, the choice of a queue member cannot change the result.
 natter_add_test(compare/operator LABELS compare slow
     COMMAND ${with_packages} ${CMAKE_CURRENT_SOURCE_DIR}/run --jobs 4 --operator
-        1 3 5 8 21 25 43 45 46 59 64 70 77 78 80 81 84 115 171 173 189 201 203 208 209 224 228 249 256 257)
+        1 3 5 8 21 25 43 45 59 64 70 77 81 115 171 173 182 189 201 203 205 208 209 215 216 224 227 228 249 256 257)

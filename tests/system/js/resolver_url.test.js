@@ -6,6 +6,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const http = require('node:http');
 const https = require('node:https');
+const net = require('node:net');
 const { freePort, until } = require('../support.js');
 const { Key, Operator, signToken } = require('./operator.js');
 const { dial, file, listen, tlsBlock } = require('./ports.js');
@@ -42,6 +43,32 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
             assert.equal(await isAccepted(t, node, shop.ann), false);
         serve = (response) => response.write(shop.jwt.slice(0, 9), () => response.end(shop.jwt.slice(9)));
         await until(() => isAccepted(t, node, shop.ann), 'the user is accepted');
+    });
+
+    it('connects to a hub only when the token of the local account has arrived', async (t) => {
+        const shop = await operator.account('shop');
+        const open = new Set();
+        let isServed = false;
+        let hasTimedOut = false; // on a busy machine; then the node may connect
+        const resolver = await startUrl(t, (_, response) => {
+            open.add(response.on('close', () => { hasTimedOut = true; open.delete(response); }));
+            if (isServed) response.end(shop.jwt);
+        });
+        const startHub = async (account) => {
+            const hub = net.createServer((socket) => { hub.callers.push(socket.on('error', () => {})); });
+            await new Promise((resolve) => { hub.listen(0, '127.0.0.1', resolve); });
+            t.after(() => { hub.close(); hub.callers.forEach((socket) => socket.destroy()); });
+            return Object.assign(hub, { callers: [], remote: `{ url: "nats-leaf://127.0.0.1:${hub.address().port}", account: ${account.public} }` });
+        };
+        const [ofSystem, ofShop] = [await startHub(operator.system), await startHub(shop)];
+        const node = await startNode(t, resolver, `leafnodes { remotes: [${ofShop.remote}, ${ofSystem.remote}] }`);
+
+        await until(() => ofSystem.callers.length > 0 && open.size > 0, 'the other account connects');
+        await node.page('varz');
+        if (!hasTimedOut) assert.equal(ofShop.callers.length, 0);
+        isServed = true;
+        open.forEach((response) => response.end(shop.jwt));
+        await until(() => ofShop.callers.length > 0, 'the account connects');
     });
 
     it('refuses the users of many unknown accounts while a URL is silent, and can stop meanwhile', async (t) => {
