@@ -25,6 +25,7 @@ packages_test=(
     clang libclang-rt-dev lld llvm # llvm: function names in sanitizer reports
     clang-format-19 clang-tidy     # 19: in Debian 12 and 13; other versions arrange some lines differently
     nats-server
+    redis-server redis-tools   # the reference for Redis clients; redis-cli
     nodejs npm ca-certificates # the official JavaScript clients
     gnutls-bin                 # another implementation of TLS
     bind9-dnsutils             # dig
@@ -54,6 +55,8 @@ packages_full=(
     libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery
     beanstalkd            # the benchmark of work queues
+    python3-redis python3-channels-redis python3-socketio # Redis clients and frameworks
+    ruby-actioncable ruby-redis php-cli php-redis
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
     qemu-user-static      # programs for arm64
