@@ -13,11 +13,14 @@ struct field {
     enum field_type type;
     bool always; /* written even if empty, 0 or false */
     size_t offset;
+    const char *parent; /* the object that it is a member of; NULL: INFO itself */
 };
+
+static const char redis[] = "redis";
 
 /* In the order in which they are written. */
 static const struct field fields[] = {
-#define FIELD(name, type, always) {#name, type, always, offsetof(struct server_info, name)}
+#define FIELD(name, type, always) {#name, type, always, offsetof(struct server_info, name), NULL}
     FIELD(server_id, TEXT, true),
     FIELD(server_name, TEXT, true),
     FIELD(version, TEXT, true),
@@ -71,6 +74,8 @@ static const struct field fields[] = {
     FIELD(nodes_digest, TEXT, false),
     FIELD(nodes, TEXT, false),
 #undef FIELD
+    {"urls", URLS, false, offsetof(struct server_info, redis.urls), redis},
+    {"separator", TEXT, false, offsetof(struct server_info, redis.separator), redis},
 };
 
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
@@ -139,15 +144,21 @@ static void put_value(struct buffer *line, const struct field *f, const void *va
 size_t server_info_write(const struct server_info *info, char *out, size_t cap)
 {
     struct buffer line = buffer_over(out, cap);
+    const char *parent = NULL;
 
     buffer_put_str(&line, "INFO {");
     for (size_t i = 0; i < FIELD_COUNT; i++) {
         const struct field *f = &fields[i];
         const void *value = (const char *)info + f->offset;
 
-        if (f->always || !is_empty(f, value))
-            put_value(&line, f, value);
+        if (!f->always && is_empty(f, value))
+            continue;
+        if (f->parent != parent) /* there is only one, and it comes last */
+            json_put_open(&line, parent = f->parent, '{');
+        put_value(&line, f, value);
     }
+    if (parent != NULL)
+        json_put_close(&line, '}');
     buffer_put_str(&line, "} \r\n");
     return line.has_failed ? 0 : line.len;
 }
@@ -206,12 +217,17 @@ static bool has_type(const json_t *value, enum field_type type)
     return false;
 }
 
+static const json_t *find_value(const json_t *info, const struct field *f)
+{
+    return json_object_get(f->parent == NULL ? info : json_object_get(info, f->parent), f->name);
+}
+
 /* Checks the types of all fields, and counts the items of all lists. */
 static bool check_fields(const json_t *object, size_t *item_count)
 {
     *item_count = 0;
     for (size_t i = 0; i < FIELD_COUNT; i++) {
-        const json_t *value = json_object_get(object, fields[i].name);
+        const json_t *value = find_value(object, &fields[i]);
 
         if (value == NULL || json_is_null(value))
             continue;
@@ -297,7 +313,7 @@ static enum status read_fields(const json_t *object, size_t json_len, struct ser
     store.next_text = (char *)info.memory + item_count * sizeof(char *);
     store.end = store.next_text + json_len;
     for (size_t i = 0; i < FIELD_COUNT; i++) {
-        const json_t *value = json_object_get(object, fields[i].name);
+        const json_t *value = find_value(object, &fields[i]);
 
         if (value != NULL && !json_is_null(value))
             store_field(&store, value, fields[i].type, (char *)&info + fields[i].offset);

@@ -120,6 +120,12 @@ struct server_info {
     /* natter only: the nodes that the sender knows (node/broker/cluster/node_sync.h) */
     const char *nodes_digest;
     const char *nodes;
+    /* natter only: an object. A node has <separator> if it has a port for Redis clients. <urls> follow the rules of
+     * <connect_urls>, so they are missing while the node takes no new clients. */
+    struct {
+        struct server_urls urls;
+        const char *separator;
+    } redis;
 
     void *memory; /* set by server_info_read(); otherwise NULL */
 };

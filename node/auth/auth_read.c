@@ -149,7 +149,8 @@ unsigned user_connection_type(const char *name)
     } types[] = {{"STANDARD", CONNECTION_STANDARD}, {"WEBSOCKET", CONNECTION_WEBSOCKET},
                  {"LEAFNODE", CONNECTION_LEAFNODE}, {"LEAFNODE_WS", CONNECTION_LEAFNODE_WEBSOCKET},
                  {"MQTT", CONNECTION_OTHER},        {"MQTT_WS", CONNECTION_OTHER},
-                 {"IN_PROCESS", CONNECTION_OTHER},  {"HTTP", CONNECTION_HTTP}};
+                 {"IN_PROCESS", CONNECTION_OTHER},  {"HTTP", CONNECTION_HTTP},
+                 {"REDIS", CONNECTION_REDIS}};
 
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         if (strcasecmp(types[i].name, name) == 0)

@@ -24,7 +24,8 @@ enum connection_type {
     CONNECTION_OTHER = 4, /* a type that natter does not support */
     CONNECTION_LEAFNODE = 8,
     CONNECTION_LEAFNODE_WEBSOCKET = 16,
-    CONNECTION_HTTP = 32
+    CONNECTION_HTTP = 32,
+    CONNECTION_REDIS = 64
 };
 
 enum auth_kind {

@@ -26,7 +26,7 @@
 #define LOOKUPD_PORT 4160
 
 /* The ports that clients connect to. Each has a row in client/client_protocol.c. */
-enum port_kind { PORT_NATS, PORT_WEBSOCKET, PORT_HTTP, PORT_KINDS };
+enum port_kind { PORT_NATS, PORT_WEBSOCKET, PORT_HTTP, PORT_REDIS, PORT_KINDS };
 
 /* The layer that carries the text of NATS on a connection. TLS may lie below each of them. */
 enum transport { TRANSPORT_TCP, TRANSPORT_WEBSOCKET };
@@ -116,6 +116,14 @@ struct options {
     char *websocket_pass_cookie;
     int64_t websocket_timeout_ns;       /* for a client to send its WebSocket request */
     int64_t websocket_ping_interval_ns; /* 0: ping_interval_ns */
+
+    /* the port for Redis clients */
+    char *redis_host;
+    int64_t redis_port;    /* 0: none; -1: any free port */
+    char *redis_advertise; /* like client_advertise */
+    struct tls_settings redis_tls;
+    char *redis_no_auth_user; /* empty: <no_auth_user> */
+    int64_t redis_separator;  /* see options_redis_separator() */
 
     /* monitoring over HTTP and HTTPS */
     char *http_host;   /* empty: the same as <host> */
@@ -269,6 +277,12 @@ static inline bool options_have_cluster(const struct options *options)
 static inline bool options_require_route_tls(const struct options *options)
 {
     return tls_is_configured(&options->cluster_tls) && !options->cluster_allow_non_tls;
+}
+
+/* The character that separates the parts of a Redis channel, as a text: "." or ":". */
+static inline const char *options_redis_separator(const struct options *options)
+{
+    return options->redis_separator == 0 ? "." : ":";
 }
 
 #endif

@@ -10,7 +10,7 @@
 
 #include "lib/base/buffer.h"
 
-#define TLS_REPORT_PORTS_MAX 5
+#define TLS_REPORT_PORTS_MAX 6
 
 struct tls_context;
 

@@ -54,6 +54,17 @@ static struct port_options http_options(const struct options *o)
     return port;
 }
 
+static struct port_options redis_options(const struct options *o)
+{
+    return (struct port_options){.host = o->redis_host,
+                                 .port = o->redis_port,
+                                 .advertise = o->redis_advertise,
+                                 .tls = o->redis_port == 0 ? &without_tls : &o->redis_tls,
+                                 .tls_first_ns = TLS_FIRST_ALWAYS,
+                                 .ping_interval_ns = o->ping_interval_ns,
+                                 .proxies = proxies_of(o)};
+}
+
 #define URLS(member) .urls_name = #member, .urls_offset = offsetof(struct server_info, member)
 
 const struct client_protocol client_protocols[PORT_KINDS] = {
@@ -81,6 +92,17 @@ const struct client_protocol client_protocols[PORT_KINDS] = {
                    .scheme = "http",
                    .tls_scheme = "https",
                    .options = http_options},
+    [PORT_REDIS] = {.name = "redis",
+                    .label = "redis",
+                    .connection_type = CONNECTION_REDIS,
+                    .transport = TRANSPORT_TCP,
+                    .has_own_protocol = true,
+                    .hides_pings = true,
+                    .scheme = "redis",
+                    .tls_scheme = "rediss",
+                    .urls_name = "urls",
+                    .urls_offset = offsetof(struct server_info, redis.urls),
+                    .options = redis_options},
 };
 
 struct server_urls client_protocol_urls(enum port_kind kind, const struct server_info *info)

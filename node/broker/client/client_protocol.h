@@ -2,7 +2,7 @@
  *
  * Each kind of port has one row. The broker, the runtime and the monitoring pages read the row of a port, and do not
  * compare its kind. A row is plain data: it names a transport, and node/runtime/loop/handshake.c starts that transport.
- * The broker reads and writes the text of NATS on every port.
+ * The broker reads and writes the text of NATS on every port, unless the row has <has_own_protocol>.
  *
  * Ownership  The table is constant. Results point into the options or the INFO that the caller passes.
  * Threads    Any. */
@@ -33,6 +33,9 @@ struct client_protocol {
     const char *label; /* names the port and its certificate in the log and in metrics */
     enum connection_type connection_type; /* that a user must be allowed */
     enum transport transport;
+    /* Its clients do not speak NATS. They receive no INFO and no PING, so they know no other nodes, and may not connect
+     * again. */
+    bool has_own_protocol;
     bool hides_pings;   /* the transport answers PINGs, so a PONG says nothing about the client */
     const char *scheme; /* of the port's URL without TLS */
     const char *tls_scheme; /* and with TLS */

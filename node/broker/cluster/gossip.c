@@ -132,6 +132,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .lanes = lanes_are_possible(cluster),
         .service_checks = true,
         .export = export,
+        .redis.separator = options->redis_port != 0 ? options_redis_separator(options) : NULL,
     };
     char url_text[ROUTE_URL_SIZE];
     struct route_url url;
@@ -500,7 +501,8 @@ static bool update_urls(struct cluster *cluster, enum port_kind kind)
 bool gossip_clients_need(const struct cluster *cluster, const struct route *route)
 {
     for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
-        if (client_protocol_urls(kind, &route->info).count > 0 &&
+        if (!client_protocols[kind].has_own_protocol &&
+            client_protocol_urls(kind, &route->info).count > 0 &&
             cluster->client_nodes[kind] < GOSSIP_CLIENT_NODES_MAX)
             return true;
     }
@@ -514,8 +516,10 @@ void gossip_update_client_urls(struct cluster *cluster)
     if (!cluster->client_urls_are_old)
         return;
     cluster->client_urls_are_old = false;
-    for (int kind = 0; kind < PORT_KINDS; kind++)
-        has_changed = update_urls(cluster, (enum port_kind)kind) || has_changed;
+    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
+        if (!client_protocols[kind].has_own_protocol)
+            has_changed = update_urls(cluster, kind) || has_changed;
+    }
     if (has_changed && cluster->callbacks.info_changed != NULL)
         cluster->callbacks.info_changed(cluster->callbacks.arg);
 }

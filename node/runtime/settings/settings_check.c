@@ -181,6 +181,7 @@ void settings_check(struct reading *r, const struct options *o)
     check_monitoring(r, o);
     check_websocket(r, o);
     check_tls(r, o, "tls", &o->tls, false);
+    check_tls(r, o, "redis.tls", &o->redis_tls, false);
     check_tls(r, o, "cluster.tls", &o->cluster_tls, true);
     check_tls(r, o, "leafnodes.tls", &o->leafnode_tls, false);
     check_sizes(r, o);

@@ -17,6 +17,7 @@ enum section {
     SECTION_SERVER,
     SECTION_TLS,
     SECTION_WEBSOCKET,
+    SECTION_REDIS,
     SECTION_MONITORING,
     SECTION_RESOURCES,
     SECTION_LOG,
@@ -29,17 +30,12 @@ enum section {
 };
 
 static const char *const sections[SECTION_COUNT] = {
-    [SECTION_SERVER] = "Server",
-    [SECTION_TLS] = "Encryption",
-    [SECTION_WEBSOCKET] = "WebSocket",
-    [SECTION_MONITORING] = "Monitoring",
-    [SECTION_RESOURCES] = "Threads and memory",
-    [SECTION_LOG] = "Logging",
-    [SECTION_ACCESS] = "Authentication and accounts",
-    [SECTION_LIMITS] = "Limits",
-    [SECTION_TIME] = "Timeouts and shutdown",
-    [SECTION_CLUSTER] = "Cluster",
-    [SECTION_LEAFNODES] = "Leaf nodes",
+    [SECTION_SERVER] = "Server",         [SECTION_TLS] = "Encryption",
+    [SECTION_WEBSOCKET] = "WebSocket",   [SECTION_REDIS] = "Redis clients",
+    [SECTION_MONITORING] = "Monitoring", [SECTION_RESOURCES] = "Threads and memory",
+    [SECTION_LOG] = "Logging",           [SECTION_ACCESS] = "Authentication and accounts",
+    [SECTION_LIMITS] = "Limits",         [SECTION_TIME] = "Timeouts and shutdown",
+    [SECTION_CLUSTER] = "Cluster",       [SECTION_LEAFNODES] = "Leaf nodes",
 };
 
 static const struct option_word handshake_words[] = {
@@ -141,6 +137,28 @@ static const struct option options_table[] = {
      .help = "Send a PING to WebSocket clients that have been silent for this long. Many proxies "
              "close silent connections after a minute"},
     TLS_OPTIONS("websocket.tls.", SECTION_WEBSOCKET, websocket_tls, TLS_NO_FLAG),
+
+    /* Redis clients */
+    {"redis.listen", NULL, NULL, NULL, SECTION_REDIS, OPTION_LISTEN, 0, .default_label = "disabled",
+     .help =
+         "Host and port for Redis clients, written as in listen. Sets redis.host and redis.port"},
+    {"redis.host", "net", NULL, NULL, SECTION_REDIS, OPTION_TEXT, FIELD(redis_host),
+     .default_text = "0.0.0.0", .help = "Listen for Redis clients on this address or host name"},
+    {"redis.port", NULL, NULL, NULL, SECTION_REDIS, OPTION_INTEGER, FIELD(redis_port), .min = -1,
+     .max = 65535, .default_label = "disabled",
+     .help = "Let Redis clients publish and subscribe on this port; 6379 is usual, and -1 picks a "
+             "free one"},
+    {"redis.advertise", NULL, NULL, NULL, SECTION_REDIS, OPTION_ADDRESS, FIELD(redis_advertise),
+     .default_label = "the address it listens on", .is_reloadable = true,
+     .help = "Let lookup daemons send Redis clients to this address"},
+    {"redis.no_auth_user", NULL, NULL, NULL, SECTION_REDIS, OPTION_TEXT, FIELD(redis_no_auth_user),
+     .default_label = "the value of no_auth_user", .is_reloadable = true,
+     .help = "Treat Redis clients that do not log in as this user"},
+    {"redis.separator", NULL, NULL, NULL, SECTION_REDIS, OPTION_CHOICE, FIELD(redis_separator),
+     .choices = ". :",
+     .help = "The character of a channel that becomes the dot of its subject. All nodes need the "
+             "same one"},
+    TLS_OPTIONS("redis.tls.", SECTION_REDIS, redis_tls, TLS_NO_FLAG),
 
     /* monitoring */
     {"http", NULL, NULL, NULL, SECTION_MONITORING, OPTION_LISTEN, 0, .prefix = "http_",

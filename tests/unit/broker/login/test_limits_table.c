@@ -961,6 +961,7 @@ static enum column_index column_of_connection_type(enum connection_type type)
         return LEAF;
     case CONNECTION_LEAFNODE_WEBSOCKET:
         return WEBSOCKET_LEAF;
+    case CONNECTION_REDIS:
     case CONNECTION_OTHER:
         break;
     }
@@ -972,6 +973,8 @@ Test(limits_table, each_kind_of_connection_has_its_own_column)
     for (int kind = 0; kind < PORT_KINDS; kind++) {
         enum column_index index = column_of_connection_type(client_protocols[kind].connection_type);
 
+        if (client_protocols[kind].has_own_protocol)
+            continue; /* the columns speak NATS; tests/unit/broker/redis has the limits of Redis clients */
         cr_assert(index < COLUMNS && (int)columns[index].port_kind == kind,
                   "the clients of port \"%s\" have no column", client_protocols[kind].name);
     }
