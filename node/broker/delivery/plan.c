@@ -1,7 +1,6 @@
 #include "node/broker/delivery/plan.h"
 
 #include "lib/base/array.h"
-#include "lib/base/clock.h"
 #include "node/auth/callout.h"
 #include "node/auth/permissions.h"
 #include "node/auth/slow_rules.h"
@@ -535,6 +534,8 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
                 return -1;
             continue;
         }
+        p->subscriber_count += match->name.len == 0;
+        p->has_importers |= match->name.len > 0;
         if (match->shard != cache->own_shard) {
             p->plain_shards |= UINT64_C(1) << match->shard;
             continue;
@@ -712,9 +713,9 @@ static void plan_clear(struct plan *p)
     p->member_count = p->candidate_count = p->text_len = 0;
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
-    p->copies = 0;
+    p->copies = p->subscriber_count = 0;
     p->delivers_singly = p->has_ending = false;
-    p->crosses_accounts = false;
+    p->crosses_accounts = p->has_importers = false;
     p->is_stored = p->is_kept = p->may_wait = p->is_held_back = false;
     p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = false;
@@ -751,6 +752,7 @@ static void add_system_service(struct builder *builder, const struct account *ac
     if (service == SYSTEM_SERVICE_NODE && shard->index != SHARD_HOME) {
         p->plain_shards |= UINT64_C(1) << SHARD_HOME;
         p->is_empty = false;
+        p->subscriber_count++;
         builder->depends_on_subject = true;
     } else if (service != SYSTEM_SERVICE_NONE) {
         p->crosses_accounts = true;
@@ -902,27 +904,6 @@ static struct plan *find_slot(struct plan_cache *cache, const struct account *ac
     return &pair[1 - last];
 }
 
-/* One change can invalidate thousands of plans, and the publisher decides when they are built again. So an importer
- * pays only for a while after its change, and only up to a certain pause. Otherwise a publisher could keep an importer
- * throttled, and nothing would slow down the publisher's heavy messages. */
-#define IMPORTER_PAYS_NS CLOCK_NS_A_SECOND
-#define IMPORTER_PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS * 3 / 4)
-
-/* Returns the account that pays for replacing the outdated plan <p>. */
-static struct account *payer_of_rebuild(const struct plan *p, const struct shard *shard,
-                                        struct account *account)
-{
-    uint64_t now_ns = step_now_ns(shard);
-    struct account *importer =
-        stream_import_who_changed(account, p->stamp_at, p->import_change_count,
-                                  now_ns > IMPORTER_PAYS_NS ? now_ns - IMPORTER_PAYS_NS : 0);
-
-    return importer != NULL &&
-                   work_budget_throttled_ns(&importer->work_budget, now_ns) < IMPORTER_PAUSE_MAX_NS
-               ? importer
-               : shard->step.payer;
-}
-
 /* Builds the plan in the slot <p>, whose subject is set. False when out of memory, or if it is not cheap. Not
  * inlined, to keep find_plan() small. */
 __attribute__((noinline)) static bool build_for_payer(struct plan *p, struct shard *shard,
@@ -934,7 +915,7 @@ __attribute__((noinline)) static bool build_for_payer(struct plan *p, struct sha
 
     if (is_outdated && !is_cheap &&
         atomic_load(&account->import_change_count) != p->import_change_count)
-        step_set_payer(shard, payer_of_rebuild(p, shard, account));
+        step_set_payer(shard, plan_payer_of_rebuild(p, shard, account));
     account_make_local(account);
     account_read(account);
     is_built = plan_build(p, shard, account, is_cheap);

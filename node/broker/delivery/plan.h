@@ -178,6 +178,8 @@ struct plan {
     char *text;
     uint32_t group_cap, queue_cap, queue_member_cap, remote_cap, link_cap, member_cap, text_cap;
     uint32_t queue_member_count, remote_count, member_count, text_len;
+    uint32_t subscriber_count; /* plain subscriptions of the account on all shards */
+    bool has_importers;        /* on any shard, a client of another account has one */
 };
 
 /* A subscription that matches the subject, while a plan is being built. For a subscription on another shard,
@@ -242,6 +244,10 @@ struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
 void plan_limit_batches(struct plan *p, uint32_t match_count);
 
+/* For plan.c: returns the account that pays for replacing the outdated plan <p>. */
+struct account *plan_payer_of_rebuild(const struct plan *p, const struct shard *shard,
+                                      struct account *account);
+
 /* Whether the plan is still up to date. */
 bool plan_is_current(const struct plan *plan);
 
@@ -249,6 +255,14 @@ bool plan_is_current(const struct plan *plan);
  * False also if that would take long to find out, or if the shard's batch has <mixed_max> messages. */
 bool plan_fits(const struct plan *plan, struct shard *shard, struct account *account,
                struct bytes subject);
+
+/* The number of receivers that a publisher may learn: each subscription on this node, each queue group, each link with
+ * plain subscriptions, and one for all other accounts together. 0 only if nobody receives a client's message. */
+static inline uint32_t plan_receiver_count(const struct plan *plan)
+{
+    return plan->subscriber_count + plan->queue_count + plan->plain_link_count +
+           (plan->has_importers || plan->crosses_accounts);
+}
 
 static inline struct bytes plan_subject(const struct plan *plan)
 {

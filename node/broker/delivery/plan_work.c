@@ -1,9 +1,12 @@
 /* How much work the messages of a plan are: see plan.h. */
+#include "lib/base/clock.h"
+#include "node/broker/account/account.h"
+#include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/output/batch.h"
 #include "node/broker/shard/peer.h"
-#include "node/broker/shard/step.h"
+#include "node/broker/shard/shard.h"
 
 #define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
 #define COPIES_SEEN_BITS 65536
@@ -60,4 +63,24 @@ void plan_limit_batches(struct plan *p, uint32_t match_count)
         p->batch_max = PLAN_BATCH_MIN;
     else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
         p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
+}
+
+/* One change can invalidate thousands of plans, and the publisher decides when they are built again. So an importer
+ * pays only for a while after its change, and only up to a certain pause. Otherwise a publisher could keep an importer
+ * throttled, and nothing would slow down the publisher's heavy messages. */
+#define IMPORTER_PAYS_NS CLOCK_NS_A_SECOND
+#define IMPORTER_PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS * 3 / 4)
+
+struct account *plan_payer_of_rebuild(const struct plan *p, const struct shard *shard,
+                                      struct account *account)
+{
+    uint64_t now_ns = step_now_ns(shard);
+    struct account *importer =
+        stream_import_who_changed(account, p->stamp_at, p->import_change_count,
+                                  now_ns > IMPORTER_PAYS_NS ? now_ns - IMPORTER_PAYS_NS : 0);
+
+    return importer != NULL &&
+                   work_budget_throttled_ns(&importer->work_budget, now_ns) < IMPORTER_PAUSE_MAX_NS
+               ? importer
+               : shard->step.payer;
 }
