@@ -13,10 +13,11 @@
 
 #define EXCESS_PAUSE_NS (10 * CLOCK_NS_A_MS) /* for each PING beyond HELD_PONGS_MAX */
 
-/* PONGs that wait for the same fence. */
+/* PONGs that wait for the same fence. If the client <is_held>, they stand for its output from <position> on. */
 struct pongs {
     uint64_t fence;
     uint64_t due_ns;
+    size_t position; /* in the outbox */
     uint32_t count;
     bool starts_reader; /* see catch_up_start() */
 };
@@ -89,6 +90,10 @@ static bool begin_fence(struct shard *home)
 
 static void send_pongs(struct client *c, struct pongs pongs)
 {
+    if (c->peer.is_held) {
+        peer_mark_dirty(&c->peer);
+        return;
+    }
     if (pongs.starts_reader)
         catch_up_start(c);
     client_refill(&c->peer, REFILL_SOME); /* a few stored messages arrive before the PONG */
@@ -133,10 +138,12 @@ static void release(struct held_pongs *held, uint64_t ended)
         held->first = held->later;
         held->later = (struct pongs){0};
     }
-    if (held->first.count == 0)
-        free_held(shard, held);
-    else
+    if (held->first.count > 0) {
         timers_set(&shard->timers, &held->deadline.timer, held->first.due_ns);
+        return;
+    }
+    held->client->peer.is_held = false;
+    free_held(shard, held);
 }
 
 static void on_pong_due(struct deadline *deadline, uint64_t now_ns)
@@ -157,6 +164,7 @@ static void hold(struct client *c, struct pongs first, struct pongs later)
         first.count += later.count;
         first.starts_reader |= later.starts_reader;
         send_pongs(c, first);
+        c->peer.is_held = false;
         return;
     }
     *held = (struct held_pongs){
@@ -172,8 +180,11 @@ static void hold_another(struct held_pongs *held, struct pongs pong)
     struct pongs *last =
         held->later.count > 0 || pong.fence > held->first.fence ? &held->later : &held->first;
 
-    if (last->count++ == 0)
+    if (last->count == 0) {
         last->due_ns = pong.due_ns;
+        last->position = pong.position;
+    }
+    last->count = p->is_held ? 1 : last->count + 1;
     if (pong.fence > last->fence) {
         last->fence = pong.fence;
         p->shard->needs_fence = true;
@@ -201,6 +212,35 @@ void held_pongs_answer(struct client *c)
         hold(c, pong, (struct pongs){0});
     else
         send_pongs(c, pong);
+}
+
+void held_pongs_hold_output(struct client *c)
+{
+    struct shard *shard = c->peer.shard;
+    struct held_pongs *held = find_held(shard, c);
+    struct pongs output = {.fence = atomic_load(&shard->broker->subscription_fences.begun) + 1,
+                           .due_ns = shard->now_ns + HELD_PONG_NS,
+                           .position = c->peer.outbox.pending,
+                           .count = 1};
+
+    if (!atomic_load(&shard->broker->has_routes) || c->peer.is_closing)
+        return;
+    c->peer.is_held = true;
+    if (held != NULL)
+        hold_another(held, output);
+    else
+        hold(c, output, (struct pongs){0});
+}
+
+size_t held_pongs_writable(struct peer *p, size_t written)
+{
+    struct held_pongs *held = find_held(p->shard, client_of(p));
+
+    if (p->is_closing)
+        return p->outbox.pending;
+    held->first.position -= written;
+    held->later.position -= written;
+    return held->first.position;
 }
 
 void held_pongs_moved(struct peer *p, struct shard *from)

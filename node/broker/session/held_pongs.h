@@ -11,6 +11,8 @@
  *
  * The client is read and gets its messages meanwhile. Its later PONGs wait behind the held one.
  *
+ * A protocol that confirms each subscription has no such PING. Its output waits instead, from the confirmation on.
+ *
  * Ownership  The client's shard owns the held PONGs.
  * Threads    The client's shard. The home shard runs the fences.
  * Limits     A PONG waits for HELD_PONG_NS at most, and not at all if memory runs out. A client with more than
@@ -26,6 +28,14 @@
 
 /* Sends the PONG for a PING, now or later. */
 void held_pongs_answer(struct client *c);
+
+/* Call it after a subscription was added, and before its confirmation is sent. The client's output from here on waits
+ * for a fence, whatever confirm_subscriptions says. Earlier output is written meanwhile. Does nothing on a node without
+ * routes. Never mix it with held_pongs_answer(). */
+void held_pongs_hold_output(struct client *c);
+
+/* The writable() of the peer_kind of such a client. */
+size_t held_pongs_writable(struct peer *p, size_t written);
 
 /* Call it at the end of each turn of each shard. */
 void held_pongs_turn_end(struct shard *shard);

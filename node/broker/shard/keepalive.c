@@ -379,6 +379,8 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
     bool was_blocked = p->blocked_ns != 0;
 
     outbox_consume(&p->outbox, &p->shard->slices, n);
+    if (p->is_held && p->kind->writable != NULL)
+        p->kind->writable(p, n);
     if (!p->is_closing)
         peer_refill(p, REFILL_SOME);
     if (!is_blocked) {

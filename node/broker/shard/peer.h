@@ -90,6 +90,8 @@ struct peer_kind {
     void (*moved)(struct peer *p, struct shard *from);
     /* For peer_refill(). NULL: nothing waits elsewhere. */
     void (*refill)(struct peer *p, enum refill how);
+    /* While it <is_held>: notes <written> bytes, and returns how many more may be written. NULL: none may. */
+    size_t (*writable)(struct peer *p, size_t written);
     /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */
     bool (*has_waiting)(const struct peer *p);
     /* For peer_pending(): bytes that wait elsewhere, and set a publisher's pace. NULL: none. */
@@ -158,7 +160,7 @@ struct peer {
     bool needs_rtt : 1;       /* the next PING is sent even if there is traffic */
     bool is_timing_rtt : 1;   /* the PING of <ping_sent_ns> is unanswered */
     bool hides_replies : 1;   /* see permissions_hide_replies() */
-    bool is_held : 1;         /* the runtime does not write its outbox for now: see leaf_move.h */
+    bool is_held : 1;         /* some of its output waits: see peer_writable() */
     bool owes_watch_pong : 1; /* its next PONG answers the PING of keepalive_watch() */
     uint8_t watch;            /* enum watch */
     uint64_t in_msgs;
@@ -267,6 +269,14 @@ static inline void peer_refill(struct peer *p, enum refill how)
 {
     if (p->kind->refill != NULL)
         p->kind->refill(p, how);
+}
+
+/* Returns how many bytes of its outbox the runtime may write now. leaf_move.h and held_pongs.h hold back the rest. */
+static inline size_t peer_writable(struct peer *p)
+{
+    if (!p->is_held)
+        return p->outbox.pending;
+    return p->kind->writable == NULL ? 0 : p->kind->writable(p, 0);
 }
 
 static inline size_t peer_need(const struct peer *p, struct bytes rest)

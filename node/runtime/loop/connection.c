@@ -338,18 +338,25 @@ static void on_readable(struct connection *conn)
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-ssize_t connection_write_front(struct connection *conn, const struct outbox *outbox, bool *is_full)
+ssize_t connection_write_front(struct connection *conn, const struct outbox *outbox, size_t max,
+                               bool *is_full)
 {
     struct iovec pieces[WRITE_PIECES];
     size_t count =
         outbox_gather(outbox, pieces, WRITE_PIECES, conn->worker->scratch, WORKER_SCRATCH_BYTES);
-    ssize_t n = stream_write(&conn->stream, pieces, count);
     size_t asked = 0;
+    size_t used = 0;
+    ssize_t n;
 
+    while (used < count && asked < max)
+        asked += pieces[used++].iov_len;
+    if (asked > max) {
+        pieces[used - 1].iov_len -= asked - max;
+        asked = max;
+    }
+    n = stream_write(&conn->stream, pieces, used);
     if (n == STREAM_AGAIN)
         n = 0;
-    for (size_t i = 0; i < count; i++)
-        asked += pieces[i].iov_len;
     *is_full = n >= 0 && (size_t)n < asked;
     return n;
 }
@@ -361,15 +368,14 @@ static void write_messages(struct connection *conn)
     struct peer *p = conn->peer;
     uint64_t begun_ns = conn->worker->shard.now_ns;
     bool is_full = false;
+    size_t writable;
 
-    if (p->is_held)
-        return;
     if (p->has_slow_rule && !conn->limits_unsent) {
         conn->limits_unsent = true; /* messages in the kernel can be neither replaced nor dropped */
         tcp_socket_limit_unsent(conn->stream.fd, WAITING_READY_BYTES);
     }
-    while (p->outbox.pending > 0 && !is_full) {
-        ssize_t n = connection_write_front(conn, &p->outbox, &is_full);
+    while (!is_full && (writable = peer_writable(p)) > 0) {
+        ssize_t n = connection_write_front(conn, &p->outbox, writable, &is_full);
 
         if (n < 0) {
             peer_close(p, STATUS_WRITE_ERROR);

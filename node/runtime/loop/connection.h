@@ -115,10 +115,10 @@ void connection_end_pause(struct connection *connection);
 /* Sets the events that the loop waits for: EV_READ, EV_WRITE, both or 0. */
 void connection_watch(struct connection *connection, int events);
 
-/* Writes the front of <outbox>. Returns the bytes written, STREAM_FAILED or STREAM_CLOSED.
+/* Writes the front of <outbox>, <max> bytes at most. Returns the bytes written, STREAM_FAILED or STREAM_CLOSED.
  * Sets *is_full if the socket takes no more for now. */
 ssize_t connection_write_front(struct connection *connection, const struct outbox *outbox,
-                               bool *is_full);
+                               size_t max, bool *is_full);
 
 /* Frees the peer. The socket stays open. */
 void connection_end_session(struct connection *connection);

@@ -72,7 +72,7 @@ static void write_unsent(struct connection *conn)
 
     for (uint64_t end_ns = clock_now_ns() + CONNECTION_WRITE_NS;
          ending->unsent.outbox.pending > 0 && !is_full && clock_now_ns() < end_ns;) {
-        ssize_t n = connection_write_front(conn, &ending->unsent.outbox, &is_full);
+        ssize_t n = connection_write_front(conn, &ending->unsent.outbox, SIZE_MAX, &is_full);
 
         if (n < 0) {
             connection_abort(conn);

@@ -550,7 +550,7 @@ static size_t write_some(struct peer *p, char *out, size_t room)
         memcpy(out + used, iov[i].iov_base, n);
         used += n;
     }
-    is_blocked = total < p->outbox.pending && random_below(&chance, 2) == 0;
+    is_blocked = total < peer_writable(p) && random_below(&chance, 2) == 0;
     keepalive_written(p, total, is_blocked, fixture.now_ns);
     return total;
 }
@@ -558,18 +558,18 @@ static size_t write_some(struct peer *p, char *out, size_t room)
 /* More may follow what is in the outbox now: see peer_refill(). */
 struct bytes peer_hears(struct peer *p)
 {
-    size_t cap = p->outbox.pending;
+    size_t cap = peer_writable(p);
     char *out = text_room(cap);
     size_t used = 0;
 
     fixture_serve();
     assert(cap == 0 || guest_of(p)->was_dirty);
-    while (p->outbox.pending > 0) {
+    while (peer_writable(p) > 0) {
         if (used + p->outbox.pending > cap) {
             cap = 2 * (used + p->outbox.pending);
             out = memcpy(text_room(cap), out, used);
         }
-        used += write_some(p, out + used, p->outbox.pending);
+        used += write_some(p, out + used, peer_writable(p));
     }
     out[used] = '\0';
     guest_of(p)->was_dirty = false;
