@@ -105,6 +105,7 @@ BEGIN {
     net = layer("lib/net/http", net)
     layer("lib/websocket", nats " " net)
     layer("lib/http_nats", nats " " net)
+    layer("lib/redis", base)
     settings = layer("lib/process", net " lib/json")
     settings = layer("lib/settings", settings)
 
