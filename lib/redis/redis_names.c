@@ -159,7 +159,8 @@ static bool element_matches(struct bytes pattern, size_t *at, char c)
     return first == '?' || first == c;
 }
 
-bool redis_pattern_matches(struct bytes pattern, struct bytes channel, uint64_t *steps)
+bool redis_pattern_matches_within(struct bytes pattern, struct bytes channel, uint64_t *steps,
+                                  uint64_t steps_max)
 {
     size_t at = 0;
     size_t after_star = 0; /* in the pattern, behind the last '*' */
@@ -172,6 +173,8 @@ bool redis_pattern_matches(struct bytes pattern, struct bytes channel, uint64_t 
             !is_star && at < pattern.len && element_matches(pattern, &at, channel.data[i]);
 
         *steps += at > before ? at - before : 1;
+        if (*steps > steps_max)
+            return false;
         if (is_star) {
             after_star = ++at;
             star_end = i;

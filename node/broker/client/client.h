@@ -55,6 +55,31 @@ struct client {
     struct permission_cache *permission_cache; /* NULL if login.permissions is */
 };
 
+/* The filters for one message take about so many steps of a few nanoseconds. Beyond that, each takes only a few steps
+ * for each byte, and may remain undecided. */
+#define FILTER_STEPS_MAX (UINT64_C(1) << 20)
+#define FILTER_STEPS_A_VISIT 64 /* see step.h */
+
+enum filter_result { FILTER_REJECTS, FILTER_ACCEPTS, FILTER_UNDECIDED };
+
+/* Bytes that the prefix of a format needs besides batch_prefix_len(). */
+#define FORMAT_PREFIX_EXTRA 48
+
+/* How a client with another protocol than NATS receives messages: a prefix, then "<size>CRLF<payload>CRLF". It gets
+ * neither headers nor reply subjects, and has no queue groups. */
+struct message_format {
+    /* Whether <sub> receives messages to <subject>, which its pattern matches. Adds its work to *steps. The result
+     * must depend on nothing else that can change. Any shard, with its own <options>, while the account is locked. */
+    enum filter_result (*filter)(const struct options *options, const struct subscription *sub,
+                                 struct bytes subject, uint64_t *steps);
+    /* Writes the prefix for a subject that the filter accepts, and returns its length. It depends only on the subject,
+     * the sid and first_byte(). */
+    size_t (*write_prefix)(const struct subscription *sub, struct bytes subject, char *out);
+    /* The first byte of each message: a printable one, which may differ between versions of the protocol. When it
+     * changes, call client_regroup(). */
+    char (*first_byte)(const struct peer *p);
+};
+
 /* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two
  * may be empty or NULL. */
 struct denial {

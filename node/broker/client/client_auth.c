@@ -64,7 +64,8 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
 
     login_set_user(&c->peer, user);
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;
-    c->peer.hides_replies = permissions_hide_replies(c->login.permissions);
+    c->peer.hides_replies =
+        c->peer.kind->format != NULL || permissions_hide_replies(c->login.permissions);
     c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));
     if (c->waiting != NULL)
         waiting_rules_changed(c);

@@ -234,7 +234,7 @@ static char *put_word(char *at, struct bytes word)
 static bool send_stored(struct client *c, struct subscription *sub, const struct stored *m)
 {
     size_t line_room = sizeof "HMSG     \r\n" + m->subject.len + m->reply.len +
-                       subscription_sid(sub).len + (size_t)2 * BYTES_U64_MAX;
+                       subscription_sid(sub).len + (size_t)2 * BYTES_U64_MAX + FORMAT_PREFIX_EXTRA;
     size_t header_room =
         m->added == NULL ? m->headers.len : headers_prepend_room(m->headers, m->added);
     char *text = writer_reserve(&c->peer.shard->writer, line_room + header_room + m->body.len + 2);
@@ -249,8 +249,12 @@ static bool send_stored(struct client *c, struct subscription *sub, const struct
         at = headers_prepend(m->headers, m->added, text + line_room);
         headers = bytes_of(text + line_room, (size_t)(at - (text + line_room)));
     }
-    at = put_word(text, bytes_of_str(headers.len > 0 ? "HMSG" : "MSG"));
-    at = put_word(put_word(at, m->subject), subscription_sid(sub));
+    if (c->peer.kind->format != NULL) {
+        at = text + c->peer.kind->format->write_prefix(sub, m->subject, text);
+    } else {
+        at = put_word(text, bytes_of_str(headers.len > 0 ? "HMSG" : "MSG"));
+        at = put_word(put_word(at, m->subject), subscription_sid(sub));
+    }
     if (m->reply.len > 0)
         at = put_word(at, m->reply);
     if (headers.len > 0) {
@@ -299,6 +303,7 @@ struct reading {
     struct client *client;
     struct replay *replay;
     const struct stream_import *imported; /* NULL: the client's own account */
+    uint64_t filter_steps;
     uint32_t sent;
     bool has_failed;
 };
@@ -318,6 +323,21 @@ static bool has_room(const struct client *c)
     return c->peer.outbox.pending < c->waiting->replays->pending_max;
 }
 
+static bool passes_filter(struct reading *reading, struct bytes subject)
+{
+    const struct peer *p = &reading->client->peer;
+
+    return p->kind->format == NULL ||
+           p->kind->format->filter(p->shard->options, reading->replay->sub, subject,
+                                   &reading->filter_steps) == FILTER_ACCEPTS;
+}
+
+/* Whether the filter has left time for another value. */
+static bool has_time(const struct reading *reading)
+{
+    return reading->filter_steps / FILTER_STEPS_A_VISIT < VISITS_MAX;
+}
+
 /* Runs while the store is locked, so it only copies the value. */
 static bool send_value(void *arg, const struct last_value *value)
 {
@@ -335,8 +355,9 @@ static bool send_value(void *arg, const struct last_value *value)
     if (subject.len == 0 ||
         (r->reply_len == 0 &&
          catch_up_replaces_value(reading->client, r->account, value->subject)) ||
-        (permissions != NULL && !permissions_may_receive(permissions, subject, bytes_of("", 0))))
-        return true;
+        (permissions != NULL && !permissions_may_receive(permissions, subject, bytes_of("", 0))) ||
+        !passes_filter(reading, subject))
+        return has_time(reading);
     reading->has_failed =
         !send_stored(reading->client, r->sub,
                      &(struct stored){.subject = r->reply_len > 0 ? reply_of(r) : subject,
@@ -345,7 +366,8 @@ static bool send_value(void *arg, const struct last_value *value)
                                       .body = bytes_after(value->payload, value->header_len)});
     reading->sent++;
     r->has_sent = true;
-    return !reading->has_failed && !subscription_is_exhausted(r->sub) && has_room(reading->client);
+    return !reading->has_failed && !subscription_is_exhausted(r->sub) &&
+           has_room(reading->client) && has_time(reading);
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -415,6 +437,7 @@ static uint32_t take_turn(struct client *c, uint32_t *visits)
     struct subscription *sub = r->sub;
     struct reading reading = {.client = c, .replay = r};
     bool ended_soon = subscription_ends_soon(sub);
+    uint64_t spent;
 
     if (read_values(&reading, visits)) {
         reading.has_failed |= !finish(c, r);
@@ -422,7 +445,8 @@ static uint32_t take_turn(struct client *c, uint32_t *visits)
         QUEUE_REMOVE(all, r);
         QUEUE_ADD(all, r);
     }
-    *visits -= *visits < VISITS_AN_OPEN ? *visits : VISITS_AN_OPEN;
+    spent = VISITS_AN_OPEN + reading.filter_steps / FILTER_STEPS_A_VISIT;
+    *visits -= *visits < spent ? *visits : (uint32_t)spent;
     client_note_delivered(c, sub, ended_soon);
     if (reading.has_failed)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);

@@ -559,6 +559,8 @@ static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting
     if (text == NULL)
         return false;
     memcpy(text, e->text + e->subject_len, e->len);
+    if (c->peer.kind->format != NULL) /* the client may have changed its protocol meanwhile */
+        text[0] = c->peer.kind->format->first_byte(&c->peer);
     if (!client_send_message(q->state->sub, subject_of(e), bytes_of(text, e->len),
                              e->payload_bytes))
         return false;

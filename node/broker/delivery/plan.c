@@ -87,6 +87,7 @@ void plan_cache_fini(struct plan_cache *cache)
 /* For plan_find_cheap(). */
 #define CHEAP_VISITS_MAX 40
 #define CHEAP_MATCHES_MAX 100
+#define CHEAP_FILTER_STEPS_MAX 10000
 
 #define PREFETCH_MATCHES 32
 
@@ -116,6 +117,7 @@ struct builder {
     const struct slow_rules *rules; /* that were searched last, for the plan's own subject */
     const struct slow_rule *rule;   /* the result */
     size_t listed_bytes;            /* of all permissions that were checked */
+    uint64_t filter_steps;          /* see struct message_format */
 };
 
 /* Returns how far away a node is. 0: as near as this node's own clients. */
@@ -147,7 +149,11 @@ static struct plan_match *add_match(const struct builder *builder, struct subscr
     match = &cache->matches[cache->match_count++];
     *match = (struct plan_match){.sub = sub, .shard = (uint8_t)sub->peer->shard->index};
     match->headers = match->shard == cache->own_shard && sub->peer->headers;
-    match->hides_replies = match->shard == cache->own_shard && sub->peer->hides_replies;
+    if (match->shard == cache->own_shard && sub->peer->hides_replies) {
+        const struct message_format *format = sub->peer->kind->format;
+
+        match->style = format == NULL ? 1 : (uint8_t)format->first_byte(sub->peer);
+    }
     if (!subscription_is_plain(sub))
         match->is_silent = sub->peer->type == PEER_CLIENT ? client_of(sub->peer)->is_silent
                                                           : sub->weight == INTEREST_WEIGHT_SILENT;
@@ -228,6 +234,20 @@ static inline void note_waiting(struct builder *builder, struct plan_match *matc
         find_rule(builder, match);
 }
 
+/* Whether a client's permissions and its filter let it receive the subject, which it knows by <name>. A cheap plan is
+ * given up after the first filter that takes long, so the others need not run. */
+static inline bool is_for_client(struct builder *builder, const struct subscription *sub,
+                                 struct bytes name)
+{
+    if (!client_may_receive(sub, name))
+        return false;
+    if (sub->peer->kind->format == NULL)
+        return true;
+    builder->depends_on_subject = true;
+    return !(builder->is_cheap && builder->filter_steps > CHEAP_FILTER_STEPS_MAX) &&
+           plan_filter(builder->plan, builder->shard, sub, name, &builder->filter_steps);
+}
+
 /* Adds a client in another account that imports the subject as a stream. */
 static bool collect_imported(struct builder *builder, const struct stream_import *stream_import)
 {
@@ -238,7 +258,7 @@ static bool collect_imported(struct builder *builder, const struct stream_import
 
     if (!find_imported_name(builder, stream_import, client_of(original->peer)->account, &name))
         return false;
-    if (name.len == 0 || !client_may_receive(original, plan_subject_for(p, name)))
+    if (name.len == 0 || !is_for_client(builder, original, plan_subject_for(p, name)))
         return true;
     match = add_match(builder, original);
     if (match == NULL)
@@ -341,7 +361,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     builder->depends_on_subject = builder->depends_on_subject || is_for_one_subject(builder, sub);
     if (sub->peer->type == PEER_LEAF)
         return collect_of_leaf(builder, sub);
-    if (route == NULL ? !client_may_receive(sub, plan_subject(builder->plan))
+    if (route == NULL ? !is_for_client(builder, sub, plan_subject(builder->plan))
                       : !builder->goes_to_routes || route->link.is_gone ||
                             !route_permissions_other_imports(route, builder->plan->account,
                                                              plan_subject(builder->plan)))
@@ -403,7 +423,7 @@ static int compare_matches(const void *left, const void *right)
         return order;
     if (!subscription_is_plain(a->sub))
         return compare_numbers(a->is_silent, b->is_silent);
-    order = compare_numbers(2U * a->hides_replies + a->headers, 2U * b->hides_replies + b->headers);
+    order = compare_numbers(2U * a->style + a->headers, 2U * b->style + b->headers);
     if (order == 0)
         order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
     if (order == 0)
@@ -459,8 +479,8 @@ static void note_client(struct plan *p, struct plan_cache *cache, const struct s
 
 static bool same_group(const struct plan_match *a, const struct plan_match *b)
 {
-    return a->headers == b->headers && a->hides_replies == b->hides_replies &&
-           a->name.end == b->name.end && rule_id(a) == rule_id(b) &&
+    return a->headers == b->headers && a->style == b->style && a->name.end == b->name.end &&
+           rule_id(a) == rule_id(b) &&
            bytes_equal(subscription_sid(a->sub), subscription_sid(b->sub));
 }
 
@@ -474,7 +494,7 @@ static bool add_group(struct plan *p, const struct plan_match *match)
     *g = (struct plan_group){.name = match->name,
                              .member_at = p->member_count,
                              .headers = match->headers,
-                             .hides_replies = match->hides_replies,
+                             .hides_replies = match->style != 0,
                              .rule = match->rule};
     return true;
 }
@@ -718,7 +738,7 @@ static void plan_clear(struct plan *p)
     p->crosses_accounts = p->has_importers = false;
     p->is_stored = p->is_kept = p->may_wait = p->is_held_back = false;
     p->depends_on_left_accounts = false;
-    p->has_too_many_wildcards = false;
+    p->has_too_many_wildcards = p->has_undecided_filter = false;
 }
 
 /* Finds the matches. A subject that takes too long has none. False when out of memory. */
@@ -731,8 +751,11 @@ static bool collect_matches(struct builder *builder, struct account *account)
     bool is_complete =
         interest_match(&account->interest, subject, collect_match, builder, &visited);
 
-    cache->visits =
-        1 + visited + cache->match_count + builder->listed_bytes / LEAF_RULES_BYTES_A_VISIT;
+    cache->visits = 1 + visited + cache->match_count +
+                    builder->listed_bytes / LEAF_RULES_BYTES_A_VISIT +
+                    builder->filter_steps / FILTER_STEPS_A_VISIT;
+    if (builder->is_cheap && builder->filter_steps > CHEAP_FILTER_STEPS_MAX)
+        return false;
     if (is_complete || visited <= visited_max || builder->is_cheap)
         return is_complete;
     plan_clear(builder->plan);

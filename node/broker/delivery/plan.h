@@ -59,7 +59,7 @@ struct plan_name {
     uint32_t len; /* 0: the subject of the plan, because it is not imported */
 };
 
-/* Plain subscriptions on this shard that receive the same bytes: same sid, same subject, same support of
+/* Plain subscriptions on this shard that receive the same bytes: same sid, same subject, same format and support of
  * headers, same rule of slow_subscribers. */
 struct plan_group {
     struct plan_name name;
@@ -152,6 +152,7 @@ struct plan {
     uint32_t route_prefix_len;
     bool is_empty;               /* no subscribers, here or on other nodes */
     bool has_too_many_wildcards; /* the subscribers are unknown: deliver_batch() counts the loss */
+    bool has_undecided_filter;   /* the same, but only for some subscribers: see FILTER_STEPS_MAX */
     /* a service import or a pending service reply matches: see service_import.h */
     bool crosses_accounts;
     bool bypasses_batch; /* one of the two above: do not add messages to the batch */
@@ -190,10 +191,11 @@ struct plan_match {
     uint64_t origin; /* the cluster of leaf nodes that it belongs to; 0: none */
     uint8_t place;   /* of that link: see struct plan_link; 0: a client */
     uint8_t shard;
-    uint8_t tier;                 /* distance: see queue_affinity */
-    bool headers;                 /* a client on this shard that accepts headers */
-    bool is_silent;               /* a member of a queue group: see silent_member.h */
-    bool hides_replies;           /* such a client gets no reply subjects */
+    uint8_t tier;   /* distance: see queue_affinity */
+    bool headers;   /* a client on this shard that accepts headers */
+    bool is_silent; /* a member of a queue group: see silent_member.h */
+    /* 0, unless such a client gets no reply subjects. Then 1, or the first byte of its struct message_format. */
+    uint8_t style;
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;
 };
@@ -243,6 +245,10 @@ struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 #define PLAN_COPIES_MIN 1000 /* fewer deliveries are never heavy work */
 void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
 void plan_limit_batches(struct plan *p, uint32_t match_count);
+
+/* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */
+bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,
+                 struct bytes subject, uint64_t *steps);
 
 /* For plan.c: returns the account that pays for replacing the outdated plan <p>. */
 struct account *plan_payer_of_rebuild(const struct plan *p, const struct shard *shard,

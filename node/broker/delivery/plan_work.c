@@ -3,6 +3,7 @@
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/client/client.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/output/batch.h"
 #include "node/broker/shard/peer.h"
@@ -63,6 +64,17 @@ void plan_limit_batches(struct plan *p, uint32_t match_count)
         p->batch_max = PLAN_BATCH_MIN;
     else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
         p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
+}
+
+bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,
+                 struct bytes subject, uint64_t *steps)
+{
+    enum filter_result result =
+        sub->peer->kind->format->filter(shard->options, sub, subject, steps);
+
+    if (result == FILTER_UNDECIDED)
+        p->has_too_many_wildcards = p->has_undecided_filter = true;
+    return result == FILTER_ACCEPTS;
 }
 
 /* One change can invalidate thousands of plans, and the publisher decides when they are built again. So an importer

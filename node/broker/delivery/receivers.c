@@ -120,13 +120,9 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
     return i;
 }
 
-/* Sets the prefix of the messages for one subscriber. False when out of memory. */
-static bool write_prefix(struct delivery *d, const struct subscription *sub, struct plan_name name,
-                         struct form *form)
+static inline bool write_nats_prefix(struct delivery *d, const struct subscription *sub,
+                                     struct bytes subject, struct form *form)
 {
-    struct bytes subject = d->source.stored_subject.len > 0
-                               ? d->source.stored_subject
-                               : plan_subject_for(d->current.plan, name);
     struct bytes sid = subscription_sid(sub);
 
     if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, sid), 1))
@@ -134,6 +130,37 @@ static bool write_prefix(struct delivery *d, const struct subscription *sub, str
     form->prefix = batch_write_prefix(subject, sid, d->scratch.prefix);
     form->sid_len = sid.len;
     return true;
+}
+
+/* For a subscriber that does not get the whole reply. With a format of its own, it also gets JetStream's messages under
+ * the subject that it has subscribed to. Such a plan is not general, so the batch has one subject. */
+__attribute__((noinline)) static bool write_rare_prefix(struct delivery *d,
+                                                        const struct subscription *sub,
+                                                        struct bytes subject, struct form *form)
+{
+    const struct message_format *format = sub->peer->kind->format;
+    struct bytes stored = d->source.stored_subject;
+
+    if (format == NULL)
+        return write_nats_prefix(d, sub, stored.len > 0 ? stored : subject, form);
+    if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap,
+                    batch_prefix_len(subject, subscription_sid(sub)) + FORMAT_PREFIX_EXTRA, 1))
+        return false;
+    d->scratch.prefix[0] = 'H'; /* messages without headers skip it */
+    form->prefix =
+        bytes_of(d->scratch.prefix, 1 + format->write_prefix(sub, subject, d->scratch.prefix + 1));
+    form->reply_cut = BATCH_WHOLE_REPLY;
+    return true;
+}
+
+/* Sets the prefix of the messages for one subscriber, after form->reply_cut. False when out of memory. */
+static bool write_prefix(struct delivery *d, const struct subscription *sub, struct plan_name name,
+                         struct form *form)
+{
+    struct bytes subject = plan_subject_for(d->current.plan, name);
+
+    return form->reply_cut > 0 ? write_rare_prefix(d, sub, subject, form)
+                               : write_nats_prefix(d, sub, subject, form);
 }
 
 static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
@@ -625,7 +652,7 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
 
     if (p->batch_visits > 0)
         count_work(shard, p, tally);
-    if (tally.reached == 0 && p->has_too_many_wildcards)
+    if (p->has_too_many_wildcards && (tally.reached == 0 || p->has_undecided_filter))
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
     if (tally.reached == 0 && tally.asked > 0)
         expect_no_responders(shard, tally.asked, copies_before);

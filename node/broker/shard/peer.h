@@ -30,6 +30,7 @@
 
 struct account;
 struct login_rules;
+struct message_format;
 struct options;
 struct shard;
 struct unsent;
@@ -62,6 +63,7 @@ struct peer_kind {
     const char *name;                /* for the log */
     bool is_lane;                    /* if it is slow or stale, its route closes and is counted */
     const struct login_rules *login; /* see login/login.h; NULL: it has no user */
+    const struct message_format *format; /* see client/client.h; NULL: that of NATS */
     /* With <login>: callout_begin() in operator/callout.h. */
     enum status (*ask_service)(struct peer *p, const char *account, const struct user *shown);
     /* Handles all complete operations in <in>, and returns how many bytes they had. The caller
@@ -159,7 +161,7 @@ struct peer {
     bool has_slow_rule : 1;   /* may be slow, by a rule: see waiting.h */
     bool needs_rtt : 1;       /* the next PING is sent even if there is traffic */
     bool is_timing_rtt : 1;   /* the PING of <ping_sent_ns> is unanswered */
-    bool hides_replies : 1;   /* see permissions_hide_replies() */
+    bool hides_replies : 1;   /* by permissions_hide_replies() or its format */
     bool is_held : 1;         /* some of its output waits: see peer_writable() */
     bool owes_watch_pong : 1; /* its next PONG answers the PING of keepalive_watch() */
     uint8_t watch;            /* enum watch */
