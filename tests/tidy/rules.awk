@@ -125,6 +125,7 @@ BEGIN {
     broker = layer("node/broker/system_account", broker)
     broker = layer("node/broker/operator", broker)
     broker = layer("node/broker/session", broker)
+    broker = layer("node/broker/redis", broker " lib/redis")
     node = layer("node/monitor", broker " " settings)
     node = layer("node/runtime/settings", node)
     node = layer("node/runtime/system", node)

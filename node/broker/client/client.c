@@ -228,7 +228,7 @@ static void count_subscription_bytes(struct client *c, int64_t bytes)
 size_t client_memory_bytes(const struct client *c)
 {
     const char *const texts[] = {c->connect.name, c->connect.lang, c->connect.version};
-    size_t bytes = sizeof *c;
+    size_t bytes = sizeof *c + c->peer.kind->extra_bytes;
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         bytes += texts[i] == NULL ? 0 : strlen(texts[i]);
@@ -481,7 +481,7 @@ void client_drop_waiting(struct client *c)
 
 struct client *client_new(const struct peer_setup *setup)
 {
-    struct client *c = calloc(1, sizeof *c);
+    struct client *c = calloc(1, sizeof *c + setup->kind->extra_bytes);
 
     if (c == NULL)
         return NULL;

@@ -43,11 +43,19 @@ static void deny_subscription(struct client *c, const struct event *e)
                 &(struct denial){.what = "Subscription to", .name = e->subject, .queue = e->queue});
 }
 
-static bool may_subscribe(const struct client *c, const struct event *e)
+enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
+                                              struct bytes queue, uint32_t count)
 {
-    return c->login.permissions == NULL ||
-           permissions_may_subscribe(c->login.permissions, e->subject, e->queue) !=
-               SUBSCRIBE_DENIED;
+    const struct options *options = c->peer.shard->options;
+
+    if (c->login.permissions != NULL &&
+        permissions_may_subscribe(c->login.permissions, pattern, queue) == SUBSCRIBE_DENIED)
+        return STATUS_DENIED;
+    if (options->max_sub_tokens > 0 &&
+        (int64_t)subject_token_count(pattern) > options->max_sub_tokens)
+        return STATUS_LINE_TOO_LONG;
+    return login_is_at_subscription_limit(&c->peer, count) ? STATUS_TOO_MANY_SUBSCRIPTIONS
+                                                           : STATUS_OK;
 }
 
 /* Other nodes would take the name for an origin (service_import.h), and the group would lose
@@ -60,7 +68,6 @@ static bool is_reserved_queue(struct bytes queue)
 
 static enum status on_subscribe(struct client *c, const struct event *e, struct block *holder)
 {
-    const struct options *options = c->peer.shard->options;
     struct subscription_request request = {.pattern = e->subject, .sid = e->sid, .queue = e->queue};
     enum status st;
 
@@ -70,7 +77,8 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
         client_send_ok(c);
         return catch_up_begin(c, e->subject, e->sid) ? STATUS_OK : STATUS_OUT_OF_MEMORY;
     }
-    if (is_reserved_queue(e->queue) || !may_subscribe(c, e)) {
+    st = client_session_check_subscription(c, e->subject, e->queue, client_subscription_count(c));
+    if (is_reserved_queue(e->queue) || st == STATUS_DENIED) {
         deny_subscription(c, e);
         return STATUS_OK;
     }
@@ -78,15 +86,14 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
         client_send_ok(c); /* the existing subscription is kept */
         return STATUS_OK;
     }
-    if (options->max_sub_tokens > 0 &&
-        (int64_t)subject_token_count(e->subject) > options->max_sub_tokens) {
+    if (st == STATUS_LINE_TOO_LONG) {
         client_deny(c, &(struct denial){.what = "Subscription to",
                                         .name = e->subject,
                                         .more = ", too many tokens"});
         return STATUS_OK;
     }
-    if (login_is_at_subscription_limit(&c->peer, client_subscription_count(c)))
-        return STATUS_TOO_MANY_SUBSCRIPTIONS;
+    if (st != STATUS_OK)
+        return st;
     st = client_add_subscription(c, &request);
     c->has_subscribed = true;
     if (st == STATUS_OK)
@@ -488,12 +495,32 @@ static void throttle(struct client *c, uint64_t wait_ns)
     peer_suspend_until(&c->peer, shard->now_ns + wait_ns);
 }
 
-/* Lets the client wait, since its step is over: until its account is no longer throttled, at least until
- * others have had their turn. */
-static void suspend_after_step(struct client *c)
+void client_session_yield(struct client *c)
 {
     if (!c->peer.is_closing && !c->peer.is_suspended)
         throttle(c, account_wait_ns(c));
+}
+
+bool client_session_begin_input(struct client *c)
+{
+    struct peer *p = &c->peer;
+
+    if (c->login.is_admitted && !p->is_suspended && account_wait_ns(c) > 0)
+        throttle(c, account_wait_ns(c));
+    if (!c->login.is_admitted || p->is_suspended)
+        return false;
+    step_set_payer(p->shard, c->account);
+    return true;
+}
+
+void client_session_end_input(struct client *c)
+{
+    if (c->waiting != NULL && !c->peer.is_closing) {
+        delivery_flush(c->peer.shard);
+        client_refill(&c->peer, REFILL_SOME);
+    }
+    if (c->has_new_login)
+        client_events_login(c);
 }
 
 /* Processes all complete operations and returns the rest of the input. If the client has to wait
@@ -530,7 +557,7 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
         if (st != STATUS_OK)
             reject_operation(p, st);
         if (p->shard->step.is_over)
-            suspend_after_step(c);
+            client_session_yield(c);
         if (p->is_suspended || p->has_delaying_limit != has_delaying_limit || p->awaited_shards > 0)
             break;
     }
@@ -545,11 +572,8 @@ static struct bytes process_input(struct client *c, struct bytes in, struct bloc
 
     if (!c->login.is_admitted)
         process_before_login(c, &in);
-    if (c->login.is_admitted && !p->is_suspended && account_wait_ns(c) > 0)
-        throttle(c, account_wait_ns(c));
-    if (!c->login.is_admitted || p->is_suspended)
+    if (!client_session_begin_input(c))
         return in;
-    step_set_payer(p->shard, c->account);
     do {
         had_delaying_limit = p->has_delaying_limit;
         in = had_delaying_limit || protocol_log_is_on()
@@ -564,23 +588,18 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     struct client *c = client_of(p);
     size_t taken_len = in.len - process_input(c, in, holder).len;
 
-    if (c->waiting != NULL && !p->is_closing) {
-        delivery_flush(p->shard);
-        client_refill(p, REFILL_SOME);
-    }
-    if (c->has_new_login)
-        client_events_login(c);
+    client_session_end_input(c);
     return taken_len;
 }
 
-static void client_session_free(struct peer *p)
+void client_session_free(struct peer *p)
 {
     held_pongs_drop(client_of(p));
     client_events_end(client_of(p));
     client_free(p);
 }
 
-static void client_session_options_changed(struct peer *p)
+void client_session_options_changed(struct peer *p)
 {
     client_options_changed(p);
     client_auth_options_changed(client_of(p));
@@ -593,29 +612,29 @@ static size_t client_session_need(const struct peer *p, struct bytes rest)
     return parser_need(&p->limits, rest);
 }
 
-static const char *client_session_name(const struct peer *p)
+const char *client_session_name(const struct peer *p)
 {
     const struct client *c = (const struct client *)p;
 
     return c->connect.name == NULL ? "" : c->connect.name;
 }
 
-static struct account *client_session_account(const struct peer *p)
+struct account *client_session_account(const struct peer *p)
 {
     return ((const struct client *)p)->account;
 }
 
-static bool client_session_is_unauthenticated(const struct peer *p)
+bool client_session_is_unauthenticated(const struct peer *p)
 {
     return !((const struct client *)p)->login.is_admitted;
 }
 
-static size_t client_session_pending_max(const struct peer *p)
+size_t client_session_pending_max(const struct peer *p)
 {
     return (size_t)p->shard->options->max_pending;
 }
 
-static size_t client_session_queued_bytes(const struct peer *p, const struct account *account)
+size_t client_session_queued_bytes(const struct peer *p, const struct account *account)
 {
     const struct client *c = (const struct client *)p;
 
@@ -623,7 +642,7 @@ static size_t client_session_queued_bytes(const struct peer *p, const struct acc
     return c->waiting == NULL ? 0 : c->waiting->held_bytes;
 }
 
-static bool client_session_has_interest(const struct peer *p)
+bool client_session_has_interest(const struct peer *p)
 {
     return client_subscription_count((const struct client *)p) > 0;
 }
@@ -633,7 +652,7 @@ static void client_session_info_changed(struct peer *p)
     client_update_info(client_of(p));
 }
 
-static struct ping_rules client_session_ping_rules(const struct peer *p)
+struct ping_rules client_session_ping_rules(const struct peer *p)
 {
     const struct options *options = p->shard->options;
     struct port_options port =
@@ -644,29 +663,16 @@ static struct ping_rules client_session_ping_rules(const struct peer *p)
 }
 
 static const struct peer_kind client_kind = {
-    .type = PEER_CLIENT,
-    .name = "client",
+    CLIENT_SESSION_KIND,
     .login = &client_login_rules,
-    .ask_service = callout_begin,
     .input = client_session_input,
     .need = client_session_need,
     .options_changed = client_session_options_changed,
     .info_changed = client_session_info_changed,
     .ping_rules = client_session_ping_rules,
-    .name_of = client_session_name,
-    .account_of = client_session_account,
-    .is_unauthenticated = client_session_is_unauthenticated,
-    .pending_max = client_session_pending_max,
-    .has_interest = client_session_has_interest,
-    .regroup = client_regroup,
     .moved = held_pongs_moved,
-    .refill = client_refill,
-    .queued_bytes = client_session_queued_bytes,
     .resumed = client_resumed,
-    .set_silent = silent_member_set,
-    .shed = client_shed,
     .free = client_session_free,
-    .check = client_check,
 };
 
 struct client *client_session_begin(const struct peer_setup *setup)
@@ -675,7 +681,8 @@ struct client *client_session_begin(const struct peer_setup *setup)
     struct client *c;
     enum status st;
 
-    of_client.kind = &client_kind;
+    if (setup->kind == NULL)
+        of_client.kind = &client_kind;
     c = client_new(&of_client);
     if (c == NULL)
         return NULL;
@@ -687,7 +694,7 @@ struct client *client_session_begin(const struct peer_setup *setup)
     }
     if (client_moves_is_returning(c))
         st = STATUS_KICKED;
-    else
+    else if (c->peer.kind->info_changed != NULL)
         client_send_info(c);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);

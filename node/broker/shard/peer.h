@@ -62,6 +62,7 @@ struct peer_kind {
     enum peer_type type;
     const char *name;                /* for the log */
     bool is_lane;                    /* if it is slow or stale, its route closes and is counted */
+    size_t extra_bytes;              /* that follow its struct client */
     const struct login_rules *login; /* see login/login.h; NULL: it has no user */
     const struct message_format *format; /* see client/client.h; NULL: that of NATS */
     /* With <login>: callout_begin() in operator/callout.h. */

@@ -1,0 +1,41 @@
+/* redis_client: the state of a client of the Redis port, and how its commands answer.
+ *
+ * Ownership  It is one allocation with its struct client.
+ * Threads    The client's shard. Any shard may read <is_resp3> while the account is locked. */
+#ifndef NATTER_NODE_BROKER_REDIS_REDIS_CLIENT_H
+#define NATTER_NODE_BROKER_REDIS_REDIS_CLIENT_H
+
+#include "lib/redis/resp.h"
+#include "node/broker/client/client.h"
+
+struct redis_transaction;
+
+struct redis_client {
+    struct client client; /* first */
+    struct resp_parser parser;
+    struct redis_transaction *transaction; /* NULL outside of MULTI */
+    bool is_resp3;                         /* change it by redis_set_protocol() */
+    bool is_denied;                        /* the current PUBLISH was answered with NOPERM */
+    uint8_t login_state;                   /* see redis_login.c */
+    uint8_t failed_logins;
+};
+
+/* <p> must be a Redis client. */
+static inline struct redis_client *redis_client_of(struct peer *p)
+{
+    return (struct redis_client *)p;
+}
+
+/* Runs a command, whose number of arguments is right. No batch is pending. The caller sends <out> afterwards. The
+ * function may suspend or close the client. If it has suspended the client, it may return false: then it gets the same
+ * command again when the client is resumed. */
+typedef bool redis_handler(struct redis_client *r, struct resp_command *command,
+                           struct buffer *out);
+
+/* Sends <out> now, and empties it. Closes the client if <out> has failed. */
+void redis_send(struct redis_client *r, struct buffer *out);
+
+/* Switches between RESP2 and RESP3, also for the messages of its subscriptions. */
+void redis_set_protocol(struct redis_client *r, bool is_resp3);
+
+#endif
