@@ -58,6 +58,19 @@ bool tcp_socket_limit_unread_if_full(int fd, uint32_t bytes, uint32_t round_trip
            setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &unread, sizeof unread) == 0;
 }
 
+void tcp_socket_keep_alive(int fd, uint64_t interval_ns, uint64_t unanswered_max)
+{
+    uint64_t wanted = (interval_ns + 999999999) / 1000000000;
+    int seconds = wanted < INT16_MAX ? (int)wanted : INT16_MAX; /* the most that Linux accepts */
+    double ms = 1000.0 * seconds * ((double)unanswered_max + 1);
+    int on = 1;
+
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof seconds);
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+    tcp_socket_limit_unacknowledged(fd, ms < INT32_MAX ? (uint32_t)ms : INT32_MAX);
+}
+
 uint32_t tcp_socket_unsent_bytes(int fd)
 {
     int bytes = 0;

@@ -30,6 +30,10 @@ bool tcp_socket_limit_unread_if_full(int fd, uint32_t bytes, uint32_t round_trip
 /* Breaks the connection if the peer acknowledges nothing for so long, while data waits for it. */
 void tcp_socket_limit_unacknowledged(int fd, uint32_t ms);
 
+/* Lets the kernel probe a silent peer every <interval_ns>, rounded up to seconds. The connection breaks when the peer
+ * has ignored <unanswered_max> probes, or has accepted none of its data for as long. */
+void tcp_socket_keep_alive(int fd, uint64_t interval_ns, uint64_t unanswered_max);
+
 /* Bytes that the peer has not acknowledged, and that the kernel still holds. 0 if the system does not say. */
 uint32_t tcp_socket_unsent_bytes(int fd);
 

@@ -655,10 +655,12 @@ static void client_session_info_changed(struct peer *p)
 struct ping_rules client_session_ping_rules(const struct peer *p)
 {
     const struct options *options = p->shard->options;
-    struct port_options port =
-        client_protocols[((const struct client *)p)->port_kind].options(options);
+    const struct client_protocol *protocol =
+        &client_protocols[((const struct client *)p)->port_kind];
+    struct port_options port = protocol->options(options);
 
     return (struct ping_rules){.interval_ns = (uint64_t)port.ping_interval_ns,
+                               .is_left_to_tcp = protocol->has_own_protocol,
                                .unanswered_max = options->ping_max};
 }
 

@@ -121,8 +121,13 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
     }
     p->ping_due_ns = now_ns + ping_interval_ns(p);
     p->needs_rtt = false;
-    p->is_timing_rtt = true;
     p->ping_sent_ns = now_ns;
+    if (p->kind->ping_rules(p).is_left_to_tcp) {
+        if (p->shard->probe_socket != NULL && p->shard->probe_socket(p) && p->outbox.pending == 0)
+            p->confirmed_msgs = p->pinged_msgs = p->out_msgs;
+        return;
+    }
+    p->is_timing_rtt = true;
     p->pings_out++;
     check_socket_progress(p);
     keepalive_ping(p);

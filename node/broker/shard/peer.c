@@ -165,10 +165,18 @@ void peer_log_refusal(const struct peer *p, enum status st)
               (unsigned long long)p->cid, p->ip, p->port, status_name(st));
 }
 
+static void send_status(struct peer *p, enum status st)
+{
+    if (p->kind->send_error != NULL)
+        p->kind->send_error(p, st);
+    else if (status_text(st) != NULL)
+        peer_send_error(p, bytes_of_str(status_text(st)));
+}
+
 void peer_error(struct peer *p, enum status st)
 {
     peer_log_refusal(p, st);
-    peer_send_error(p, bytes_of_str(status_text(st)));
+    send_status(p, st);
 }
 
 void peer_refuse(struct peer *p, enum status st)
@@ -236,8 +244,7 @@ void peer_close(struct peer *p, enum status why)
         count_close(p, why);
     log_close(p, why);
     peer_refill(p, REFILL_LAST);
-    if (status_text(why) != NULL)
-        peer_send_error(p, bytes_of_str(status_text(why)));
+    send_status(p, why);
     if (p->is_closing)
         return; /* its outbox was full */
     p->is_closing = true;

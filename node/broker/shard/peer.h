@@ -50,6 +50,7 @@ enum refill {
 struct ping_rules {
     uint64_t interval_ns;
     int64_t unanswered_max;
+    bool is_left_to_tcp; /* its protocol has no PING for servers: see shard.probe_socket */
 };
 
 enum __attribute__((packed)) peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };
@@ -76,6 +77,8 @@ struct peer_kind {
     void (*options_changed)(struct peer *p);
     /* The node's INFO has changed: send it. NULL: not needed. */
     void (*info_changed)(struct peer *p);
+    /* For a protocol other than NATS: replaces each -ERR, also that of peer_close(). It may send nothing. */
+    void (*send_error)(struct peer *p, enum status st);
     struct ping_rules (*ping_rules)(const struct peer *p);
     /* Name for the log, or "". */
     const char *(*name_of)(const struct peer *p);

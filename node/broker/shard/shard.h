@@ -84,6 +84,8 @@ struct shard {
     /* Whether the socket of <p> is making progress: it has sent some, but not all, of the data that
      * was queued in the kernel at the last call. Provided by the runtime. NULL: unknown. */
     bool (*has_write_progress)(struct peer *p);
+    /* Replaces a PING: lets TCP watch the peer by its ping_rules. True if it has acknowledged all that was written. */
+    bool (*probe_socket)(struct peer *p);
     unsigned index;
     struct broker *broker;
     const struct options *options; /* replaced on reload, by turn_set_options() */

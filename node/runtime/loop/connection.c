@@ -259,6 +259,15 @@ bool connection_has_write_progress(struct peer *p)
     return tcp_socket_has_write_progress(conn->stream.fd, &conn->progress);
 }
 
+bool connection_probe_socket(struct peer *p)
+{
+    const struct connection *conn = p->owner;
+    struct ping_rules rules = p->kind->ping_rules(p);
+
+    tcp_socket_keep_alive(conn->stream.fd, rules.interval_ns, (uint64_t)rules.unanswered_max);
+    return tcp_socket_unsent_bytes(conn->stream.fd) == 0;
+}
+
 void connection_resume(struct connection *conn)
 {
     update_watch(conn);

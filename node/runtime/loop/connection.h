@@ -90,6 +90,9 @@ size_t connection_http_bytes(const struct connection *connection);
 /* Implements has_write_progress of struct shard. */
 bool connection_has_write_progress(struct peer *peer);
 
+/* Implements probe_socket of struct shard. */
+bool connection_probe_socket(struct peer *peer);
+
 /* Closes ended connections that still have much to write. Used when memory is short. */
 void connection_drop_unsent(struct worker *worker);
 

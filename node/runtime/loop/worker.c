@@ -372,6 +372,7 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
         !delivery_init(&worker->shard, setup->broker, setup->index, setup->count, seed))
         return false;
     worker->shard.has_write_progress = connection_has_write_progress;
+    worker->shard.probe_socket = connection_probe_socket;
     worker->shard.step.clock = (struct step_clock){.now_ns = now_ns, .thread_ns = thread_ns};
     worker->shard.options = setup->options;
     worker->shard.now_ns = clock_now_ns();
