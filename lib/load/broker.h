@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "lib/base/buffer.h"
+#include "lib/load/protocol.h"
 #include "lib/load/tls.h"
 
 struct load_broker {
@@ -17,7 +18,8 @@ struct load_broker {
         struct sockaddr_in v4;
         struct sockaddr_in6 v6;
     } at;
-    pid_t pid; /* to measure its processor time; 0: unknown */
+    pid_t pid;                            /* to measure its processor time; 0: unknown */
+    const struct load_protocol *protocol; /* NULL: NATS */
     enum tls_suite tls;
     const struct tls_trust *trust; /* for TLS_VERIFIED */
     /* Appends members to CONNECT, such as ,"user":"ali","pass":"secret". <info> is the JSON of the

@@ -87,6 +87,13 @@ static void open_subscriber(struct flow *flow, unsigned index)
 
     name_subject(flow, index, subject);
     peer_open(peer, "subscriber", &flow->options.far);
+    if (peer->protocol != NULL) {
+        size_t frame_len = peer->protocol->subscribe(peer, subject, flow->options.size);
+
+        peer_sync(peer);
+        peer->frame_len = frame_len;
+        return;
+    }
     peer->frame_len = frame_delivery_len(strlen(subject), 0, flow->options.size);
     if (has_random_subjects(flow) && !flow->options.is_own) {
         if (flow->options.prefix != NULL)
@@ -107,8 +114,12 @@ static void open_publisher(struct flow *flow, unsigned index)
 
     name_subject(flow, index, subject);
     member->is_publisher = true;
-    member->block = flow->options.is_relay ? frame_block_delivery(subject, size)
-                                           : frame_block_publish(subject, size);
+    if (flow->options.broker.protocol != NULL)
+        member->block = flow->options.broker.protocol->publish(subject, size);
+    else if (flow->options.is_relay)
+        member->block = frame_block_delivery(subject, size);
+    else
+        member->block = frame_block_publish(subject, size);
     if (has_random_subjects(flow))
         random_subjects_init(&member->subjects, flow->options.random_subjects, index,
                              &member->block);
@@ -144,6 +155,9 @@ static void check_options(const struct flow_options *options)
         fail("--own needs as many subscribers as subjects: --subjects, otherwise --pubs");
     if (options->is_queue && options->is_across)
         fail("--queue works only with one node"); /* a probe would reach only one member */
+    if (options->broker.protocol != NULL &&
+        (options->is_queue || options->is_across || options->random_subjects > 0))
+        fail("--queue, --subjects and a second node work only with NATS");
 }
 
 struct flow *flow_open(const struct flow_options *options)
@@ -291,7 +305,7 @@ static void request_pong(struct flow *flow, struct member *member)
         end_publisher(flow, member);
         return;
     }
-    peer_send(&member->peer, "PING\r\n", strlen("PING\r\n"));
+    peer_ping(&member->peer);
     set_events(flow, member, EPOLLIN);
 }
 

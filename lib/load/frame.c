@@ -8,12 +8,11 @@
 
 #define HEAD_MAX (FRAME_SUBJECT_MAX + 64)
 
-static struct frame_block fill_block(const char *head, size_t size)
+struct frame_block frame_block_fill(struct bytes head, size_t size, struct bytes tail)
 {
-    size_t head_len = strlen(head);
     struct frame_block block = {
-        .frame_len = head_len + size + 2,
-        .payload_at = head_len,
+        .frame_len = head.len + size + tail.len,
+        .payload_at = head.len,
         .payload_len = size,
     };
     size_t copies = FRAME_BLOCK_BYTES / block.frame_len;
@@ -22,13 +21,11 @@ static struct frame_block fill_block(const char *head, size_t size)
         copies = 1;
     block.len = copies * block.frame_len;
     block.data = must_alloc(1, block.len);
-    /* Protocol text is not NUL-terminated: NOLINTBEGIN(bugprone-not-null-terminated-result) */
     for (char *at = block.data; at < block.data + block.len; at += block.frame_len) {
-        memcpy(at, head, head_len);
-        memset(at + head_len, 'x', size);
-        memcpy(at + head_len + size, "\r\n", 2);
+        memcpy(at, head.data, head.len);
+        memset(at + head.len, 'x', size);
+        memcpy(at + head.len + size, tail.data, tail.len);
     }
-    /* NOLINTEND(bugprone-not-null-terminated-result) */
     return block;
 }
 
@@ -37,7 +34,7 @@ struct frame_block frame_block_publish(const char *subject, size_t size)
     char head[HEAD_MAX];
 
     snprintf(head, sizeof head, "PUB %s %zu\r\n", subject, size);
-    return fill_block(head, size);
+    return frame_block_fill(bytes_of_str(head), size, bytes_of_str("\r\n"));
 }
 
 struct frame_block frame_block_delivery(const char *subject, size_t size)
@@ -45,7 +42,7 @@ struct frame_block frame_block_delivery(const char *subject, size_t size)
     char head[HEAD_MAX];
 
     snprintf(head, sizeof head, "MSG %s " FRAME_SID " %zu\r\n", subject, size);
-    return fill_block(head, size);
+    return frame_block_fill(bytes_of_str(head), size, bytes_of_str("\r\n"));
 }
 
 void frame_block_fini(struct frame_block *block)

@@ -9,6 +9,8 @@
 
 #include <stddef.h>
 
+#include "lib/base/bytes.h"
+
 #define FRAME_SUBJECT_MAX 256       /* longest subject, including the NUL */
 #define FRAME_BLOCK_BYTES (1 << 18) /* size of one write; fits the second-level cache */
 #define FRAME_SID "1"               /* the sid of every subscription that receives messages */
@@ -20,6 +22,9 @@ struct frame_block {
     size_t payload_at; /* offset of the payload in a frame */
     size_t payload_len;
 };
+
+/* Copies of <head>, <size> times 'x', and <tail>. */
+struct frame_block frame_block_fill(struct bytes head, size_t size, struct bytes tail);
 
 /* Copies of "PUB <subject> <size>" with a payload of 'x'. */
 struct frame_block frame_block_publish(const char *subject, size_t size);

@@ -104,13 +104,17 @@ void peer_resume(struct peer *peer, const char *name, const struct load_broker *
     buffer_init(&info, SIZE_MAX);
     *peer = (struct peer){.fd = connect_with_retries(broker), .name = name, .answers_pings = true};
     set_socket_options(peer->fd);
+    peer->protocol = broker->protocol;
     /* Otherwise peer_sync() skips INFO while it waits for the PONG. */
-    if (broker->tls != TLS_NONE || broker->put_login != NULL)
+    if (peer->protocol == NULL && (broker->tls != TLS_NONE || broker->put_login != NULL))
         read_info(peer, &info);
     buffer_put(&info, bytes_of("", 1));
     if (broker->tls != TLS_NONE)
         peer->tls = tls_open(peer->fd, broker->tls, broker->trust, session);
-    send_connect(peer, broker, buffer_bytes(&info));
+    if (peer->protocol != NULL)
+        peer->protocol->greet(peer);
+    else
+        send_connect(peer, broker, buffer_bytes(&info));
     buffer_fini(&info);
     peer_sync(peer);
 }
@@ -175,6 +179,13 @@ static size_t feed_line(struct peer *peer, const char *data, size_t len)
     return taken;
 }
 
+static char frame_start(const struct peer *peer)
+{
+    if (peer->protocol != NULL)
+        return peer->protocol->frame_start;
+    return 'M'; /* subjects, sids and payloads here never contain it */
+}
+
 /* Whether the <len> bytes at <data> continue the current frame and contain only whole frames. A line among them
  * would shift all later frames, so checking the start of the last frame is enough. */
 static bool is_frames_only(const struct peer *peer, const char *data, size_t len)
@@ -187,10 +198,10 @@ static bool is_frames_only(const struct peer *peer, const char *data, size_t len
     if (first >= len)
         return true;
     last = first + (len - 1 - first) / peer->frame_len * peer->frame_len;
-    if (last + peer->frame_len == len && memcmp(data + len - 2, "\r\n", 2) != 0)
+    if (peer->protocol == NULL && last + peer->frame_len == len &&
+        memcmp(data + len - 2, "\r\n", 2) != 0)
         return false;
-    /* Subjects, sids and payloads here never contain an 'M'. */
-    return data[first] == 'M' && data[last] == 'M';
+    return data[first] == frame_start(peer) && data[last] == frame_start(peer);
 }
 
 static void feed_frames_only(struct peer *peer, size_t len)
@@ -210,12 +221,12 @@ static void feed(struct peer *peer, const char *data, size_t len)
         return;
     }
     while (at < len) {
-        if (peer->frame_at == 0 && (peer->line_len > 0 || data[at] != 'M')) {
-            at += feed_line(peer, data + at, len - at);
+        if (peer->frame_at == 0 &&
+            (peer->line_len > 0 || peer->frame_len == 0 || data[at] != frame_start(peer))) {
+            at += (peer->protocol != NULL ? peer->protocol->feed : feed_line)(peer, data + at,
+                                                                              len - at);
             continue;
         }
-        if (peer->frame_len == 0)
-            fail("%s: unexpected message", peer->name);
         size_t rest = peer->frame_len - peer->frame_at;
         size_t taken = rest < len - at ? rest : len - at;
 
@@ -445,12 +456,19 @@ void peer_sendf(struct peer *peer, const char *format, ...)
     peer_send(peer, text, (size_t)len);
 }
 
+void peer_ping(struct peer *peer)
+{
+    struct bytes ping = peer->protocol != NULL ? peer->protocol->ping : bytes_of_str("PING\r\n");
+
+    peer_send(peer, ping.data, ping.len);
+}
+
 void peer_sync(struct peer *peer)
 {
     static _Thread_local char buffer[TLS_READ_ROOM];
     uint64_t before = peer->pongs;
 
-    peer_send(peer, "PING\r\n", strlen("PING\r\n"));
+    peer_ping(peer);
     while (peer->pongs == before)
         feed(peer, buffer, read_some(peer, buffer, sizeof buffer, 0));
 }

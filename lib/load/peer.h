@@ -35,7 +35,8 @@ struct peer_text {
 
 struct peer {
     int fd;
-    struct tls *tls;  /* NULL: no TLS */
+    const struct load_protocol *protocol; /* NULL: NATS */
+    struct tls *tls;                      /* NULL: no TLS */
     const char *name; /* for error messages: "subscriber", "publisher", ...; a constant */
     size_t frame_len; /* length of each message; 0: none expected */
     size_t frame_at;  /* bytes read of the current frame */
@@ -72,6 +73,9 @@ size_t peer_send_some(struct peer *peer, const char *data, size_t len);
 
 /* Sends encrypted bytes that are waiting. False: some are still waiting. */
 bool peer_flush(struct peer *peer);
+
+/* Sends PING. Its answer adds 1 to <pongs>. */
+void peer_ping(struct peer *peer);
 
 /* Sends PING and waits for the PONG: the broker has processed everything before. */
 void peer_sync(struct peer *peer);

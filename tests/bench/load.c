@@ -1,4 +1,4 @@
-/* natter-load: a load generator for brokers with the NATS client protocol.
+/* natter-load: a load generator for brokers with the NATS client protocol, and those of protocols.h.
  *
  *     natter-load MODE [options]
  *

@@ -8,6 +8,7 @@
 #include "lib/base/bytes.h"
 #include "lib/load/fail.h"
 #include "lib/load/random_subjects.h"
+#include "tests/bench/protocols.h"
 
 #define IS_SWITCH UINT64_MAX /* in the column <max>: a switch without a value */
 
@@ -29,6 +30,7 @@ static const struct row {
     [LOAD_WEB_PORT] = {"web-port", 0, 65535, "readers: the port for HTTP and WebSocket"},
     [LOAD_READER] = {"reader", 0, READER_NCHAN,
                      "readers: 0: server-sent events, 1: WebSocket, 2: events of Nchan"},
+    [LOAD_PROTOCOL] = {"protocol", 0, PROTOCOL_COUNT - 1, "flow, idle: 0: NATS, 1: Redis"},
     [LOAD_PUBS] = {"pubs", 1, 10000, "publishers"},
     [LOAD_SUBS] = {"subs", 1, 10000, "subscribers"},
     [LOAD_SIZE] = {"size", 16, 1 << 20, "payload, bytes"},
@@ -51,6 +53,7 @@ static const struct row {
     [LOAD_OWN] = {"own", 0, IS_SWITCH,
                   "each subject has its own subscriber, and without --subjects its own publisher"},
     [LOAD_QUEUE] = {"queue", 0, IS_SWITCH, "the subscribers are one queue group"},
+    [LOAD_PACED] = {"paced", 0, IS_SWITCH, "flow: publish at --rate, not at full speed"},
     [LOAD_TLS] = {"tls", 0, TLS_1_3_AES_256_GCM,
                   "TLS 1.2 with 1: AES-256-GCM, 2: ChaCha20-Poly1305; 3: TLS 1.3 with AES-256-GCM"},
     [LOAD_USER] = {"user", 0, 9, "log in as bench1, bench2, ...; 0: without a user"},
@@ -99,6 +102,7 @@ struct flow *load_open_flow(const struct load_options *options)
         .prefix = options->command[0],
         .is_own = numbers[LOAD_OWN] != 0,
         .is_queue = numbers[LOAD_QUEUE] != 0,
+        .rate = numbers[LOAD_PACED] != 0 ? numbers[LOAD_RATE] : 0,
         .is_relay = numbers[LOAD_RELAY] != 0,
     });
 }
@@ -128,6 +132,7 @@ void load_options_parse(struct load_options *options, int argc, char **argv)
     options->command = argv + optind;
     options->broker = (struct load_broker){.at.v4.sin_family = AF_INET,
                                            .tls = (enum tls_suite)options->numbers[LOAD_TLS]};
+    options->broker.protocol = protocols[options->numbers[LOAD_PROTOCOL]];
     load_log_in(&options->broker, (unsigned)options->numbers[LOAD_USER]);
     options->broker.at.v4.sin_port = htons((uint16_t)options->numbers[LOAD_PORT]);
     options->broker.at.v4.sin_addr.s_addr = htonl(INADDR_LOOPBACK);

@@ -21,6 +21,7 @@ enum load_number {
     LOAD_LEAF_PORT,     /* the broker's port for leaf nodes; 0: none */
     LOAD_WEB_PORT,      /* the broker's port for HTTP and WebSocket */
     LOAD_READER,        /* enum load_reader */
+    LOAD_PROTOCOL,      /* enum protocol_number, for the modes flow and idle */
     LOAD_PUBS,          /* publishers */
     LOAD_SUBS,          /* subscribers */
     LOAD_SIZE,          /* payload in bytes */
@@ -38,6 +39,7 @@ enum load_number {
     LOAD_LIMIT_MS,      /* longest node time that the mode neighbour accepts; 0: any */
     LOAD_OWN, /* each subject has its own subscriber; without LOAD_SUBJECTS, its own publisher, too */
     LOAD_QUEUE,      /* the subscribers are one queue group */
+    LOAD_PACED,      /* a flow keeps to LOAD_RATE */
     LOAD_TLS,        /* enum tls_suite of all connections */
     LOAD_USER,       /* log in as bench1, bench2, ...; 0: without a user */
     LOAD_RESUMED,    /* resume the first TLS session */
