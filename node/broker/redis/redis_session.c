@@ -125,6 +125,13 @@ static size_t redis_need(const struct peer *p, struct bytes rest)
 
 /* --- the other functions of a peer ------------------------------------------------------------ */
 
+/* Redis says why it closes a connection only if it is full. */
+static void redis_send_error(struct peer *p, enum status st)
+{
+    if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL)
+        peer_send(p, bytes_of_str("-ERR max number of clients reached\r\n"));
+}
+
 static void redis_free(struct peer *p)
 {
     client_session_free(p);
@@ -137,6 +144,7 @@ static const struct peer_kind redis_kind = {
     .input = redis_input,
     .need = redis_need,
     .options_changed = client_session_options_changed,
+    .send_error = redis_send_error,
     .ping_rules = client_session_ping_rules,
     .moved = held_pongs_moved,
     .writable = held_pongs_writable,
