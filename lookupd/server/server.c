@@ -127,6 +127,7 @@ static bool load_tls(struct server *server)
     is_loaded = tls_context_load(&server->tls, TLS_SERVER, &options->tls, "clients") && is_loaded;
     routes_encrypt(&server->routes, server->cluster_tls, options->cluster_allow_non_tls);
     gates_encrypt(&server->gates, GATES_PLAIN, options->gate_no_tls ? NULL : server->tls);
+    gates_encrypt(&server->gates, GATES_SENTINEL, options->gate_no_tls ? NULL : server->tls);
     gates_encrypt(&server->gates, GATES_WEBSOCKET, options->websocket_no_tls ? NULL : server->tls);
     web_encrypt(&server->web, options->http_no_tls ? NULL : server->tls);
     web_set_node_tls(&server->web, options->tls.ca_file, nodes_use_tls(options));
@@ -274,6 +275,9 @@ static bool open_gates(struct server *server)
     apply_origins(server);
     return (options->gate_port == 0 ||
             gates_listen(gates, GATES_PLAIN, options->gate_host, (int)options->gate_port)) &&
+           (options->gate_sentinel_port == 0 ||
+            gates_listen(gates, GATES_SENTINEL, options->gate_host,
+                         (int)options->gate_sentinel_port)) &&
            (options->websocket_port == 0 ||
             gates_listen(gates, GATES_WEBSOCKET, options->websocket_host,
                          (int)options->websocket_port));
