@@ -215,7 +215,7 @@ size_t resp_need(const struct resp_parser *parser, struct bytes in)
 {
     int64_t len;
     size_t begin =
-        parser->is_skipping || parser->strings_left == 0 ? 0 : read_header(in, parser->at, &len);
+        parser->is_skipping || parser->strings_left != 1 ? 0 : read_header(in, parser->at, &len);
     size_t end = begin == 0 || len < 0 || len > RESP_STRING_BYTES_MAX ? 0 : begin + (size_t)len + 2;
 
     return end > in.len ? end : in.len + 1;

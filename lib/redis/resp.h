@@ -57,8 +57,8 @@ enum resp_result {
 enum resp_result resp_next(struct resp_parser *parser, const struct resp_limits *limits,
                            struct bytes *in, struct resp_command *command);
 
-/* After RESP_MORE: the least length of the command that begins <in>; more than <in> has. It is exact once the
- * length of the last string is known. */
+/* After RESP_MORE: the length of the command that begins <in>, once the length of its last string is known. Until
+ * then it is one more than <in> has. */
 size_t resp_need(const struct resp_parser *parser, struct bytes in);
 
 /* Removes the next argument, and returns it. Returns an empty text if there is none. */

@@ -72,7 +72,7 @@ struct peer_kind {
      * passes the rest again, together with the bytes that follow. <holder> is the block that
      * contains <in>, or NULL. Its bytes must not change while it has other references. */
     size_t (*input)(struct peer *p, struct bytes in, struct block *holder);
-    /* The minimum length of the operation that begins with <rest>, which input() has left. */
+    /* The length of the operation that begins with <rest>, which input() has left; rest.len + 1 if it is unknown. */
     size_t (*need)(const struct peer *p, struct bytes rest);
     void (*options_changed)(struct peer *p);
     /* The node's INFO has changed: send it. NULL: not needed. */

@@ -11,7 +11,6 @@
 
 /* An incomplete operation of GATHER_BYTES or more gets a block of its own: see keep_incomplete(). */
 #define GATHER_BYTES (16u << 10)
-#define BEFORE_BYTES_MAX (BLOCK_BYTES - GATHER_BYTES) /* a longer remainder is not copied again */
 
 /* How much is read at once. */
 #define MESSAGE_BYTES_MIN 11                  /* of a whole message: PUB a 0, and CR LF twice */
@@ -64,18 +63,16 @@ bool input_move(struct connection *conn, struct worker *to)
     return true;
 }
 
-/* Returns the size of the operation that begins with <rest> if it needs a block of its own, else 0. For an unfinished
- * control line, peer_need() only knows that at least one more byte follows. */
+/* Returns the size of the operation that begins with <rest> if it is known and large, else 0. */
 static size_t gather_size(const struct peer *p, struct bytes rest)
 {
     size_t need = p->is_suspended ? 0 : peer_need(p, rest);
-    bool is_known = need > rest.len + 1 || rest.len > BEFORE_BYTES_MAX;
 
-    return need >= GATHER_BYTES && is_known ? need : 0;
+    return need >= GATHER_BYTES && need > rest.len + 1 ? need : 0;
 }
 
-/* Keeps the rest of the input, an incomplete operation, for the next read. */
-static void keep_incomplete(struct connection *conn, struct bytes rest)
+/* Keeps the rest of the input, an incomplete operation, for the next read. It lies in <holder>. */
+static void keep_incomplete(struct connection *conn, struct bytes rest, struct block *holder)
 {
     struct peer *p = conn->peer;
     size_t need;
@@ -83,12 +80,17 @@ static void keep_incomplete(struct connection *conn, struct bytes rest)
     if (rest.len == 0 || peer_is_ending(p))
         return;
     need = gather_size(p, rest);
-    conn->cut = block_take_sized(&conn->worker->shard.blocks, need > 0 ? need : rest.len);
-    if (conn->cut == NULL) {
-        peer_close(p, STATUS_OUT_OF_MEMORY);
-        return;
+    if (holder != conn->worker->input && rest.data == holder->data && need <= holder->capacity) {
+        block_ref(holder); /* the connection's own block, of which nothing was used */
+        conn->cut = holder;
+    } else {
+        conn->cut = block_take_sized(&conn->worker->shard.blocks, need > 0 ? need : rest.len);
+        if (conn->cut == NULL) {
+            peer_close(p, STATUS_OUT_OF_MEMORY);
+            return;
+        }
+        memcpy(conn->cut->data, rest.data, rest.len);
     }
-    memcpy(conn->cut->data, rest.data, rest.len);
     conn->cut_len = (uint32_t)rest.len;
     conn->cut_need = (uint32_t)need;
     conn->worker->shard.blocks.bytes_unfilled += missing_bytes(conn);
@@ -99,7 +101,7 @@ static void process_input(struct connection *conn, struct bytes in, struct block
     uint64_t now_ns = conn->worker->shard.now_ns;
     size_t used = turn_input(conn->peer, in, holder, now_ns);
 
-    keep_incomplete(conn, bytes_after(in, used));
+    keep_incomplete(conn, bytes_after(in, used), holder);
     conn->was_suspended = conn->peer->is_suspended;
 }
 
@@ -177,31 +179,56 @@ static ssize_t read_next(struct connection *conn, struct block *input)
     return n;
 }
 
-/* Appends input to an operation that the peer has not processed, because it is suspended. */
-static void keep_more(struct connection *conn, struct bytes more)
+/* Moves the remainder to a block with <room> bytes behind it. False: memory is out, and the peer is closed. */
+static bool enlarge(struct connection *conn, size_t room)
 {
-    struct block_pool *blocks = &conn->worker->shard.blocks;
-    struct block *larger = block_take_sized(blocks, conn->cut_len + more.len);
+    struct block *larger = block_take_sized(&conn->worker->shard.blocks, conn->cut_len + room);
 
     if (larger == NULL) {
         peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
-        return;
+        return false;
     }
     memcpy(larger->data, conn->cut->data, conn->cut_len);
-    memcpy(larger->data + conn->cut_len, more.data, more.len);
     block_unref(conn->cut);
     conn->cut = larger;
+    return true;
+}
+
+/* Appends input to an operation that the peer has not processed, because it is suspended. */
+static void keep_more(struct connection *conn, struct bytes more)
+{
+    if (!enlarge(conn, more.len))
+        return;
+    memcpy(conn->cut->data + conn->cut_len, more.data, more.len);
     conn->cut_len += (uint32_t)more.len;
 }
 
+/* Reads behind a long remainder whose final size is unknown. Its block doubles, so the copies take linear time. */
+static ssize_t read_growing(struct connection *conn)
+{
+    struct iovec piece;
+    size_t room;
+    ssize_t n;
+
+    if (conn->cut_len == conn->cut->capacity && !enlarge(conn, conn->cut_len))
+        return STREAM_AGAIN;
+    room = conn->cut->capacity - conn->cut_len;
+    piece.iov_base = conn->cut->data + conn->cut_len;
+    piece.iov_len = read_limit(conn, room < BLOCK_BYTES ? room : BLOCK_BYTES);
+    n = stream_read(&conn->stream, &piece, 1);
+    if (n > 0) {
+        conn->cut_len += (uint32_t)n;
+        process_gathered(conn);
+    }
+    return n;
+}
+
 /* Reads the rest of a gathered operation into its own block, and the bytes behind it into <input>. Reads no further
- * than the operation if its peer may be suspended after it. The same holds if only one byte is known to be missing: it
- * may be a control line that goes on. */
+ * than the operation if its peer may be suspended after it. */
 static ssize_t read_gathered(struct connection *conn, struct block *input)
 {
     size_t missing = conn->cut_need - conn->cut_len;
-    bool is_exact_read =
-        conn->peer->has_delaying_limit || conn->read_bytes_max != 0 || missing == 1;
+    bool is_exact_read = conn->peer->has_delaying_limit || conn->read_bytes_max != 0;
     struct iovec pieces[] = {
         {.iov_base = conn->cut->data + conn->cut_len, .iov_len = missing},
         {.iov_base = input->data, .iov_len = input->capacity},
@@ -280,7 +307,9 @@ bool input_read(struct connection *conn)
         peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
         return false;
     }
-    n = conn->cut_need > 0 ? read_gathered(conn, input) : read_next(conn, input);
+    n = conn->cut_need > 0              ? read_gathered(conn, input)
+        : conn->cut_len >= GATHER_BYTES ? read_growing(conn)
+                                        : read_next(conn, input);
     if (n >= LONG_READ_BYTES_MIN) {
         uint64_t now_ns = clock_now_ns();
 
@@ -293,7 +322,7 @@ bool input_read(struct connection *conn)
         on_input_end(conn);
     else if (n == STREAM_FAILED)
         on_read_failure(conn);
-    if (conn->peer->in_msgs == in_msgs && conn->cut_need == 0)
+    if (conn->peer->in_msgs == in_msgs && conn->cut_need == 0 && conn->cut_len < GATHER_BYTES)
         return false;
     pressure_update(&worker->pressure, &worker->shard);
     if (pressure_must_pause(&worker->pressure, conn->peer)) {
