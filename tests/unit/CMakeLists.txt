@@ -76,6 +76,7 @@ target_link_libraries(test_tls_trust PRIVATE natter::mbedtls natter::libcrypto n
 target_link_options(test_tls_trust PRIVATE LINKER:--wrap=time)
 natter_unit_tests(websocket natter_out_of_memory natter_websocket natter::zlib)
 natter_unit_tests(http_nats natter_out_of_memory natter_http_nats)
+natter_unit_tests(redis natter_redis natter_nats)
 natter_unit_tests(settings natter_settings)
 natter_unit_tests(auth natter_out_of_memory natter_auth natter::sodium)
 target_compile_definitions(test_user_claims PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
