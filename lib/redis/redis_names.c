@@ -35,7 +35,7 @@ bool redis_channel_is_subject(struct bytes channel, char separator)
     return !begins_token;
 }
 
-/* redis_pattern_to_subject() lets <channel> lie at the end of <out>: this writes at most 3 bytes for each it has read. */
+/* redis_pattern_to_subject() lets <channel> lie at the end of <out>: this writes at most 3 bytes for each one read. */
 struct bytes redis_channel_to_subject(struct bytes channel, char separator, char *out)
 {
     size_t len = 0;

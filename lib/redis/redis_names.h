@@ -29,7 +29,7 @@ bool redis_subject_to_channel(struct bytes subject, char separator, char *out,
 struct bytes redis_pattern_to_subject(struct bytes pattern, char separator, char *out);
 
 /* True if <pattern> matches the whole channel. Adds the number of steps to *steps. A step takes a few nanoseconds,
- * and there are at most about pattern.len * channel.len. Gives up, and returns false, once *steps exceeds <steps_max>. */
+ * and there are at most about pattern.len * channel.len. Returns false as soon as *steps exceeds <steps_max>. */
 bool redis_pattern_matches_within(struct bytes pattern, struct bytes channel, uint64_t *steps,
                                   uint64_t steps_max);
 
