@@ -219,6 +219,7 @@ struct account {
     /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards
      * get the new options. */
     bool has_new_streams;
+    _Atomic bool has_logged_wide_pattern; /* a client's filter has needed a subscription to ">" */
 
     /* Changes of <interest> by accounts that import its streams: see stream_import_who_changed(). Under <lock>. */
     struct import_change *import_changes; /* INTEREST_COUNTERS of them; NULL until the first */

@@ -8,12 +8,15 @@
 #include "lib/redis/resp.h"
 #include "node/broker/client/client.h"
 
+struct redis_subscribing;
 struct redis_transaction;
 
 struct redis_client {
     struct client client; /* first */
     struct resp_parser parser;
     struct redis_transaction *transaction; /* NULL outside of MULTI */
+    struct redis_subscribing *subscribing; /* the unfinished (un)subscribe command, or NULL */
+    uint32_t shard_channel_count;          /* among its subscriptions */
     bool is_resp3;                         /* change it by redis_set_protocol() */
     bool is_denied;                        /* the current PUBLISH was answered with NOPERM */
     uint8_t login_state;                   /* see redis_login.c */

@@ -4,6 +4,7 @@
 #include "node/broker/client/client_auth.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/redis/redis_client.h"
+#include "node/broker/redis/redis_subscribe.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/held_pongs.h"
 
@@ -56,6 +57,12 @@ static const struct command_row {
     unsigned flags;
 } commands[] = {
     {"ping", on_ping, 0, 1, WHILE_SUBSCRIBED},
+    {"subscribe", redis_subscribe, 1, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"psubscribe", redis_subscribe, 1, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"ssubscribe", redis_subscribe, 1, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"unsubscribe", redis_subscribe, 0, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"punsubscribe", redis_subscribe, 0, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"sunsubscribe", redis_subscribe, 0, ANY_COUNT, WHILE_SUBSCRIBED},
 };
 
 static const struct command_row *find_command(struct bytes name)
@@ -132,8 +139,14 @@ static void redis_send_error(struct peer *p, enum status st)
         peer_send(p, bytes_of_str("-ERR max number of clients reached\r\n"));
 }
 
+static void redis_resumed(struct peer *p)
+{
+    redis_subscribe_resume(redis_client_of(p));
+}
+
 static void redis_free(struct peer *p)
 {
+    redis_subscribe_end(redis_client_of(p));
     client_session_free(p);
 }
 
@@ -141,6 +154,7 @@ static const struct peer_kind redis_kind = {
     CLIENT_SESSION_KIND,
     .extra_bytes = sizeof(struct redis_client) - sizeof(struct client),
     .login = &client_login_rules,
+    .format = &redis_message_format,
     .input = redis_input,
     .need = redis_need,
     .options_changed = client_session_options_changed,
@@ -148,6 +162,7 @@ static const struct peer_kind redis_kind = {
     .ping_rules = client_session_ping_rules,
     .moved = held_pongs_moved,
     .writable = held_pongs_writable,
+    .resumed = redis_resumed,
     .free = redis_free,
 };
 
