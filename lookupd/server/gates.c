@@ -1,6 +1,7 @@
 #include "lookupd/server/gates.h"
 
 #include "lib/base/log.h"
+#include "lib/net/tcp_socket.h"
 #include "lookupd/registry/gate/gate.h"
 #include "lookupd/registry/gate/sentinel.h"
 #include "lookupd/server/gate_frames.h"
@@ -14,6 +15,7 @@
 /* Nodes dial a daemon at least once a second. Before all have registered, a Sentinel's answers would differ from those
  * of the other daemons, so its clients wait. */
 #define SENTINELS_START_SECONDS 2.0
+#define SENTINEL_KEEP_ALIVE_NS (120 * 1000000000ULL) /* RESP has no PING from the server */
 
 /* The connection of one client. */
 struct gates_client {
@@ -202,8 +204,10 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
         client_free(client);
         return;
     }
-    if (client->kind == GATES_SENTINEL)
+    if (client->kind == GATES_SENTINEL) {
         channel_set_output_max(client->channel, SENTINEL_OUT_MAX);
+        tcp_socket_keep_alive(accepted->fd, SENTINEL_KEEP_ALIVE_NS, 2);
+    }
     drop_oldest_if_full(gates);
     list_client(client);
     send_output(client); /* INFO is sent before TLS starts */
