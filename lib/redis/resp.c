@@ -201,6 +201,7 @@ enum resp_result resp_next(struct resp_parser *parser, const struct resp_limits 
     while (result == RESP_COMMAND && command->count == 0) {
         if (in->len == 0)
             return RESP_MORE;
+        command->begin = in->data;
         command->is_inline = in->data[0] != '*';
         result = command->is_inline ? read_inline(parser, limits, in, command)
                                     : read_array(parser, limits, in, command);

@@ -36,6 +36,7 @@ struct resp_limits {
 
 /* Copy it to read the arguments twice. */
 struct resp_command {
+    const char *begin; /* its first byte in the input */
     struct bytes name;
     struct bytes rest; /* the text of the arguments that have not been taken */
     uint32_t count;    /* their number */

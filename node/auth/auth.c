@@ -336,21 +336,29 @@ static bool has_only_system_users(const struct auth *auth)
     return auth->user_count > 0;
 }
 
+static const struct user *find_no_auth_user(struct auth_reading *r, const char *name,
+                                            struct conf_place place)
+{
+    const struct user *user;
+
+    if (name == NULL || name[0] == '\0')
+        return NULL;
+    user = auth_find_user(r->auth, name);
+    if (user == NULL)
+        auth_report(r, place, "no_auth_user: no user \"%.100s\" with a password is defined", name);
+    return user;
+}
+
 static void choose_no_auth_user(struct auth_reading *r, const struct auth_sources *sources)
 {
-    const char *name = sources->no_auth_user;
-
+    r->auth->redis_no_auth_user =
+        find_no_auth_user(r, sources->redis_no_auth_user, sources->redis_no_auth_user_place);
     if (sources->maps_certificates || r->auth->trust != NULL)
         return;
-    if (name == NULL || name[0] == '\0') {
-        r->auth->no_auth_user = has_only_system_users(r->auth) ? &r->auth->sole : NULL;
-        return;
-    }
-    r->auth->no_auth_user = auth_find_user(r->auth, name);
-    if (r->auth->no_auth_user == NULL) {
-        auth_report(r, sources->no_auth_user_place,
-                    "no_auth_user: no user \"%.100s\" with a password is defined", name);
-    }
+    r->auth->no_auth_user =
+        find_no_auth_user(r, sources->no_auth_user, sources->no_auth_user_place);
+    if (r->auth->no_auth_user == NULL && has_only_system_users(r->auth))
+        r->auth->no_auth_user = &r->auth->sole;
 }
 
 /* Such a block only sets an option of the global account. */

@@ -83,9 +83,10 @@ struct auth {
     struct table by_dn;                /* users whose name is a distinguished name */
     bool maps_certificates;            /* verify_and_map: the certificate names the user */
     const struct user *no_auth_user; /* for clients without credentials; NULL: they are rejected */
-    char decoy[PASSWORD_HASH_SIZE];  /* a hash to check unknown names against; or "" */
-    int64_t timeout_ns;              /* for a client to send its credentials */
-    struct permissions *permissions; /* all of them, linked by <next> */
+    const struct user *redis_no_auth_user;  /* replaces it for Redis clients; or NULL */
+    char decoy[PASSWORD_HASH_SIZE];         /* a hash to check unknown names against; or "" */
+    int64_t timeout_ns;                     /* for a client to send its credentials */
+    struct permissions *permissions;        /* all of them, linked by <next> */
     struct slow_rule_list *slow_rule_lists; /* the same */
     struct token_keys *token_keys;          /* the same */
     const struct permissions *of_nodes; /* for routes: "import" and "export"; NULL: all subjects */
@@ -114,6 +115,8 @@ struct auth_sources {
     bool is_in_cluster;
     const char *no_auth_user;
     struct conf_place no_auth_user_place;
+    const char *redis_no_auth_user;
+    struct conf_place redis_no_auth_user_place;
     const char *system_account; /* NULL or empty: AUTH_SYSTEM_ACCOUNT */
     struct conf_place system_account_place;
     bool no_system_account; /* only use AUTH_SYSTEM_ACCOUNT if it is among <accounts> */
@@ -151,6 +154,14 @@ struct auth *auth_build_leafnodes(const struct auth_leaf_sources *sources,
 
 /* Frees it once nobody refers to one of its users. Accepts NULL. */
 void auth_free(struct auth *auth);
+
+/* Returns the user of such connections if they have no credentials, or NULL. */
+static inline const struct user *auth_no_auth_user(const struct auth *auth,
+                                                   enum connection_type type)
+{
+    return type == CONNECTION_REDIS && auth->redis_no_auth_user != NULL ? auth->redis_no_auth_user
+                                                                        : auth->no_auth_user;
+}
 
 static inline bool auth_asks(const struct auth *auth)
 {

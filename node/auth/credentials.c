@@ -132,8 +132,8 @@ static enum credentials_verdict check_certificate(const struct auth *auth,
 static enum credentials_verdict check_users(const struct auth *auth, const struct credentials *c,
                                             struct credentials_result *out)
 {
-    if (auth->no_auth_user != NULL && credentials_are_empty(c)) {
-        out->user = auth->no_auth_user;
+    if (auth_no_auth_user(auth, c->type) != NULL && credentials_are_empty(c)) {
+        out->user = auth_no_auth_user(auth, c->type);
         return CREDENTIALS_RIGHT;
     }
     if (!is_empty(c->nkey)) {

@@ -221,6 +221,9 @@ struct account {
     bool has_new_streams;
     _Atomic bool has_logged_wide_pattern; /* a client's filter has needed a subscription to ">" */
 
+    _Atomic uint64_t
+        logged_commands; /* unknown ones of its clients: a bit for the hash of each name */
+
     /* Changes of <interest> by accounts that import its streams: see stream_import_who_changed(). Under <lock>. */
     struct import_change *import_changes; /* INTEREST_COUNTERS of them; NULL until the first */
     _Atomic uint64_t import_change_count;

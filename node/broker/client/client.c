@@ -47,6 +47,8 @@ static void send_text(struct client *c, const char *text)
 void client_deny(struct client *c, const struct denial *denial)
 {
     peer_log_refusal(&c->peer, STATUS_DENIED);
+    if (c->peer.kind->send_error != NULL)
+        return;
     send_text(c, "-ERR 'Permissions Violation for ");
     send_text(c, denial->what);
     send_text(c, " \"");

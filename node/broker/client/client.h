@@ -122,7 +122,7 @@ bool client_shed(struct peer *p);
 /* Removes the client's subscriptions and frees it. Call it by peer_free(). */
 void client_free(struct peer *p);
 
-/* Logs and sends a permissions violation. */
+/* Logs and sends a permissions violation. The session of another protocol sends its own answer. */
 void client_deny(struct client *c, const struct denial *denial);
 
 /* Sends +OK if the client is in verbose mode. */

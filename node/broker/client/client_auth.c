@@ -25,7 +25,8 @@ static enum status enter_account(struct client *c, const char *name)
     return client_subscription_count(c) > 0 ? STATUS_ACCOUNT_CHANGED : client_join(c, account);
 }
 
-/* Removes the subscriptions that are no longer allowed. */
+/* Removes the subscriptions that are no longer allowed. Only NATS can report that, so other clients must connect
+ * again. */
 static enum status drop_denied_subscriptions(struct client *c)
 {
     uint32_t count = client_subscription_count(c);
@@ -53,7 +54,9 @@ static enum status drop_denied_subscriptions(struct client *c)
         client_drop_subscription(c, denied[i]);
     }
     free(denied);
-    return STATUS_OK;
+    return denied_count > 0 && client_protocols[c->port_kind].has_own_protocol
+               ? STATUS_ACCOUNT_CHANGED
+               : STATUS_OK;
 }
 
 /* Plans contain the permissions and rules of their subscribers. A reload clears the plans of this shard, and those of
@@ -119,9 +122,21 @@ static const struct connect_options *connect_of_client(const struct peer *p)
     return &((const struct client *)p)->connect;
 }
 
+/* Only NATS clients may become somebody else. A new token for the same person is no such change. */
+static bool must_not_become(const struct client *c, const struct user *user)
+{
+    const struct user *now = c->login.user;
+
+    return client_protocols[c->port_kind].has_own_protocol && c->is_logged_in && user != NULL &&
+           now != NULL &&
+           (strcmp(user->account, now->account) != 0 || strcmp(user->name, now->name) != 0 ||
+            strcmp(user->nkey, now->nkey) != 0);
+}
+
 static enum status accept_client(struct peer *p, const struct user *user)
 {
-    enum status st = apply_user(client_of(p), user, false);
+    enum status st =
+        must_not_become(client_of(p), user) ? STATUS_DENIED : apply_user(client_of(p), user, false);
 
     connect_forget_secrets(&client_of(p)->connect);
     client_options_changed(p); /* the user may have its own max_payload */

@@ -134,7 +134,7 @@ bool login_find_default_user(struct peer *p, const struct user **user)
         *user = auth == NULL ? NULL : &auth->sole;
         return true;
     }
-    *user = if_allowed(login_of(p), auth->no_auth_user);
+    *user = if_allowed(login_of(p), auth_no_auth_user(auth, login_of(p)->type));
     if (callout_decides(auth->callout, *user, NULL, login_of(p)->type))
         *user = NULL;
     return *user != NULL;
@@ -176,6 +176,8 @@ void login_keep_reason(struct peer *p, const char *reason)
 {
     struct buffer text = {.max = SIZE_MAX};
 
+    if (!p->is_closing)
+        return;
     buffer_printf(&text, "%s: %s", status_reason(STATUS_NOT_AUTHORIZED), reason);
     free_certificate(login_of(p));
     login_of(p)->refusal = buffer_finish(&text);
@@ -364,7 +366,7 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     if (!p->is_closing) /* its own PING is not read yet, and it expects the PONG first */
         keepalive_begin_pings(p, shard->now_ns);
     st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
-    if (st != STATUS_OK)
+    if (st != STATUS_OK && !(st == STATUS_NOT_AUTHORIZED && login->may_retry))
         peer_refuse(p, st);
 }
 

@@ -51,6 +51,7 @@ struct login {
     bool has_dropping_limit;    /* see login_rate_limit.h */
     bool has_credentials;       /* it has sent some, needed or not */
     bool has_failed : 1;        /* it was refused */
+    bool may_retry : 1;         /* login_answer() does not close it for wrong credentials */
     bool has_refusal : 1;       /* see login_keep_reason() */
     bool is_counted_by_address; /* see login_enter_node() */
     bool has_task;              /* see login_wait() */
@@ -137,7 +138,7 @@ void login_wait(struct peer *p, struct task *task);
 void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
                   const char *reason);
 
-/* Adds <reason> to the event in the system account that reports the refusal. The peer must be closing. */
+/* Adds <reason> to the event in the system account that reports the refusal. Ignored unless the peer is closing. */
 void login_keep_reason(struct peer *p, const char *reason);
 
 /* Returns the reason for that event, and for the event of any other end. */

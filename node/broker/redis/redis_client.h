@@ -18,7 +18,6 @@ struct redis_client {
     struct redis_subscribing *subscribing; /* the unfinished (un)subscribe command, or NULL */
     uint32_t shard_channel_count;          /* among its subscriptions */
     bool is_resp3;                         /* change it by redis_set_protocol() */
-    bool is_denied;                        /* the current PUBLISH was answered with NOPERM */
     uint8_t login_state;                   /* see redis_login.c */
     uint8_t failed_logins;
 };

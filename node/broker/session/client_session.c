@@ -305,6 +305,34 @@ __attribute__((noinline)) static bool on_sampled_publish(struct client *c, struc
     return goes_on;
 }
 
+enum loss client_session_publish(struct client *c, struct event *e, struct block *holder,
+                                 uint32_t *receivers)
+{
+    struct delivery *d = c->peer.shard->delivery;
+    struct bytes subject = e->subject; /* before mappings */
+    enum loss loss = LOSS_NONE;
+
+    c->peer.in_msgs++;
+    c->peer.in_bytes += e->payload.len;
+    *receivers = 0;
+    d->shard->last_loss = LOSS_NONE;
+    d->results.had_no_subscribers = false;
+    if (((c->is_checked || may_be_reserved(subject)) && !check_publish(c, e)) ||
+        (!delivery_has_batch_for(d, e->subject) &&
+         !(may_publish(c, e->subject) && delivery_begin(c, e, holder)))) {
+        loss = d->shard->last_loss;
+    } else {
+        *receivers = plan_receiver_count(d->current.plan);
+        d->results.reached = d->results.asked_shards = 0;
+        delivery_publish(c, e, holder);
+        if (*receivers == 0) /* it may have gone to another subject: see unrouted.h */
+            *receivers = d->results.reached + d->results.asked_shards > 0;
+    }
+    if (traffic_is_sample(&c->peer))
+        count_sample(c, subject, e->payload.len);
+    return loss;
+}
+
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
  * does. A person with a token may not trace: it would learn the names and subscriptions of others. */
 static bool may_trace(struct client *c, const struct event *e)

@@ -11,6 +11,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/silent_member.h"
 #include "node/broker/operator/callout.h"
+#include "node/broker/shard/lost.h"
 
 /* Creates a client on setup->shard, with INFO in its outbox and its timers set. setup->kind is NULL for the
  * protocol of NATS. A kind without info_changed() gets no INFO. NULL when out of memory. */
@@ -34,6 +35,12 @@ void client_session_end_input(struct client *c);
 /* Lets the client wait, since its step is over: until its account is no longer throttled, at least until others have
  * had their turn. Does nothing if it is closing or suspended. */
 void client_session_yield(struct client *c);
+
+/* Checks and publishes a message without a reply subject, in the current batch if it can. The caller applies the limits
+ * that delay. Sets *receivers: see plan_receiver_count(). Returns why the message was refused, such as
+ * LOSS_PUBLISH_DENIED or LOSS_RATE_LIMIT, or LOSS_NONE. The loss is counted. */
+enum loss client_session_publish(struct client *c, struct event *e, struct block *holder,
+                                 uint32_t *receivers);
 
 /* Whether a client with <count> subscriptions may add this one. <queue> may be empty. The first error counts:
  *   STATUS_DENIED, STATUS_LINE_TOO_LONG (above max_sub_tokens), STATUS_TOO_MANY_SUBSCRIPTIONS */

@@ -322,6 +322,9 @@ void settings_derive(struct reading *r, struct options *o)
                                    .of_nodes = options_route_permissions(o),
                                    .no_auth_user = o->no_auth_user,
                                    .no_auth_user_place = reading_place(r, "no_auth_user", NULL),
+                                   .redis_no_auth_user = o->redis_no_auth_user,
+                                   .redis_no_auth_user_place =
+                                       reading_place(r, "redis.no_auth_user", NULL),
                                    .maps_certificates = o->tls_names_users,
                                    .timeout_ns = timeout_ns,
                                    .system_account = o->system_account,
