@@ -571,6 +571,26 @@ void interest_each(const struct interest *in, interest_visit_fn *visit, void *ar
         goes_on = visit_node(item, visit, arg);
 }
 
+bool interest_walk_on(const struct interest *in, struct interest_walk *walk,
+                      interest_visit_fn *visit, void *arg)
+{
+    bool is_literal = walk->stage == INTEREST_WALK_LITERALS;
+    const struct table *table = is_literal ? &in->literals : &in->edges;
+    void *item;
+
+    if (walk->slots != table_slots(table))
+        walk->at = 0;
+    walk->slots = table_slots(table);
+    item = table_next(table, &walk->at);
+    if (item == NULL && is_literal)
+        *walk = (struct interest_walk){.stage = INTEREST_WALK_EDGES};
+    else if (is_literal)
+        visit_each_of(item, visit, arg);
+    else
+        visit_node(item == NULL ? in->root : item, visit, arg);
+    return item != NULL || is_literal;
+}
+
 static uint64_t check_ring(const struct interest *in, const struct interest_entry *ring)
 {
     const struct interest_entry *entry = ring;

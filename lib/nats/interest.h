@@ -146,6 +146,17 @@ static inline uint64_t interest_stamp(struct interest_stamp_at at)
  * meanwhile. */
 void interest_each(const struct interest *in, interest_visit_fn *visit, void *arg);
 
+/* The same in parts, between which the table may change. It then visits some entries twice, and rarely misses one: see
+ * table_next(). A part has a few patterns, and <visit> returns false to skip the rest of a part. Returns false at the
+ * end. The walk begins as zeros. */
+struct interest_walk {
+    enum { INTEREST_WALK_LITERALS, INTEREST_WALK_EDGES } stage;
+    uint32_t at;
+    uint32_t slots;
+};
+bool interest_walk_on(const struct interest *in, struct interest_walk *walk,
+                      interest_visit_fn *visit, void *arg);
+
 /* Asserts that the structure is consistent; for tests. Takes time in proportion to the number of entries. */
 void interest_check(const struct interest *in);
 

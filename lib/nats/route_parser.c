@@ -277,6 +277,8 @@ static const struct line_operation operations[] = {
     {"JMSG", LINE_ACCOUNT, ROUTE_JOB, 2, read_value},
     {"WQ", LINE_ACCOUNT, ROUTE_WORK_QUEUE, 0, read_value_sync},
     {"LANE", LINE_ARGUMENTS, ROUTE_LANE, 0, read_text},
+    {"COUNT", LINE_ACCOUNT, ROUTE_COUNT, 0, read_value_sync},
+    {"TALLY", LINE_ARGUMENTS, ROUTE_TALLY, 0, read_text},
 };
 
 static const struct line_dialect dialect = {operations, sizeof operations / sizeof operations[0]};

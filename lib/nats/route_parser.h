@@ -14,6 +14,8 @@
  *     WQ account word...                                   the state of a work queue, or credit (natter only)
  *     JMSG account subject word... header-size size        a job, with its payload (natter only)
  *     LANE word...                                         about further connections (natter only)
+ *     COUNT account word...                                asks for a number of subscribers (natter only)
+ *     TALLY word...                                        the answer (natter only)
  *     LMSG origin account subject ... header-size size     a message from leaf nodes of the cluster <origin>
  *     LS+ origin account subject [queue weight]            interest of leaf nodes of the cluster <origin>
  *     LS- origin account subject [queue]
@@ -55,6 +57,8 @@ enum route_event_kind {
     ROUTE_JOB,        /* JMSG; like ROUTE_VALUE */
     ROUTE_WORK_QUEUE, /* WQ; like ROUTE_VALUE_SYNC */
     ROUTE_LANE,       /* LANE; message.args: its words */
+    ROUTE_COUNT,      /* like ROUTE_VALUE_SYNC */
+    ROUTE_TALLY,      /* message.args: its words */
     ROUTE_IGNORED     /* +OK, and A+ of gateways */
 };
 

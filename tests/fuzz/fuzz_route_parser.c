@@ -34,6 +34,7 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
                       : message->kind == EVENT_IGNORED || (is_value && message->has_headers));
     assert((event->account.len > 0) ==
            (is_value || event->kind == ROUTE_VALUE_SYNC || event->kind == ROUTE_WORK_QUEUE ||
+            event->kind == ROUTE_COUNT ||
             (next == route_parser_next &&
              (is_interest || is_message || event->kind == ROUTE_THROTTLE))));
     assert(event->throttle_ms == 0 || event->kind == ROUTE_THROTTLE);

@@ -411,7 +411,8 @@ static handler *const handlers[] = {
     [ROUTE_THROTTLE] = on_ignored,   [ROUTE_VALUE] = on_ignored,
     [ROUTE_VALUE_SYNC] = on_ignored, [ROUTE_IGNORED] = on_ignored,
     [ROUTE_JOB] = on_ignored,        [ROUTE_WORK_QUEUE] = on_ignored,
-    [ROUTE_LANE] = on_ignored,
+    [ROUTE_LANE] = on_ignored,       [ROUTE_COUNT] = on_ignored,
+    [ROUTE_TALLY] = on_ignored,
 };
 
 static struct parser_limits limits_of(const struct server_session *session)

@@ -107,6 +107,11 @@ struct cluster {
     struct lanes *lanes;         /* see lanes.h */
     _Atomic uint32_t lane_count; /* open lanes; any shard */
     bool ends_lanes;             /* see lanes_leave() */
+
+    /* that wait for other nodes: see session/subscriber_count.h */
+    struct count_question *questions;
+    struct table questions_by_id;
+    uint64_t last_question;
 };
 
 /* Whether the route leads to a node of the cluster, and not to a lookup daemon. */

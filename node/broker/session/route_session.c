@@ -17,6 +17,7 @@
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/session/link_session.h"
 #include "node/broker/session/service_checks.h"
+#include "node/broker/session/subscriber_count.h"
 #include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -305,6 +306,9 @@ static enum status on_route_other(struct link *link, const struct route_event *e
         return on_route_work(route, e);
     case ROUTE_THROTTLE:
         return on_route_throttle(route, e);
+    case ROUTE_COUNT:
+    case ROUTE_TALLY:
+        return subscriber_count_on_line(route, e);
     case ROUTE_LANE:
         return link->is_registered ? lanes_on_line(route, e->message.args) : on_lane_join(route, e);
     default:
@@ -391,6 +395,7 @@ static void route_session_closed(struct peer *p)
     value_exchange_close(&route->link);
     membership_route_closed(route->cluster, route);
     lanes_route_closed(route);
+    subscriber_count_route_closed(route);
     work_queues_route_changed(route);
 }
 
