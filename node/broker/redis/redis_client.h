@@ -8,6 +8,7 @@
 #include "lib/redis/resp.h"
 #include "node/broker/client/client.h"
 
+struct redis_pubsub;
 struct redis_subscribing;
 struct redis_transaction;
 
@@ -16,6 +17,7 @@ struct redis_client {
     struct resp_parser parser;
     struct redis_transaction *transaction; /* NULL outside of MULTI */
     struct redis_subscribing *subscribing; /* the unfinished (un)subscribe command, or NULL */
+    struct redis_pubsub *pubsub;           /* the same for PUBSUB */
     uint32_t shard_channel_count;          /* among its subscriptions */
     bool is_resp3;                         /* change it by redis_set_protocol() */
     uint8_t login_state;                   /* see redis_login.c */

@@ -8,6 +8,7 @@
 #include "node/broker/redis/redis_client.h"
 #include "node/broker/redis/redis_connection.h"
 #include "node/broker/redis/redis_login.h"
+#include "node/broker/redis/redis_pubsub.h"
 #include "node/broker/redis/redis_subscribe.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/held_pongs.h"
@@ -242,6 +243,7 @@ static const struct command_row {
     {"role", redis_role, 0, 0, 0},
     {"config", redis_config, 1, ANY_COUNT, 0},
     {"cluster", redis_cluster, 1, ANY_COUNT, 0},
+    {"pubsub", redis_pubsub, 1, ANY_COUNT, 0},
 };
 
 static const struct command_row *find_command(struct bytes name)
@@ -438,12 +440,14 @@ static size_t redis_need(const struct peer *p, struct bytes rest)
 static void redis_resumed(struct peer *p)
 {
     redis_subscribe_resume(redis_client_of(p));
+    redis_pubsub_resume(redis_client_of(p));
 }
 
 static void redis_free(struct peer *p)
 {
     redis_subscribe_end(redis_client_of(p));
     end_transaction(redis_client_of(p));
+    redis_pubsub_end(redis_client_of(p));
     client_session_free(p);
 }
 
