@@ -55,7 +55,7 @@ packages_full=(
     libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery
     beanstalkd            # the benchmark of work queues
-    python3-redis python3-channels-redis python3-socketio # Redis clients and frameworks
+    python3-redis python3-channels-redis python3-socketio python3-requests # Redis clients and frameworks
     ruby-actioncable ruby-redis php-cli php-redis
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
