@@ -23,6 +23,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/accounts --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/queues LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/queues --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/redis LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/redis --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/shards LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/shards --quick --build ${CMAKE_BINARY_DIR})
 
