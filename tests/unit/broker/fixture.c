@@ -6,6 +6,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/redis/redis_session.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
@@ -324,15 +325,16 @@ uint64_t fixture_next_cid(void)
 
 struct client *join_saying(unsigned shard, const char *connect)
 {
-    struct client *c;
+    struct peer_setup setup = {.shard = fixture.shards[shard],
+                               .cid = fixture_next_cid(),
+                               .ip = "192.0.2.7",
+                               .port = 5555,
+                               .has_handshake = fixture.has_handshake,
+                               .port_kind = fixture.port_kind,
+                               .now_ns = fixture.now_ns};
+    struct client *c = fixture.port_kind == PORT_REDIS ? redis_session_begin(&setup)
+                                                       : client_session_begin(&setup);
 
-    c = client_session_begin(&(struct peer_setup){.shard = fixture.shards[shard],
-                                                  .cid = fixture_next_cid(),
-                                                  .ip = "192.0.2.7",
-                                                  .port = 5555,
-                                                  .has_handshake = fixture.has_handshake,
-                                                  .port_kind = fixture.port_kind,
-                                                  .now_ns = fixture.now_ns});
     if (c == NULL)
         return NULL;
     if (!fixture_attend(&c->peer)) {

@@ -12,122 +12,11 @@
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_operator.h"
 #include "tests/unit/broker/fake_route.h"
+#include "tests/unit/broker/login/limits_columns.h"
 #include "tests/unit/support/signed_token.h"
 
 #include <criterion/criterion.h>
 #include <limits.h>
-
-/* --- the columns ------------------------------------------------------------------------------ */
-
-enum column_index {
-    CLIENT,
-    WEBSOCKET_CLIENT,
-    HTTP_CLIENT,
-    LEAF,
-    WEBSOCKET_LEAF,
-    HUB,
-    ROUTE,
-    COLUMNS
-};
-
-struct column {
-    const char *name;
-    enum peer_type peer_type;
-    enum port_kind port_kind;
-    const char *connection_type; /* in allowed_connection_types */
-    const char *publish;         /* the words before the subject */
-    const char *subscribe;
-};
-
-static const struct column columns[COLUMNS] = {
-    [CLIENT] = {"client", PEER_CLIENT, PORT_NATS, "STANDARD", "PUB", "SUB"},
-    [WEBSOCKET_CLIENT] = {"WebSocket client", PEER_CLIENT, PORT_WEBSOCKET, "WEBSOCKET", "PUB",
-                          "SUB"},
-    [HTTP_CLIENT] = {"HTTP client", PEER_CLIENT, PORT_HTTP, "HTTP", "PUB", "SUB"},
-    [LEAF] = {"leaf node", PEER_LEAF, PORT_NATS, "LEAFNODE", "LMSG", "LS+"},
-    [WEBSOCKET_LEAF] = {"WebSocket leaf node", PEER_LEAF, PORT_WEBSOCKET, "LEAFNODE_WS", "LMSG",
-                        "LS+"},
-    [HUB] = {"hub", PEER_LEAF, PORT_NATS, NULL, "LMSG", "LS+"},
-    [ROUTE] = {"route", PEER_ROUTE, PORT_NATS, NULL, "RMSG A", "RS+ A"},
-};
-
-static const struct column *column; /* under test */
-static unsigned opened;             /* connections of that kind so far */
-
-/* Opens a connection of the kind under test, which has sent nothing. Only for columns with a login. */
-static struct peer *open_silent(void)
-{
-    struct peer *p;
-
-    fixture.port_kind = column->port_kind;
-    p = column->peer_type == PEER_CLIENT ? &join_saying(0, NULL)->peer
-                                         : &fake_leaf_connects()->peer;
-    fixture.port_kind = PORT_NATS;
-    return p;
-}
-
-static void send_text(struct peer *p, const char *text)
-{
-    if (!peer_is_closing(p))
-        peer_says(p, bytes_of_str(text));
-}
-
-static struct peer *open_with(const char *credentials)
-{
-    struct peer *p = open_silent();
-
-    send_text(p,
-              text_of("CONNECT {\"verbose\":false,\"name\":\"n%u\"%s}\r\n", ++opened, credentials));
-    return p;
-}
-
-#define AS_U ",\"user\":\"u\",\"pass\":\"x\""
-
-/* Opens a connection of the kind under test, in account A. */
-static struct peer *open_peer(void)
-{
-    if (column == &columns[ROUTE])
-        return &natter_dials_in(text_of("%c", 'a' + ++opened))->route->peer;
-    if (column != &columns[HUB])
-        return open_with(AS_U);
-    fake_hub_remote.account = (char *)(uintptr_t)"A";
-    return &fake_hub_accepts("")->peer;
-}
-
-static const char *hear(struct peer *p)
-{
-    fixture_carry();
-    return peer_hears(p).data;
-}
-
-static void publish(struct peer *p, const char *subject_and_reply, const char *payload)
-{
-    send_text(p, text_of("%s %s %zu\r\n%s\r\n", column->publish, subject_and_reply, strlen(payload),
-                         payload));
-}
-
-/* A client uses the subject as its sid. */
-static void subscribe(struct peer *p, const char *subject)
-{
-    send_text(p, text_of("%s %s%s%s\r\n", column->subscribe, subject,
-                         column->peer_type == PEER_CLIENT ? " " : "",
-                         column->peer_type == PEER_CLIENT ? subject : ""));
-}
-
-static bool answers_ping(struct peer *p)
-{
-    send_text(p, "PING\r\n");
-    return count_of(hear(p), "PONG\r\n") == 1 && !peer_is_closing(p);
-}
-
-static bool is_refused(struct peer *p, const char *error)
-{
-    return count_of(hear(p), text_of("-ERR '%s'\r\n", error)) == 1 && peer_is_closing(p);
-}
-
-#define VIOLATION "Authorization Violation"
-#define NODE_IS_FULL "maximum connections exceeded"
-#define ACCOUNT_IS_FULL "maximum account active connections exceeded"
 
 /* --- the node --------------------------------------------------------------------------------- */
 
@@ -294,13 +183,13 @@ static bool reload_checks_again(void)
     return has_stayed && is_refused(p, VIOLATION);
 }
 
-/* One failure is a wrong password, and one is an operation before CONNECT. */
+/* One failure is a wrong password, and one is an operation before CONNECT, which Redis allows. */
 static bool failed_logins(void)
 {
     set_up((struct setup){0});
     fixture.options.max_failed_logins_per_ip = 2;
     open_with(",\"user\":\"u\",\"pass\":\"y\"");
-    send_text(open_silent(), "PING\r\n");
+    send_text(open_silent(), is_redis() ? "AUTH y\r\n" : "PING\r\n");
     return is_refused(open_peer(), NODE_IS_FULL);
 }
 
@@ -602,7 +491,8 @@ static bool imports_stream(const char *options, const char *imported)
     hear(p);
     witness_publishes("b", "ev.1", "m");
     text = hear(p);
-    return count_payloads(text, "m") == 1 && count_of(text, text_of("MSG %s ", imported)) == 1;
+    return count_payloads(text, "m") == 1 &&
+           count_of(text, text_of(is_redis() ? "\n%s\r" : "MSG %s ", imported)) == 1;
 }
 
 static bool stream_import(void)
@@ -711,7 +601,8 @@ static bool token_max_subscriptions(void)
     subscribe(p, "a");
     has_room = count_of(hear(p), "-ERR") == 0;
     subscribe(p, "b");
-    return has_room && count_of(hear(p), "-ERR 'maximum subscriptions exceeded'") == 1;
+    return has_room && count_of(hear(p), is_redis() ? "-ERR too many subscriptions"
+                                                    : "-ERR 'maximum subscriptions exceeded'") == 1;
 }
 
 static bool token_leaves_no_subscriptions(void)
@@ -849,10 +740,12 @@ static bool leaves_during_login(void)
 #define AS_NATS_SERVER "nats-server applies it only to clients, too"
 #define MANY_CLIENTS "the connection carries the messages of many clients"
 #define TOLD_AT_LOGIN "a leaf node filters by the permissions that it learns at login"
+#define NO_REPLIES "the messages of Redis have no reply subject"
+#define BY_TCP "a server cannot ping a Redis client, so TCP keep-alive watches it"
 
-#define FOR_ALL {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS}
-#define FOR_LOGINS {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, CLUSTER_LOGIN}
-#define FOR_ONE_ACCOUNT {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE}
+#define FOR_ALL {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS}
+#define FOR_LOGINS {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, CLUSTER_LOGIN, HOLDS}
+#define FOR_ONE_ACCOUNT {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE, HOLDS}
 #define ROW(experiment) #experiment, experiment
 
 static const struct row {
@@ -871,34 +764,35 @@ static const struct row {
     {ROW(max_connections), FOR_LOGINS},
     {ROW(max_connections_per_ip), FOR_LOGINS},
     {ROW(account_max_connections), FOR_LOGINS},
-    {ROW(max_leafnodes), {ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS, HOLDS, HOLDS, DIALLED, ONLY_LEAFS}},
-    {ROW(unanswered_pings), FOR_ALL},
-    {ROW(user_rate_delays), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE}},
-    {ROW(user_rate_drops), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE}},
+    {ROW(max_leafnodes),
+     {ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS, HOLDS, HOLDS, DIALLED, ONLY_LEAFS, ONLY_LEAFS}},
+    {ROW(unanswered_pings), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, BY_TCP}},
+    {ROW(user_rate_delays), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE, HOLDS}},
+    {ROW(user_rate_drops), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE, HOLDS}},
     {ROW(account_rate_delays), FOR_ONE_ACCOUNT},
     {ROW(account_rate_drops), FOR_ONE_ACCOUNT},
     {ROW(reload_changes_rate), FOR_ONE_ACCOUNT},
     {ROW(max_subscriptions), FOR_ONE_ACCOUNT},
     {ROW(account_max_subscriptions), FOR_ONE_ACCOUNT},
     {ROW(max_sub_tokens),
-     {HOLDS, HOLDS, HOLDS, AS_NATS_SERVER, AS_NATS_SERVER, AS_NATS_SERVER, AT_ITS_NODE}},
+     {HOLDS, HOLDS, HOLDS, AS_NATS_SERVER, AS_NATS_SERVER, AS_NATS_SERVER, AT_ITS_NODE, HOLDS}},
     {ROW(max_payload), FOR_ONE_ACCOUNT},
-    {ROW(account_max_payload), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_THE_HUB, AT_ITS_NODE}},
+    {ROW(account_max_payload), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_THE_HUB, AT_ITS_NODE, HOLDS}},
     {ROW(max_pending), FOR_ALL},
     {ROW(slow_subscribers),
-     {HOLDS, HOLDS, HOLDS, MANY_CLIENTS, MANY_CLIENTS, MANY_CLIENTS, AT_ITS_NODE}},
+     {HOLDS, HOLDS, HOLDS, MANY_CLIENTS, MANY_CLIENTS, MANY_CLIENTS, AT_ITS_NODE, HOLDS}},
     {ROW(publish_permission), FOR_ALL},
     {ROW(subscribe_permission), FOR_ALL},
     {ROW(allow_responses),
-     {HOLDS, HOLDS, HOLDS, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE}},
+     {HOLDS, HOLDS, HOLDS, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE, NO_REPLIES}},
     {ROW(accounts_are_separate), FOR_ALL},
     {ROW(mapping), FOR_ONE_ACCOUNT},
     {ROW(stream_import), FOR_ONE_ACCOUNT},
     {ROW(stream_import_with_prefix), FOR_ONE_ACCOUNT},
     {ROW(stream_import_renamed), FOR_ONE_ACCOUNT},
     {ROW(stream_export), FOR_ALL},
-    {ROW(service_import), FOR_ONE_ACCOUNT},
-    {ROW(service_export), FOR_ALL},
+    {ROW(service_import), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE, NO_REPLIES}},
+    {ROW(service_export), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, NO_REPLIES}},
     {ROW(operator_token), FOR_LOGINS},
     {ROW(token_max_subscriptions), FOR_LOGINS},
     {ROW(token_leaves_no_subscriptions), FOR_LOGINS},
@@ -962,6 +856,7 @@ static enum column_index column_of_connection_type(enum connection_type type)
     case CONNECTION_LEAFNODE_WEBSOCKET:
         return WEBSOCKET_LEAF;
     case CONNECTION_REDIS:
+        return REDIS_CLIENT;
     case CONNECTION_OTHER:
         break;
     }
@@ -973,8 +868,6 @@ Test(limits_table, each_kind_of_connection_has_its_own_column)
     for (int kind = 0; kind < PORT_KINDS; kind++) {
         enum column_index index = column_of_connection_type(client_protocols[kind].connection_type);
 
-        if (client_protocols[kind].has_own_protocol)
-            continue; /* the columns speak NATS; tests/unit/broker/redis has the limits of Redis clients */
         cr_assert(index < COLUMNS && (int)columns[index].port_kind == kind,
                   "the clients of port \"%s\" have no column", client_protocols[kind].name);
     }

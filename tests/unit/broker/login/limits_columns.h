@@ -1,0 +1,172 @@
+/* limits_columns: the kinds of connection in test_limits_table.c, and how each of them logs in, publishes and
+ * subscribes. Only that file includes it. */
+#ifndef NATTER_TESTS_UNIT_BROKER_LOGIN_LIMITS_COLUMNS_H
+#define NATTER_TESTS_UNIT_BROKER_LOGIN_LIMITS_COLUMNS_H
+
+#include "node/broker/cluster/route.h"
+#include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
+
+enum column_index {
+    CLIENT,
+    WEBSOCKET_CLIENT,
+    HTTP_CLIENT,
+    LEAF,
+    WEBSOCKET_LEAF,
+    HUB,
+    ROUTE,
+    REDIS_CLIENT,
+    COLUMNS
+};
+
+struct column {
+    const char *name;
+    enum peer_type peer_type;
+    enum port_kind port_kind;
+    const char *connection_type; /* in allowed_connection_types */
+    const char *publish;         /* the words before the subject */
+    const char *subscribe;
+};
+
+static const struct column columns[COLUMNS] = {
+    [CLIENT] = {"client", PEER_CLIENT, PORT_NATS, "STANDARD", "PUB", "SUB"},
+    [WEBSOCKET_CLIENT] = {"WebSocket client", PEER_CLIENT, PORT_WEBSOCKET, "WEBSOCKET", "PUB",
+                          "SUB"},
+    [HTTP_CLIENT] = {"HTTP client", PEER_CLIENT, PORT_HTTP, "HTTP", "PUB", "SUB"},
+    [LEAF] = {"leaf node", PEER_LEAF, PORT_NATS, "LEAFNODE", "LMSG", "LS+"},
+    [WEBSOCKET_LEAF] = {"WebSocket leaf node", PEER_LEAF, PORT_WEBSOCKET, "LEAFNODE_WS", "LMSG",
+                        "LS+"},
+    [HUB] = {"hub", PEER_LEAF, PORT_NATS, NULL, "LMSG", "LS+"},
+    [ROUTE] = {"route", PEER_ROUTE, PORT_NATS, NULL, "RMSG A", "RS+ A"},
+    [REDIS_CLIENT] = {"Redis client", PEER_CLIENT, PORT_REDIS, "REDIS", "PUBLISH", "SUBSCRIBE"},
+};
+
+static const struct column *column; /* under test */
+static unsigned opened;             /* connections of that kind so far */
+
+static bool is_redis(void)
+{
+    return column->port_kind == PORT_REDIS;
+}
+
+/* Opens a connection of the kind under test, which has sent nothing. Only for columns with a login. */
+static struct peer *open_silent(void)
+{
+    struct peer *p;
+
+    fixture.port_kind = column->port_kind;
+    p = column->peer_type == PEER_CLIENT ? &join_saying(0, NULL)->peer
+                                         : &fake_leaf_connects()->peer;
+    fixture.port_kind = PORT_NATS;
+    return p;
+}
+
+static void send_text(struct peer *p, const char *text)
+{
+    if (!peer_is_closing(p))
+        peer_says(p, bytes_of_str(text));
+}
+
+static void send_command(struct peer *p, const char *name, const char *first, const char *second)
+{
+    send_text(p, text_of("*3\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(name), name,
+                         strlen(first), first, strlen(second), second));
+}
+
+/* Returns "" if there is no such member. */
+static const char *member_of(const char *members, const char *name)
+{
+    const char *key = text_of("\"%s\":\"", name);
+    const char *at = strstr(members, key);
+
+    return at == NULL ? ""
+                      : text_of("%.*s", (int)strcspn(at + strlen(key), "\""), at + strlen(key));
+}
+
+/* <credentials> are members of CONNECT. */
+static struct peer *open_with(const char *credentials)
+{
+    struct peer *p = open_silent();
+
+    if (!is_redis())
+        send_text(p, text_of("CONNECT {\"verbose\":false,\"name\":\"n%u\"%s}\r\n", ++opened,
+                             credentials));
+    else if (*member_of(credentials, "jwt") != '\0')
+        send_command(p, "AUTH", "default", member_of(credentials, "jwt"));
+    else if (*credentials != '\0')
+        send_command(p, "AUTH", member_of(credentials, "user"), member_of(credentials, "pass"));
+    return p;
+}
+
+#define AS_U ",\"user\":\"u\",\"pass\":\"x\""
+
+/* Opens a connection of the kind under test, in account A. */
+static struct peer *open_peer(void)
+{
+    if (column == &columns[ROUTE])
+        return &natter_dials_in(text_of("%c", 'a' + ++opened))->route->peer;
+    if (column != &columns[HUB])
+        return open_with(AS_U);
+    fake_hub_remote.account = (char *)(uintptr_t)"A";
+    return &fake_hub_accepts("")->peer;
+}
+
+static const char *hear(struct peer *p)
+{
+    fixture_carry();
+    return peer_hears(p).data;
+}
+
+static void publish(struct peer *p, const char *subject_and_reply, const char *payload)
+{
+    if (is_redis())
+        send_command(p, column->publish, subject_and_reply, payload);
+    else
+        send_text(p, text_of("%s %s %zu\r\n%s\r\n", column->publish, subject_and_reply,
+                             strlen(payload), payload));
+}
+
+/* A client uses the subject as its sid. */
+static void subscribe(struct peer *p, const char *subject)
+{
+    if (is_redis())
+        send_text(
+            p, text_of("%s%s %s\r\n", strchr(subject, '*') ? "P" : "", column->subscribe, subject));
+    else
+        send_text(p, text_of("%s %s%s%s\r\n", column->subscribe, subject,
+                             column->peer_type == PEER_CLIENT ? " " : "",
+                             column->peer_type == PEER_CLIENT ? subject : ""));
+}
+
+static bool answers_ping(struct peer *p)
+{
+    const char *text;
+
+    send_text(p, "PING\r\n");
+    text = hear(p);
+    return count_of(text, "PONG\r\n") + count_of(text, "\npong\r\n") == 1 && !peer_is_closing(p);
+}
+
+#define VIOLATION "Authorization Violation"
+#define NODE_IS_FULL "maximum connections exceeded"
+#define ACCOUNT_IS_FULL "maximum account active connections exceeded"
+
+/* A Redis client stays connected after a wrong login. It learns no other reason than a full node or account. */
+static bool is_refused(struct peer *p, const char *error)
+{
+    bool is_full = strcmp(error, NODE_IS_FULL) == 0 || strcmp(error, ACCOUNT_IS_FULL) == 0;
+    const char *text;
+
+    if (!is_redis())
+        return count_of(hear(p), text_of("-ERR '%s'\r\n", error)) == 1 && peer_is_closing(p);
+    send_text(p, "PING\r\n");
+    text = hear(p);
+    if (!peer_is_closing(p))
+        return strcmp(error, VIOLATION) == 0 && count_of(text, "-NOAUTH ") == 1;
+    return status_text(p->status) != NULL && strcmp(status_text(p->status), error) == 0 &&
+           count_of(text, "-ERR") == is_full &&
+           count_of(text, "-ERR max number of clients reached\r\n") == is_full;
+}
+
+#endif
