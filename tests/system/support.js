@@ -43,6 +43,19 @@ async function freePort() {
     }
 }
 
+// Returns a server that passes its connections on to <port>, with a delay of 1 ms each way.
+async function delayingProxy(port) {
+    const proxy = net.createServer({ noDelay: true }, (near) => {
+        const far = net.connect({ port, host: '127.0.0.1', noDelay: true });
+        for (const [from, to] of [[near, far], [far, near]]) {
+            from.on('data', (data) => setTimeout(() => to.write(data), 1));
+            from.on('error', () => {}).on('close', () => to.destroy());
+        }
+    });
+    await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    return proxy.unref();
+}
+
 // Calls <begin> with a WebSocket after the INFO. Returns all messages received and the code and reason of the close
 // frame.
 function webSocketConversation(socket, begin) {
@@ -70,4 +83,4 @@ function tcpResponse(port, text) {
     });
 }
 
-module.exports = { TIMEOUT_MS, assertInTime, freePort, pause, tcpResponse, until, webSocketConversation };
+module.exports = { TIMEOUT_MS, assertInTime, delayingProxy, freePort, pause, tcpResponse, until, webSocketConversation };

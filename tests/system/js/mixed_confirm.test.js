@@ -8,29 +8,16 @@
 const { it, after } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
 const { connect } = require('nats');
-const { freePort, until } = require('../support.js');
+const { delayingProxy, freePort, until } = require('../support.js');
 const { Server, onFreePorts } = require('./server.js');
 
 const SUBSCRIBERS = 50;
 const MESSAGES = 1000;
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-confirm-'));
 after(() => fs.rmSync(folder, { recursive: true }));
-
-async function delayingProxy(port) {
-    const proxy = net.createServer({ noDelay: true }, (near) => {
-        const far = net.connect({ port, host: '127.0.0.1', noDelay: true });
-        for (const [from, to] of [[near, far], [far, near]]) {
-            from.on('data', (data) => setTimeout(() => to.write(data), 1));
-            from.on('error', () => {}).on('close', () => to.destroy());
-        }
-    });
-    await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-    return proxy.unref();
-}
 
 function start(name, program, option, routes) {
     return onFreePorts(async () => {
