@@ -444,6 +444,7 @@ static void write_rest(struct peer *p)
 
     while (exists && !peer_is_closing(p) && p->outbox.pending > 0 && p->blocked_ns == 0) {
         p->shard->now_ns = clock_now_ns();
+        p->is_held = false; /* no timer will end that any more */
         exists = connection_flush(p->owner);
     }
     if (exists && peer_is_closing(p))
