@@ -46,7 +46,7 @@ class Application extends EventEmitter {
         const child = application.process = spawnChild(...application.command, name, url);
         t.after(() => child.kill('SIGKILL'));
         child.stdin.on('error', () => {});
-        child.stderr.on('data', (data) => { application.errors += data; });
+        child.stderr.on('data', (data) => { application.errors = (application.errors + data).slice(-8000); });
         readline.createInterface(child.stdout).on('line', (line) => {
             const [event, channel, text] = line.split(' ');
             if (event === 'message') application.received(channel).push(text);

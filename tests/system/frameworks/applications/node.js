@@ -53,7 +53,7 @@ async function nest() {
     require('reflect-metadata');
     const { Controller, Module } = require('@nestjs/common');
     const { ClientProxyFactory, MessagePattern, Transport } = require('@nestjs/microservices');
-    class Echo { say(text) { return text; } }
+    class Echo { say(text) { return text === 'wait' ? new Promise(() => {}) : text; } }
     class Application {}
     MessagePattern('say')(Echo.prototype, 'say', Object.getOwnPropertyDescriptor(Echo.prototype, 'say'));
     Controller()(Echo);
@@ -61,9 +61,11 @@ async function nest() {
 
     const settings = { transport: Transport.REDIS, options: { ...address, retryAttempts: 1000, retryDelay: 100 } };
     await (await require('@nestjs/core').NestFactory.createMicroservice(Application, { ...settings, logger: false })).listen();
-    await (await connect('ioredis')).quit(); // so that the client and the service use different nodes
     const client = ClientProxyFactory.create(settings);
     await client.connect();
+    // The client unsubscribes when no request is open. It can miss responses for ever if it subscribes again at the
+    // wrong moment, also with Redis. One open request prevents that.
+    client.send('say', 'wait').subscribe();
     return {
         subscribe() {},
         publish: (channel, text) => client.send('say', text).subscribe({ next: (echo) => received(channel, echo), error: report }),

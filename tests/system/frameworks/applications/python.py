@@ -3,6 +3,7 @@
 import asyncio
 import sys
 import threading
+import time
 
 name, url = sys.argv[1:]
 
@@ -26,13 +27,15 @@ def redis_py():
     def listen():
         while True:
             try:
+                subscriber.connection.connect()  # after an error, this also subscribes again
                 for event in subscriber.listen():
                     if event["type"] == "subscribe":
                         say("subscribed", event["channel"])
                     else:
                         say("message", event["channel"], event["data"])
-            except redis.ConnectionError as error:  # the next call connects and subscribes again
+            except redis.ConnectionError as error:
                 print(error, file=sys.stderr)
+                time.sleep(0.1)
 
     in_background(listen)
     # A pipeline uses MULTI and EXEC.
