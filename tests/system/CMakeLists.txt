@@ -230,7 +230,7 @@ foreach(name auth_callout compression http_limits idle_accounts operator_changes
     operator_rules proxy_protocol redis_logins resolver)
     natter_add_test(system/js/${name} LABELS system clients COMMAND ${js_test} ${name}.test.js)
 endforeach()
-foreach(name cluster compare faults)
+foreach(name cluster compare delivery faults)
     natter_add_test(system/js/redis_${name} LABELS system clients COMMAND ${js_test} redis_${name}.test.js)
 endforeach()
 natter_add_test(system/js/resolver_url LABELS system clients slow COMMAND ${js_test} resolver_url.test.js)
