@@ -170,12 +170,13 @@ static void write_confirmation(struct redis_client *r, struct bytes name, uint32
 
 static void warn_of_wide_pattern(const struct client *c, struct bytes pattern)
 {
-    if (!atomic_exchange(&c->account->has_logged_wide_pattern, true))
+    if (!atomic_exchange(&c->account->has_logged_wide_pattern, true)) {
         log_event(LOG_WARN, "redis.wide_pattern",
                   "account=\"%s\" cid=%llu pattern=\"%.*s\" text=\"This pattern subscribes to all "
                   "subjects, so requests in the account time out instead of getting No Responders. "
                   "Set redis.separator, or give Redis clients an account of their own\"",
                   c->account->name, (unsigned long long)c->peer.cid, RESP_WORD(pattern));
+    }
 }
 
 /* Closes the client after an error, since other names may be confirmed already. A reload between two steps can cause
