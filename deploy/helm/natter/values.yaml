@@ -72,7 +72,8 @@ lookupd:
 external:
   # `LoadBalancer` or `NodePort`: create another Service, for clients outside the Kubernetes cluster.
   type: ""
-  # Ports of this Service: `nats` for clients, `leafnodes`, `websocket`. Empty: `[nats]`, but a hub has to choose.
+  # Ports of this Service: `nats` for clients, `leafnodes`, `websocket`, `redis`. Empty: `[nats]`, but a hub has to
+  # choose.
   publish: []
   # Ports that this Service or an Ingress may publish although anybody can log in there, such as `[websocket]`.
   allowAnonymous: []
@@ -108,6 +109,12 @@ websocket:
   annotations: {}
   # Secret with the certificate of the Ingress. Without it, the Ingress does not use TLS.
   tlsSecret: ""
+
+## Redis clients
+
+redis:
+  # Let Redis clients publish and subscribe on port 6379 of the nodes. With `tls.clients`, the port requires TLS.
+  enabled: false
 
 ## Service discovery
 

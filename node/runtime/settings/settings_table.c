@@ -144,8 +144,8 @@ static const struct option options_table[] = {
          "Host and port for Redis clients, written as in listen. Sets redis.host and redis.port"},
     {"redis.host", "net", NULL, NULL, SECTION_REDIS, OPTION_TEXT, FIELD(redis_host),
      .default_text = "0.0.0.0", .help = "Listen for Redis clients on this address or host name"},
-    {"redis.port", NULL, NULL, NULL, SECTION_REDIS, OPTION_INTEGER, FIELD(redis_port), .min = -1,
-     .max = 65535, .default_label = "disabled",
+    {"redis.port", NULL, "redis_port", "<port>", SECTION_REDIS, OPTION_INTEGER, FIELD(redis_port),
+     .min = -1, .max = 65535, .default_label = "disabled",
      .help = "Let Redis clients publish and subscribe on this port; 6379 is usual, and -1 picks a "
              "free one"},
     {"redis.advertise", NULL, NULL, NULL, SECTION_REDIS, OPTION_ADDRESS, FIELD(redis_advertise),
@@ -591,14 +591,15 @@ static const struct option options_table[] = {
 static const struct block_alias block_aliases[] = {
     {"ws", "websocket"}, {"leaf", "leafnodes"}, {NULL, NULL}};
 
-#define IN_EACH_TLS(key) "tls." key " websocket.tls." key " cluster.tls." key " leafnodes.tls." key
+#define IN_EACH_TLS(key)                                                                           \
+    "tls." key " websocket.tls." key " redis.tls." key " cluster.tls." key " leafnodes.tls." key
 #define OF_WINDOWS(tls)                                                                            \
     tls "cert_store " tls "cert_match_by " tls "cert_match " tls "cert_match_skip_invalid " tls    \
         "ca_certs_match "
 
 static const struct unsupported_option unsupported_table[] = {
     /* encryption */
-    {"tls.insecure websocket.tls.insecure",
+    {"tls.insecure websocket.tls.insecure redis.tls.insecure",
      .ignored = "set tls.verify to choose whether clients need a certificate"},
     {"tls.verify_cert_and_check_known_urls websocket.tls.verify_cert_and_check_known_urls",
      .feature = "clients whose certificate names the host of a route",
@@ -606,6 +607,8 @@ static const struct unsupported_option unsupported_table[] = {
     {"websocket.tls.verify_and_map",
      .feature = "certificates that name users on the WebSocket port",
      .instead = "set verify, and give the users passwords"},
+    {"redis.tls.verify_and_map", .feature = "certificates that name users on the Redis port only",
+     .instead = "set verify here, and verify_and_map in tls"},
     {IN_EACH_TLS("ocsp_peer"), .feature = "OCSP checks of peer certificates",
      .instead = "list the accepted keys in pinned_certs"},
     {"ocsp", .feature = "OCSP stapling",

@@ -316,7 +316,7 @@ describe("published ports", () => {
   const certificates = { enabled: true, secretName: "certificate", verify: true };
 
   it("are only those in the values, also in the policies", () => {
-    const all = { accessSecret: "users", leafnodes: { port: 7422 }, websocket: { enabled: true } };
+    const all = { accessSecret: "users", leafnodes: { port: 7422 }, websocket: { enabled: true }, redis: { enabled: true } };
     const open = (values) => {
       const objects = render("default", ...withValues(stringify({ ...all, ...values })));
       const service = objects.find(({ metadata }) => metadata.name === "shop-natter-external");
@@ -326,6 +326,7 @@ describe("published ports", () => {
     assert.deepEqual(open({ external: external("nats") }), [[4222], [4222, 4162]]);
     assert.deepEqual(open({ external: external("leafnodes") }), [[7422], [7422]]);
     assert.deepEqual(open({ external: external("websocket", "leafnodes") }), [[7422, 8080], [7422, 8080, 8080]]);
+    assert.deepEqual(open({ external: external("redis") }), [[6379], [6379]]);
     assert.deepEqual(open({ websocket: ingress }), [undefined, [8080, 8080]]);
   });
 
@@ -364,6 +365,9 @@ describe("published ports", () => {
       ["nats: there are no users", { config: { authorization: { tokens: [] } } }],
       ["leafnodes: there are no users", hub],
       ["leafnodes: there are no users", { ...hub, tls: { clients: certificates } }],
+      ["redis: there are no users", { redis: { enabled: true }, external: external("redis") }],
+      ["redis: config.redis.no_auth_user admits everybody",
+        { redis: { enabled: true }, config: { authorization: ali, redis: { no_auth_user: "ali" } }, external: external("redis") }],
       ["websocket: there are no users", { websocket: ingress, external: { allowAnonymous: ["nats"] } }],
       ["websocket: there are no users", { websocket: ingress, external: {}, tls: { clients: certificates } }],
     ]) assert.equal(verdict({ external: external(), ...values }), expected, JSON.stringify(values));
@@ -378,6 +382,7 @@ describe("published ports", () => {
       { config: { authorization: { tokens: [{ secret_file: "/secret" }] }, accounts: { $SYS: { users: [ali] } } } },
       { accessSecret: "users" },
       { tls: { clients: certificates }, websocket: { enabled: true }, external: external("nats", "websocket") },
+      { tls: { clients: certificates }, redis: { enabled: true }, external: external("redis") },
       { leafnodes: { port: 7422, authorization: site }, external: external("leafnodes") },
       { leafnodes: { port: 7422 }, config: { authorization: ali }, external: external("leafnodes") },
       { leafnodes: { port: 7422 }, tls: { leafnodes: certificates }, external: external("leafnodes") },

@@ -136,6 +136,11 @@ websocket:
   {{- end }}
   {{- end }}
 {{- end }}
+{{- if .Values.redis.enabled }}
+redis:
+  port: 6379
+  {{- include "natter.clientTls" . | replace "\n" "\n  " }}
+{{- end }}
 {{- end }}
 
 {{/* The options of a lookup daemon that the chart sets, as YAML. */}}

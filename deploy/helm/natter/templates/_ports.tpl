@@ -48,6 +48,14 @@
   tls: [websocket.tls, tls]
   tlsValue: tls.clients
   logins: [clients{{ if .Values.leafnodes.port }}, leafnodes{{ end }}]
+- name: redis
+  isOn: {{ .Values.redis.enabled }}
+  port: 6379
+  protocol: TCP
+  servicePort: 6379
+  tls: [redis.tls]
+  tlsValue: tls.clients
+  logins: [clients]
 {{- end }}
 
 {{/* The rows of the ports that are on, as YAML, with more fields:
@@ -166,6 +174,9 @@ only the system account has users
 {{- $tls := include "natter.portTls" . | fromYaml -}}
 {{- $reason := "" -}}
 {{- if not (and (or $tls.verify $tls.verify_and_map) $tls.ca_file (not $tls.isOptional)) -}}
+{{- if dig .port.name "no_auth_user" "" .root.Values.config -}}
+{{- $reason = printf "config.%s.no_auth_user admits everybody" .port.name -}}
+{{- end -}}
 {{- range .port.logins -}}
 {{- $own := eq . "leafnodes" | ternary $.root.Values.leafnodes.authorization dict | include "natter.usersOf" | fromYamlArray -}}
 {{- if $own -}}
