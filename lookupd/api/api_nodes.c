@@ -60,6 +60,7 @@ static void put_node(struct buffer *out, const struct registry *registry, const 
     json_put_str(out, "route_url", m->route_url);
     json_put_list(out, "client_urls", m->info.connect_urls.items, m->info.connect_urls.count);
     json_put_list(out, "ws_urls", m->info.ws_connect_urls.items, m->info.ws_connect_urls.count);
+    json_put_list(out, "redis_urls", m->info.redis.urls.items, m->info.redis.urls.count);
     json_put_time(out, "since", m->since_wall_ns);
     json_put_number(out, "subjects", member_subject_count(m));
     put_load(out, &m->load);

@@ -254,7 +254,7 @@ static void check_user(struct auth_reading *r, struct user *user)
     if (user->connection_types == CONNECTION_OTHER) {
         auth_warn(r, user->place,
                   "this user cannot log in: natter-node has only the connection types STANDARD, "
-                  "WEBSOCKET, HTTP, LEAFNODE and LEAFNODE_WS");
+                  "WEBSOCKET, HTTP, REDIS, LEAFNODE and LEAFNODE_WS");
     }
     if (strlen(user->name) > AUTH_USER_NAME_MAX)
         auth_report(r, user->place, "expected a user's name of up to %d bytes", AUTH_USER_NAME_MAX);

@@ -199,6 +199,23 @@ static void put_websocket(struct request *request)
     page_close(page, '}');
 }
 
+/* Only in natter, and only if the port is open. */
+static void put_redis(struct request *request)
+{
+    const struct options *options = request->facts.options;
+    struct page *page = &request->page;
+
+    if (options->redis_port == 0)
+        return;
+    page_open(page, "redis", '{');
+    page_str(page, "host", options->redis_host);
+    page_number(page, "port", request->facts.broker->ports[PORT_REDIS]);
+    page_str_if(page, "advertise", &options->redis_advertise);
+    page_str(page, "separator", options_redis_separator(options));
+    put_expiry(request, "redis");
+    page_close(page, '}');
+}
+
 /* Writes a list in which a blank follows each subject. */
 static void put_subjects(struct page *page, const char *name, const char *subjects)
 {
@@ -345,6 +362,7 @@ void varz_write(struct request *request)
     put_cluster(request);
     put_leafnodes(request);
     put_websocket(request);
+    put_redis(request);
     put_unsupported(page);
     page_wall_time(page, "start", facts->usage.started_wall_ns);
     page_wall_time(page, "config_load_time", facts->configured_wall_ns);

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/system_account/client_moves.h"
 #include "node/broker/work_queue/work_queues.h"
@@ -301,16 +302,18 @@ struct move_command {
 };
 
 /* NULL if the peer is no client that can be moved. A worker that finishes its jobs is chosen again, so that no other
- * client is moved in its place. On a drained node, the others need not wait for it. */
+ * client is moved in its place. On a drained node, the others need not wait for it. A client that does not speak NATS
+ * may never connect again, so it leaves only a drained node. */
 static const struct client *movable_client(struct peer *p, const struct move_command *move)
 {
     const struct client *client = client_of(p);
 
-    return client != NULL && client->is_logged_in && !peer_is_ending(p) &&
-                   !(client->is_finishing && atomic_load(&p->shard->broker->is_drained)) &&
-                   client->account->index < move->accounts
-               ? client
-               : NULL;
+    if (client == NULL || !client->is_logged_in || peer_is_ending(p) ||
+        client->account->index >= move->accounts)
+        return NULL;
+    if (atomic_load(&p->shard->broker->is_drained))
+        return client->is_finishing ? NULL : client;
+    return client_protocols[client->port_kind].has_own_protocol ? NULL : client;
 }
 
 /* New clients are at the beginning of the list. Closes those at its end, so that nobody is moved again and again. */

@@ -52,6 +52,7 @@ static const struct table_column details[] = {
     {"route url", "route_url", TABLE_TEXT, 0},
     {"client urls", "client_urls", TABLE_LIST, 0},
     {"websocket urls", "ws_urls", TABLE_LIST, 0},
+    {"redis urls", "redis_urls", TABLE_LIST, 0},
     {"subjects", "subjects", TABLE_NUMBER, 0},
     {"connections", "load.connections", TABLE_NUMBER, 0},
     {"subscriptions", "load.subscriptions", TABLE_NUMBER, 0},

@@ -161,7 +161,8 @@ function one(name) {
         h('div', { key: 'facts', class: 'columns' },
             h('section', { class: 'card' }, h('h2', {}, 'Node'), facts([
                 ['Version', `${node.kind} ${version(node.version)}`], ['Cluster', isolate(node.cluster)], ['Zone', isolate(node.zone)],
-                ['For clients', node.client_urls.join(', ')], ['For WebSocket clients', node.ws_urls.join(', ')], ['For other nodes', node.route_url],
+                ['For clients', node.client_urls.join(', ')], ['For WebSocket clients', node.ws_urls.join(', ')],
+                ['For Redis clients', (node.redis_urls ?? []).join(', ')], ['For other nodes', node.route_url],
                 ['Started', node.load?.started && ago(node.load.started)], ['Registered', ago(node.since)],
                 ['Subscriptions', whole(node.load?.subscriptions)], ['Subjects', whole(node.subjects)],
                 ['Slow consumers', whole(node.load?.slow_consumers)], ['Id', h('code', {}, node.id)]])),

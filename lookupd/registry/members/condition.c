@@ -5,7 +5,8 @@
 static uint64_t first_expiry(const json_t *varz)
 {
     const json_t *const ports[] = {varz, json_object_get(varz, "cluster"),
-                                   json_object_get(varz, "websocket")};
+                                   json_object_get(varz, "websocket"),
+                                   json_object_get(varz, "redis")};
     uint64_t first = 0;
 
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {

@@ -551,6 +551,19 @@ static void record_address(struct cluster *cluster, const struct route *route)
                                      route->info.server_id, true, now_of(cluster));
 }
 
+static void compare_separators(const struct options *options, const struct route *route)
+{
+    const char *theirs = route->info.redis.separator;
+
+    if (options->redis_port != 0 && theirs != NULL &&
+        strcmp(theirs, options_redis_separator(options)) != 0)
+        log_ratelimited(
+            LOG_WARN, "redis.separator_differs",
+            "peer=\"%s\" theirs=\"%.8s\" ours=\"%s\" text=\"Redis clients of the two nodes miss "
+            "each other's messages; give all nodes the same redis.separator\"",
+            route_name(route), theirs, options_redis_separator(options));
+}
+
 static void register_route(struct cluster *cluster, struct route *route)
 {
     const struct server_info *info = &route->info;
@@ -579,6 +592,7 @@ static void register_route(struct cluster *cluster, struct route *route)
     dial_targets_route_opened(&cluster->dial_targets, info->server_id, now_of(cluster));
     admission_hear(route);
     record_address(cluster, route);
+    compare_separators(options_of(cluster), route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
 }
 

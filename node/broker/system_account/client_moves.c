@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -156,7 +157,8 @@ bool client_moves_is_returning(const struct client *client)
     _Atomic uint64_t *slot;
     uint64_t value;
 
-    if (!atomic_load(&client->peer.shard->broker->is_drained))
+    if (!atomic_load(&client->peer.shard->broker->is_drained) ||
+        client_protocols[client->port_kind].has_own_protocol)
         return false;
     slot = slot_of(client);
     value = atomic_load(slot);

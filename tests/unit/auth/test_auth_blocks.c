@@ -253,8 +253,9 @@ Test(auth, user_without_a_supported_connection_type_causes_a_warning)
                                   "{ user: a, password: x, clients: [MQTT, IN_PROCESS] }\n"
                                   "{ user: b, password: x, clients: [MQTT, WEBSOCKET] }\n"
                                   "{ user: c, password: x } ] }"));
-    cr_expect_str_eq(warnings, "2:1: this user cannot log in: natter-node has only the connection "
-                               "types STANDARD, WEBSOCKET, HTTP, LEAFNODE and LEAFNODE_WS\n");
+    cr_expect_str_eq(warnings,
+                     "2:1: this user cannot log in: natter-node has only the connection "
+                     "types STANDARD, WEBSOCKET, HTTP, REDIS, LEAFNODE and LEAFNODE_WS\n");
 }
 
 Test(auth, invalid_users_are_rejected)

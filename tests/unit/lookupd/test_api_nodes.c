@@ -19,13 +19,14 @@ Test(api_nodes, shows_the_fields_of_a_node)
         "a", "shop", ",\"zone\":\"east\",\"ws_connect_urls\":[\"10.0.0.1:8080\"]");
 
     says(a, "RS+ $G orders.eu\r\nRS+ $G orders.eu q 2\r\n");
-    expect_answer("/nodes/a", 200,
-                  "{\"id\":\"a\",\"name\":\"name-a\",\"cluster\":\"shop\",\"zone\":\"east\","
-                  "\"version\":\"2.9.25\",\"kind\":\"nats-server\",\"state\":\"up\","
-                  "\"remote_address\":\"10.0.0.1:40000\",\"encrypted\":false,"
-                  "\"route_url\":\"nats-route://10.0.0.1:6222/\","
-                  "\"client_urls\":[\"10.0.0.1:4222\"],\"ws_urls\":[\"10.0.0.1:8080\"],"
-                  "\"since\":\"2026-11-30T22:55:26.123Z\",\"subjects\":2,\"load\":null}");
+    expect_answer(
+        "/nodes/a", 200,
+        "{\"id\":\"a\",\"name\":\"name-a\",\"cluster\":\"shop\",\"zone\":\"east\","
+        "\"version\":\"2.9.25\",\"kind\":\"nats-server\",\"state\":\"up\","
+        "\"remote_address\":\"10.0.0.1:40000\",\"encrypted\":false,"
+        "\"route_url\":\"nats-route://10.0.0.1:6222/\","
+        "\"client_urls\":[\"10.0.0.1:4222\"],\"ws_urls\":[\"10.0.0.1:8080\"],\"redis_urls\":[],"
+        "\"since\":\"2026-11-30T22:55:26.123Z\",\"subjects\":2,\"load\":null}");
     says(a, "%s",
          info_line("a", "shop", ",\"version\":\"2.11.0-natter.0.1.0\",\"server_name\":\"first\""));
     expect_part("/nodes/first", "kind", "\"natter\"");
