@@ -31,6 +31,7 @@ natter_fuzz(proxy_header natter_net)
 natter_fuzz(session natter_broker)
 natter_fuzz(client_auth natter_broker)
 natter_fuzz(accounts natter_broker)
+natter_fuzz(redis natter_broker)
 natter_fuzz(route_session natter_broker)
 natter_fuzz(leaf_session natter_broker)
 natter_fuzz(resolver natter_broker natter::sodium)
@@ -43,6 +44,7 @@ natter_fuzz(relay natter_lookupd_relay natter::jansson)
 set(fixture ${CMAKE_SOURCE_DIR}/tests/unit/broker) # a node without sockets
 target_sources(fuzz_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
 target_sources(fuzz_client_auth PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
+target_sources(fuzz_redis PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c)
 target_sources(fuzz_accounts PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c
     ${fixture}/fake_leaf.c ${fixture}/fake_route.c)
 target_sources(fuzz_route_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_route.c
