@@ -15,7 +15,9 @@
 
 /* --- messages --------------------------------------------------------------------------------- */
 
-#define FILTER_STEPS_A_BYTE 8 /* that each pattern may take, whatever the others have taken */
+#define FILTER_STEPS_A_BYTE 8 /* that each pattern may take, whatever a few others have taken */
+#define FILTER_STEPS_OF_MANY (8 * FILTER_STEPS_MAX)
+#define FILTER_STEPS_A_LATE_PATTERN 512 /* after that, however long the subject is */
 
 static enum filter_result filter(const struct options *options, const struct subscription *sub,
                                  struct bytes subject, uint64_t *steps)
@@ -27,6 +29,10 @@ static enum filter_result filter(const struct options *options, const struct sub
 
     if (sid.data[0] != REDIS_SID_PATTERN)
         return FILTER_ACCEPTS; /* it has subscribed to this very subject */
+    if (*steps > FILTER_STEPS_OF_MANY)
+        steps_max = *steps + FILTER_STEPS_A_LATE_PATTERN;
+    if (*steps + subject.len > steps_max)
+        return FILTER_UNDECIDED;
     *steps += subject.len;
     if (subject.len > sizeof text ||
         !redis_subject_to_channel(subject, options_redis_separator(options)[0], text, &channel))

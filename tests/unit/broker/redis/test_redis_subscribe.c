@@ -1,6 +1,7 @@
 /* Commands that take several steps, and clients that move. tests/system/js/redis_delivery.test.js has the rest. */
 #include "lib/base/clock.h"
 #include "node/broker/account/account.h"
+#include "node/broker/account/subscription.h"
 #include "tests/unit/broker/auth_cases.h"
 
 #include <criterion/criterion.h>
@@ -99,4 +100,26 @@ Test(redis_subscribe, end_is_confirmed_behind_all_messages_that_wait)
     text = heard(reader);
     cr_expect_eq(count_of(text, MESSAGE("1")), 3 * MANY);
     cr_expect_str_eq(strstr(text, MESSAGE("1") ENDED), MESSAGE("1") ENDED "+PONG\r\n");
+}
+
+/* One plan runs all filters without a pause, so the shard would stand still for seconds. */
+Test(redis_subscribe, many_patterns_take_few_steps_each_for_a_long_subject)
+{
+    static char subject[4000];
+    const struct subscription *sub;
+    const struct message_format *format;
+    uint64_t steps = 0;
+
+    begin("");
+    say(reader, "PSUBSCRIBE *aaaaaaaab\r\n");
+    sub = client_find_subscription(reader, bytes_of_str("p*aaaaaaaab"));
+    format = reader->peer.kind->format;
+    memset(subject, 'a', sizeof subject);
+    for (int i = 0; i < 10 * MANY; i++)
+        format->filter(&fixture.options, sub, bytes_of(subject, sizeof subject), &steps);
+    cr_assert_lt(steps, 20 * FILTER_STEPS_MAX);
+    cr_assert_eq(format->filter(&fixture.options, sub, bytes_of(subject, sizeof subject), &steps),
+                 FILTER_UNDECIDED);
+    cr_assert_eq(format->filter(&fixture.options, sub, bytes_of_str("x.aaaaaaaab"), &steps),
+                 FILTER_ACCEPTS);
 }
