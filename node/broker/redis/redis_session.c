@@ -23,9 +23,10 @@
 #define TRANSACTION_COMMANDS_MAX 65536
 
 /* The commands after MULTI stay in the client's input, where they count as an unfinished message. EXEC reads them a
- * second time. Their answers gather, since no message may stand between them. */
+ * second time. Their answers gather, since no message may stand between them. The input is consumed only at the end,
+ * because the runtime would copy its rest in each pause. */
 struct redis_transaction {
-    size_t kept_bytes; /* of the input */
+    size_t kept_bytes; /* of the input, before the next command */
     uint32_t count;    /* of commands */
     bool is_spoiled;   /* EXEC fails, so nothing is kept */
     bool is_running;
@@ -384,7 +385,8 @@ static bool read_command(struct redis_client *r, struct input *in)
     const char *end = in->rest.data + in->rest.len;
     const char *begin = in->rest.data;
     enum resp_result result = resp_next(&r->parser, &in->limits, &in->rest, &command);
-    struct redis_transaction *t;
+    struct redis_transaction *t = r->transaction;
+    bool was_running = t != NULL && t->is_running;
 
     if (is_queuing(r))
         r->transaction->kept_bytes += (size_t)(in->rest.data - begin);
@@ -398,11 +400,13 @@ static bool read_command(struct redis_client *r, struct input *in)
         in->rest = bytes_of(command.begin, (size_t)(end - command.begin));
     }
     t = r->transaction;
-    if (t != NULL && t->is_running)
+    if (t != NULL && was_running)
+        t->kept_bytes += (size_t)(in->rest.data - begin);
+    else if (t != NULL && t->is_running)
         in->rest = bytes_of(in->rest.data - t->kept_bytes, in->rest.len + t->kept_bytes);
     else if (t != NULL) /* by empty lines, for example */
         t->is_spoiled |= t->kept_bytes > TRANSACTION_BYTES_MAX;
-    if (t != NULL && (t->is_running || t->is_spoiled))
+    if (t != NULL && !was_running && (t->is_running || t->is_spoiled))
         t->kept_bytes = 0;
     return result != RESP_MORE;
 }

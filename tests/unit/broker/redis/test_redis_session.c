@@ -1,4 +1,5 @@
 /* PUBLISH, transactions and logins of Redis clients. login/test_limits_table.c has their limits. */
+#include "node/broker/session/turn.h"
 #include "node/broker/shard/lost.h"
 #include "tests/unit/broker/auth_cases.h"
 
@@ -110,6 +111,22 @@ Test(redis_session, no_message_stands_within_the_answer_of_a_throttled_exec)
     cr_assert_str_eq(ask(c, "EXEC\nPING\n"), MESSAGE("1"));
     pass(2);
     cr_assert_str_eq(heard(c), MESSAGE("2") "*2\r\n:1\r\n:1\r\n+PONG\r\n");
+}
+
+/* The runtime copies the rest of the input whenever a part is consumed: up to 8 MiB for each pause. */
+Test(redis_session, throttled_exec_consumes_no_input_before_its_end)
+{
+    struct bytes in = bytes_of_str("PUBLISH a 1\nPUBLISH a 2\nEXEC\n");
+    struct client *c;
+
+    configure(USERS("limits { max_messages_per_second: 1 }"));
+    c = join_redis();
+    ask(c, "AUTH u x\nMULTI\n");
+    cr_assert_eq(turn_input(&c->peer, in, NULL, fixture.now_ns), 0);
+    cr_assert_eq(c->peer.in_msgs, 1);
+    pass(2);
+    cr_assert_eq(turn_input(&c->peer, in, NULL, fixture.now_ns), in.len);
+    cr_assert_eq(c->peer.in_msgs, 2);
 }
 
 Test(redis_session, transaction_above_8_mib_fails)
