@@ -40,12 +40,14 @@ static struct frame_block redis_publish(const char *subject, size_t size)
 
 static void redis_handle_line(struct peer *peer, struct bytes line)
 {
+    /* redis-server knows CLIENT SETINFO only from 7.2 on. */
+    bool is_error = line.len > 0 && line.data[0] == '-' &&
+                    memmem(line.data, line.len, "SETINFO", strlen("SETINFO")) == NULL;
+
     if (bytes_equal_str(line, "+PONG"))
         peer->pongs++;
-    /* redis-server knows CLIENT SETINFO only from 7.2 on. */
-    else if (line.len > 0 && line.data[0] == '-' &&
-             memmem(line.data, line.len, "SETINFO", strlen("SETINFO")) == NULL)
-        fail("the server refused the %s: %.*s", peer->name, (int)line.len, line.data);
+    else if (is_error || peer->frame_len > 0)
+        fail("%s: unexpected \"%.*s\"", peer->name, (int)line.len, line.data);
 }
 
 /* Takes one line. Most lines are answers to PUBLISH, which are too short for memchr() to be faster. */
@@ -53,7 +55,7 @@ static size_t redis_feed(struct peer *peer, const char *data, size_t len)
 {
     for (size_t i = 0; i < len; i++) {
         if (data[i] == '\n') {
-            if (peer->line[0] != ':')
+            if (peer->frame_len > 0 || peer->line[0] != ':')
                 redis_handle_line(peer, bytes_of(peer->line, peer->line_len));
             peer->line_len = 0;
             return i + 1;
