@@ -212,6 +212,45 @@ enum resp_result resp_next(struct resp_parser *parser, const struct resp_limits 
     return result;
 }
 
+/* Reads "$<length>CRLF<text>CRLF" with a text that is not empty. Returns its end, or NULL. */
+static inline const char *read_usual_string(const char *at, const char *end, uint32_t bytes_max,
+                                            struct bytes *text)
+{
+    size_t len = 0;
+
+    if (end - at < 7 || at[0] != '$' || at[1] < '1' || at[1] > '9')
+        return NULL;
+    while (++at < end && *at >= '0' && *at <= '9' && len <= bytes_max)
+        len = len * 10 + (size_t)(*at - '0');
+    if (len > bytes_max || len + 4 > (size_t)(end - at) || memcmp(at, "\r\n", 2) != 0 ||
+        memcmp(at + 2 + len, "\r\n", 2) != 0)
+        return NULL;
+    *text = bytes_of(at + 2, len);
+    return at + len + 4;
+}
+
+size_t resp_read_publish(const struct resp_parser *parser, const struct resp_limits *limits,
+                         struct bytes in, struct resp_publish *publish)
+{
+    static const char upper[] = "*3\r\n$7\r\nPUBLISH\r\n";
+    static const char lower[] = "*3\r\n$7\r\npublish\r\n";
+    const size_t head_len = sizeof upper - 1;
+    const char *end =
+        in.data + (in.len < limits->command_bytes_max ? in.len : limits->command_bytes_max);
+    const char *tail;
+
+    if (parser->at > 0 || parser->is_skipping || limits->is_anonymous || in.len < head_len ||
+        (memcmp(in.data, upper, head_len) != 0 && memcmp(in.data, lower, head_len) != 0))
+        return 0;
+    tail = read_usual_string(in.data + head_len, end, limits->string_bytes_max, &publish->channel);
+    end = tail == NULL ? NULL
+                       : read_usual_string(tail, end, limits->string_bytes_max, &publish->payload);
+    if (end == NULL)
+        return 0;
+    publish->tail = bytes_of(tail + 1, (size_t)(end - tail) - 1);
+    return (size_t)(end - in.data);
+}
+
 size_t resp_need(const struct resp_parser *parser, struct bytes in)
 {
     int64_t len;

@@ -58,6 +58,18 @@ enum resp_result {
 enum resp_result resp_next(struct resp_parser *parser, const struct resp_limits *limits,
                            struct bytes *in, struct resp_command *command);
 
+/* The arguments of a PUBLISH. */
+struct resp_publish {
+    struct bytes channel;
+    struct bytes payload;
+    struct bytes tail; /* see resp_tail() */
+};
+
+/* A faster resp_next() for a complete PUBLISH as client libraries write it. Returns the length of the command that
+ * begins <in>, and changes no parser. Returns 0 for all other input: pass that to resp_next(). */
+size_t resp_read_publish(const struct resp_parser *parser, const struct resp_limits *limits,
+                         struct bytes in, struct resp_publish *publish);
+
 /* After RESP_MORE: the length of the command that begins <in>, once the length of its last string is known. Until
  * then it is one more than <in> has. */
 size_t resp_need(const struct resp_parser *parser, struct bytes in);

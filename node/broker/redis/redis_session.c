@@ -94,20 +94,22 @@ static bool publish_event(struct redis_client *r, struct event *e, struct block 
 }
 
 /* Like a redis_handler, but it continues the batch, and sends its answer itself. */
-static bool publish(struct redis_client *r, struct resp_command *command, struct block *holder)
+static bool publish(struct redis_client *r, const struct resp_publish *message,
+                    struct block *holder)
 {
     struct peer *p = &r->client.peer;
     char separator = options_redis_separator(p->shard->options)[0];
-    struct event e = {
-        .kind = EVENT_PUBLISH, .subject = resp_take(command), .reply = bytes_of("", 0)};
+    struct event e = {.kind = EVENT_PUBLISH,
+                      .subject = message->channel,
+                      .reply = bytes_of("", 0),
+                      .payload = message->payload,
+                      .tail = message->tail};
     char answer[80];
     struct buffer out = buffer_over(answer, sizeof answer);
     char room[REDIS_SUBJECT_BYTES_MAX(1024)];
     char *subject = room;
     bool is_done = true;
 
-    e.payload = resp_take(command);
-    e.tail = resp_tail(command, e.payload);
     if (e.subject.len <= p->limits.control_line_max &&
         !redis_channel_is_subject(e.subject, separator)) {
         if (REDIS_SUBJECT_BYTES_MAX(e.subject.len) > sizeof room)
@@ -364,7 +366,11 @@ static bool run_command(struct redis_client *r, struct input *in, struct resp_co
         r->transaction->count++;
         resp_put_status(&in->out, "QUEUED");
     } else if (row->run == NULL) {
-        return publish(r, command, in->holder);
+        struct resp_publish message = {.channel = resp_take(command)};
+
+        message.payload = resp_take(command);
+        message.tail = resp_tail(command, message.payload);
+        return publish(r, &message, in->holder);
     } else {
         delivery_flush(shard);
         is_done = row->run(r, command, &in->out);
@@ -411,6 +417,21 @@ static bool read_command(struct redis_client *r, struct input *in)
     return result != RESP_MORE;
 }
 
+/* Handles the next command if it is an ordinary PUBLISH that passes check_command(). It halves the cost. */
+static bool read_usual_publish(struct redis_client *r, struct input *in)
+{
+    struct resp_publish message;
+    size_t len;
+
+    if (!r->client.is_logged_in || !r->client.login.is_admitted || r->transaction != NULL ||
+        is_in_subscribed_state(r))
+        return false;
+    len = resp_read_publish(&r->parser, &in->limits, in->rest, &message);
+    if (len > 0 && publish(r, &message, in->holder))
+        in->rest = bytes_after(in->rest, len);
+    return len > 0;
+}
+
 static size_t redis_input(struct peer *p, struct bytes bytes, struct block *holder)
 {
     struct redis_client *r = redis_client_of(p);
@@ -420,7 +441,8 @@ static size_t redis_input(struct peer *p, struct bytes bytes, struct block *hold
                        .out.max = SIZE_MAX};
 
     client_session_begin_input(&r->client);
-    while (!peer_is_ending(p) && !p->is_suspended && read_command(r, &in)) {
+    while (!peer_is_ending(p) && !p->is_suspended &&
+           (read_usual_publish(r, &in) || read_command(r, &in))) {
         if (p->shard->step.is_over && r->client.login.is_admitted) {
             delivery_flush(p->shard);
             client_session_yield(&r->client);

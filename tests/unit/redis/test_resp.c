@@ -167,3 +167,49 @@ Test(resp, words_of_a_client_cannot_break_an_error)
     cr_expect(bytes_start_with(buffer_bytes(&out), bytes_of_str("-ERR 'a  +OKx")));
     cr_expect_eq(out.len, strlen("-ERR ''\r\n") + 128);
 }
+
+/* Returns whether the shortcut takes the first <len> bytes of <text>. It must then agree with resp_next(). */
+static bool is_usual_publish(const char *text, size_t len)
+{
+    char *copy = memcpy(malloc(len), text, len);
+    struct bytes in = bytes_of(copy, len);
+    struct resp_parser parser = {0};
+    struct resp_publish publish;
+    struct resp_command command;
+    size_t taken = resp_read_publish(&parser, &limits, in, &publish);
+
+    if (taken > 0) {
+        cr_assert_eq(resp_next(&parser, &limits, &in, &command), RESP_COMMAND);
+        cr_assert_eq(taken, len - in.len);
+        cr_assert(bytes_equal_nocase(command.name, "publish") && command.count == 2);
+        cr_assert(bytes_equal(resp_take(&command), publish.channel));
+        cr_assert(bytes_equal(resp_take(&command), publish.payload));
+        cr_assert(bytes_equal(resp_tail(&command, publish.payload), publish.tail));
+    }
+    free(copy);
+    return taken > 0;
+}
+
+Test(resp, shortcut_for_publish_agrees_with_the_parser)
+{
+    char text[] = "*3\r\n$7\r\npublish\r\n$1\r\na\r\n$10\r\n0123\r\n6789\r\n";
+    size_t len = strlen(text);
+    struct resp_publish publish;
+
+    for (size_t cut = 1; cut <= len; cut++)
+        cr_assert_eq(is_usual_publish(text, cut), cut == len);
+    for (size_t i = 0; i < len; i++) {
+        for (int byte = 0; byte < 256; byte++) {
+            text[i] = (char)(text[i] + 1); /* the last round restores it */
+            is_usual_publish(text, len);
+        }
+    }
+    cr_assert_eq(resp_read_publish(&(struct resp_parser){.is_skipping = true}, &limits,
+                                   bytes_of_str(text), &publish),
+                 0);
+    limits.string_bytes_max = 9;
+    cr_assert_not(is_usual_publish(text, len));
+    limits.string_bytes_max = 10;
+    limits.command_bytes_max = (uint32_t)len - 1;
+    cr_assert_not(is_usual_publish(text, len));
+}
