@@ -262,7 +262,7 @@ natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within
 natter_add_test(system/lookupd/origin LABELS system clients lookupd slow COMMAND ${lookupd_test} origin.test.js)
 
 # Libraries and frameworks for Redis.
-foreach(name applications socket_io tools)
+foreach(name applications sentinel socket_io tools)
     natter_add_test(system/frameworks/${name} LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
         ${CMAKE_CURRENT_SOURCE_DIR}/frameworks/run ${name}.test.js)
