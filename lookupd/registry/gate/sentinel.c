@@ -66,6 +66,14 @@ static void publish(struct sentinel *s, const char *channel, const char *text)
     s->is_closing |= s->out.has_failed;
 }
 
+static void publish_state(struct sentinel *s, const char *channel, const char *address)
+{
+    char text[sizeof "master " + sizeof s->answer.name + sizeof s->answer.address];
+
+    snprintf(text, sizeof text, "master %s %s", s->answer.name, address);
+    publish(s, channel, text);
+}
+
 /* Sends a client whose node is down to another, if there is one. +sdown comes with each +switch-master, even if the
  * client has had it before: node-redis asks again only after the former. */
 static void move_client(struct sentinel *s, bool is_news)
@@ -77,9 +85,8 @@ static void move_client(struct sentinel *s, bool is_news)
 
     if (old.address[0] == '\0' || (!has_node && !is_news))
         return;
-    snprintf(text, sizeof text, "master %s %s", old.name, old.address);
-    publish(s, is_back ? "-sdown" : "+sdown", text);
-    snprintf(text, sizeof text, "%s %s %s", old.name, old.address, s->answer.address);
+    publish_state(s, is_back ? "-sdown" : "+sdown", old.address);
+    snprintf(text, sizeof text, "%s %s %s", s->answer.name, old.address, s->answer.address);
     if (has_node && !is_back)
         publish(s, "+switch-master", text);
 }
@@ -125,9 +132,9 @@ static void on_member_changed(void *arg, struct member *node)
     find_address(group->registry, node, node->redis_address);
     if (strcmp(old, node->redis_address) == 0)
         return;
-    for (size_t i = 0; old[0] != '\0' && i < SENTINEL_ANSWERS; i++) {
-        if (strcmp(group->answers[i].address, old) == 0)
-            group->answers[i].is_down = true;
+    if (old[0] != '\0') {
+        memcpy(group->left, old, sizeof old);
+        group->left_until_ns = group->registry->now_ns + SENTINEL_LEFT_NS;
     }
     for (struct sentinel *s = group->first; s != NULL; s = s->next) {
         if (s->subscription_count == 0 || s->is_closing)
@@ -140,20 +147,23 @@ static void on_member_changed(void *arg, struct member *node)
     }
 }
 
-/* Finds out where a client is that begins to subscribe. */
+/* Finds out where a client is that begins to subscribe. Its node may have left since it asked, so it hears of the last
+ * one that left. It gets no +switch-master for that: ioredis would connect and subscribe again, in a loop. */
 static void recall_answer(struct sentinel *s)
 {
-    struct sentinel_answer *last = &s->group->answers[s->answer.client % SENTINEL_ANSWERS];
+    const struct sentinels *group = s->group;
+    const struct sentinel_answer *last = &group->answers[s->answer.client % SENTINEL_ANSWERS];
+    bool has_asked = last->client == s->answer.client;
 
     s->answer = (struct sentinel_answer){.client = s->answer.client, .is_down = true};
+    memcpy(s->answer.address, group->left, sizeof group->left);
+    if (has_asked)
+        memcpy(s->answer.name, last->name, sizeof last->name);
     choose_node(s, &s->answer);
-    if (last->client != s->answer.client)
-        return;
-    memcpy(s->answer.name, last->name, sizeof last->name);
-    if (last->address[0] != '\0' && (last->is_down || last->rank < s->answer.rank))
-        s->answer = *last;
-    if (last->is_down) /* Only once: the client may ask another daemon, and subscribe here again. */
-        last->address[0] = '\0';
+    if (has_asked && last->address[0] != '\0' && last->rank < s->answer.rank)
+        s->answer.rank = last->rank;
+    if (group->registry->now_ns < group->left_until_ns)
+        publish_state(s, "+sdown", group->left);
 }
 
 /* --- commands --------------------------------------------------------------------------------- */
@@ -192,8 +202,6 @@ static void on_subscribe(struct sentinel *s, struct resp_command *command, const
     }
     if (is_first)
         recall_answer(s);
-    if (is_first && s->answer.is_down)
-        move_client(s, true);
 }
 
 static void end_subscription(struct sentinel *s, const char *verb, struct bytes name)

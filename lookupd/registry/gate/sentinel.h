@@ -17,11 +17,12 @@
 #include "lib/redis/resp.h"
 #include "lookupd/registry/members/member.h"
 
-#define SENTINEL_COMMAND_MAX 16384          /* bytes; a password may be a token */
-#define SENTINEL_OUT_MAX ((size_t)32 << 10) /* bytes */
-#define SENTINEL_SUBSCRIPTIONS_MAX 32       /* channels and patterns of a connection */
-#define SENTINEL_CHANNEL_MAX 48             /* bytes of each */
-#define SENTINEL_ANSWERS 1024               /* client addresses whose last answer is kept */
+#define SENTINEL_COMMAND_MAX 16384            /* bytes; a password may be a token */
+#define SENTINEL_OUT_MAX ((size_t)32 << 10)   /* bytes */
+#define SENTINEL_SUBSCRIPTIONS_MAX 32         /* channels and patterns of a connection */
+#define SENTINEL_CHANNEL_MAX 48               /* bytes of each */
+#define SENTINEL_ANSWERS 1024                 /* client addresses whose last answer is kept */
+#define SENTINEL_LEFT_NS (30 * 1000000000ULL) /* new subscribers hear of a node that has left */
 
 /* Where a client has been sent. */
 struct sentinel_answer {
@@ -59,6 +60,8 @@ struct sentinels {
     void (*wake)(void *owner);
     struct sentinel *first;
     uint64_t last_id;
+    char left[MEMBER_REDIS_ADDRESS_SIZE]; /* of the last node that has left */
+    uint64_t left_until_ns;
     /* For clients that ask on one connection, and subscribe on another. One address may displace another. */
     struct sentinel_answer answers[SENTINEL_ANSWERS];
 };

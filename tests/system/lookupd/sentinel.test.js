@@ -129,6 +129,12 @@ describe('a lookup daemon as a Sentinel', { concurrency: true }, () => {
         await assertSilent(client);
         const [second] = await addNodes(cluster, 1);
         await assertMoved(client, 'mine', first, second);
+
+        // Another program on the same machine has asked in between.
+        assert.equal(await ask(daemon), second.redisPort);
+        const late = await listen(daemon);
+        assert.deepEqual(await late.next(), event('+sdown', 'master', 'mine', addressOf(first)));
+        await assertSilent(late);
     }));
 
     it('closes clients that are silent or exceed a limit, and keeps the others', withCluster(async (cluster) => {
