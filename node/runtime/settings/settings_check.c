@@ -150,6 +150,23 @@ static void check_websocket(struct reading *r, const struct options *o)
     }
 }
 
+static void check_redis(struct reading *r, const struct options *o)
+{
+    struct conf_place port = reading_place(r, "redis.port", NULL);
+    struct conf_place other = reading_place(r, "redis.separator", "redis.host");
+
+    check_tls(r, o, "redis.tls", &o->redis_tls, false);
+    if (other.file == NULL)
+        other = reading_place(r, "redis.tls.cert_file", "redis.no_auth_user");
+    if (o->redis_port == 0 && port.file == NULL && other.file != NULL)
+        reading_report(r, false, other, "redis: the block has no port, so it has no effect");
+    if (o->redis_port != 0 && tls_is_configured(&o->tls) && !tls_is_configured(&o->redis_tls)) {
+        reading_report(r, false, port,
+                       "redis: this port is not encrypted, because tls does not apply to it; "
+                       "add a tls block within redis");
+    }
+}
+
 static void check_system_account(struct reading *r, const struct options *o)
 {
     if (o->no_system_account && o->system_account[0] != '\0') {
@@ -181,7 +198,7 @@ void settings_check(struct reading *r, const struct options *o)
     check_monitoring(r, o);
     check_websocket(r, o);
     check_tls(r, o, "tls", &o->tls, false);
-    check_tls(r, o, "redis.tls", &o->redis_tls, false);
+    check_redis(r, o);
     check_tls(r, o, "cluster.tls", &o->cluster_tls, true);
     check_tls(r, o, "leafnodes.tls", &o->leafnode_tls, false);
     check_sizes(r, o);

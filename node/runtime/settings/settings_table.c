@@ -638,6 +638,11 @@ static const struct unsupported_option unsupported_table[] = {
     {"connect_error_reports reconnect_error_reports",
      .ignored = "the node decides how often it logs failed connection attempts"},
 
+    /* Redis clients */
+    {"redis.authorization redis.password redis.requirepass",
+     .feature = "a login for the Redis port only",
+     .instead = "set a token or users in authorization, outside this block"},
+
     /* WebSocket */
     {"websocket.headers", .ignored = "responses have no additional headers"},
     {"websocket.authorization websocket.authentication",

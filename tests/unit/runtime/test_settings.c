@@ -256,6 +256,16 @@ Test(settings, reload_reports_each_warning_once)
     cr_expect_null(strstr(warning + 1, "has no password"), "%s", reload_text);
 }
 
+Test(settings, redis_block_without_port_or_tls_causes_a_warning)
+{
+    cr_assert_not_null(config("redis { port: 0, separator: \":\" }"));
+    cr_expect_str_empty(err_text);
+    cr_assert_not_null(config("redis { separator: \":\" }"));
+    cr_expect_not_null(strstr(err_text, "redis: the block has no port"), "%s", err_text);
+    config("redis { port: 6379 }, tls { cert_file: a, key_file: b }");
+    cr_expect_not_null(strstr(err_text, "redis: this port is not encrypted"), "%s", err_text);
+}
+
 Test(settings, jetstream_of_an_account_causes_a_warning)
 {
     cr_assert_not_null(config("accounts { A { jetstream: enabled }, B { jetstream: disabled } }"));
