@@ -266,6 +266,13 @@ static void refuse_unknown(struct redis_client *r, struct bytes name, struct buf
     uint64_t bit;
 
     redis_put_unknown_command(out, name);
+    if (bytes_start_with(name, bytes_of_str("\x16\x03"))) { /* a ClientHello */
+        log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
+                        (unsigned long long)c->peer.cid, c->peer.ip, c->peer.port,
+                        "the client begins TLS, but redis.tls is not set");
+        peer_close(&c->peer, STATUS_TLS_HANDSHAKE);
+        return;
+    }
     for (size_t i = 0; i < name.len && i < 32; i++)
         hash = (hash * 31 + ((unsigned char)name.data[i] | 0x20u)) % 61;
     bit = UINT64_C(1) << hash;

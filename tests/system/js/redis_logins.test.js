@@ -4,10 +4,11 @@
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { createHmac } = require('node:crypto');
+const { once } = require('node:events');
 const fs = require('node:fs');
 const tls = require('node:tls');
 const resp = require('../resp.js');
-const { freePort } = require('../support.js');
+const { freePort, until } = require('../support.js');
 const { admit, startService } = require('./callout.js');
 const { Key } = require('./operator.js');
 const { file, startNode, tlsBlock } = require('./ports.js');
@@ -92,4 +93,11 @@ it('with verify_and_map the certificate names the user', async (t) => {
     assert.equal(await converse(show('client'), 'PUBLISH a x', 'PUBLISH b x'), '0 -NOPERM');
     assert.equal(await converse(show('client'), 'HELLO 3', 'PUBLISH a x'), 'server 0');
     assert.equal(await converse(show('mail'), 'PING', 'AUTH CN=client x'), '-NOAUTH -WRONGPASS');
+});
+
+it('the log explains a client that begins TLS at a port without TLS', async (t) => {
+    const node = await start(t, '');
+    await once(tls.connect(node.redisPort, '127.0.0.1'), 'error');
+    await until(() => /client.handshake_failed .*redis.tls is not set/.test(node.log));
+    assert.doesNotMatch(node.log, /redis.unknown_command/);
 });
