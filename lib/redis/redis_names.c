@@ -103,13 +103,18 @@ bool redis_subject_to_channel(struct bytes subject, char separator, char *out,
 
 /* --- patterns --------------------------------------------------------------------------------- */
 
+static bool is_wildcard(char c)
+{
+    return c == '*' || c == '?' || c == '[';
+}
+
 struct bytes redis_pattern_to_subject(struct bytes pattern, char separator, char *out)
 {
     char *text = out + REDIS_SUBJECT_BYTES_MAX(pattern.len) - pattern.len;
     size_t len = 0;
     size_t i = 0;
 
-    for (; i < pattern.len && memchr("*?[", pattern.data[i], 3) == NULL; i++) {
+    for (; i < pattern.len && !is_wildcard(pattern.data[i]); i++) {
         i += pattern.data[i] == '\\' && i + 1 < pattern.len;
         text[len++] = pattern.data[i];
     }
