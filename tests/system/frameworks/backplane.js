@@ -114,7 +114,7 @@ class Backplane {
     }
 
     #nextPorts() {
-        const ports = this.nodes.map((node) => node.redisPort);
+        const ports = this.nodes.filter((node) => !node.isStarting).map((node) => node.redisPort);
         return this.#turn++ % 2 ? ports.reverse() : ports;
     }
 
@@ -122,14 +122,17 @@ class Backplane {
         for (const node of isRedis ? [] : this.nodes) {
             const countPeers = async () => new Set((await node.page('routez')).routes.map((route) => route.remote_id)).size;
             await until(async () => await countPeers() === this.nodes.length - 1, 'the node has all its routes');
+            await until(async () => (await fetch(`http://127.0.0.1:${node.httpPort}/readyz`)).ok, 'the node is ready');
         }
     }
 
-    // Replaces a node. <how> is 'stopGently' or 'kill'.
+    // Replaces a node. <how> is 'stopGently' or 'kill'. The new node gets clients when it is ready.
     async restart(node, how) {
         await node[how]();
+        node.isStarting = true;
         await node.start();
         await this.#untilJoined();
+        node.isStarting = false;
     }
 
     // Returns how many messages the nodes have received from each other.
