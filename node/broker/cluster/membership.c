@@ -556,12 +556,13 @@ static void compare_separators(const struct options *options, const struct route
     const char *theirs = route->info.redis.separator;
 
     if (options->redis_port != 0 && theirs != NULL &&
-        strcmp(theirs, options_redis_separator(options)) != 0)
+        strcmp(theirs, options_redis_separator(options)) != 0) {
         log_ratelimited(
             LOG_WARN, "redis.separator_differs",
             "peer=\"%s\" theirs=\"%.8s\" ours=\"%s\" text=\"Redis clients of the two nodes miss "
             "each other's messages; give all nodes the same redis.separator\"",
             route_name(route), theirs, options_redis_separator(options));
+    }
 }
 
 static void register_route(struct cluster *cluster, struct route *route)
