@@ -12,6 +12,8 @@ const resp = require('../resp.js');
 const { freePort } = require('../support.js');
 const { until, withCluster } = require('./cluster.js');
 
+const TLS = tlsBlock(); // making the keys blocks this process, so do it before any test waits
+
 // Starts a node with <options>, and <redis> in its "redis" block.
 async function startNode(cluster, options = '', redis = '') {
     const [redisPort, httpPort] = [await freePort(), await freePort()];
@@ -89,7 +91,7 @@ describe('the Redis port', { concurrency: 3 }, () => {
     }));
 
     it('begins with TLS, also behind a PROXY header, and keeps its clients when it reloads', withCluster(async (cluster) => {
-        const node = await startNode(cluster, 'proxy_protocol: true', tlsBlock());
+        const node = await startNode(cluster, 'proxy_protocol: true', TLS);
         const plain = await resp.connect(node.redisPort);
         await plain.send('PING');
         assert.equal(await plain.closed(), '');
@@ -99,7 +101,7 @@ describe('the Redis port', { concurrency: 3 }, () => {
         assert.equal(await client.call('PING'), '+PONG');
         assert.deepEqual((await redisClients(node)).map((c) => [c.ip, Boolean(c.tls_version)]), [['192.0.2.1', true]]);
         assert.ok((await node.page('varz')).redis.tls_cert_not_after);
-        await node.reload('proxy_protocol: true, max_payload: 1000', tlsBlock());
+        await node.reload('proxy_protocol: true, max_payload: 1000', TLS);
         assert.equal(await client.call('PING'), '+PONG');
     }));
 
