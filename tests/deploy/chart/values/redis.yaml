@@ -1,4 +1,4 @@
-redis: {enabled: true}
+redis: {enabled: true, sentinel: true}
 tls:
   clients: {enabled: true, secretName: clients}
 config:
