@@ -141,10 +141,11 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
                    struct member *best[CHOICE_MAX])
 {
     const struct member *like = wish->cluster.len == 0 ? find_largest_cluster(registry) : NULL;
+    const size_t count_max = wish->count;
     struct candidate candidates[CHOICE_MAX];
     size_t count = 0;
 
-    assert(wish->count > 0 && wish->count <= CHOICE_MAX);
+    assert(count_max > 0 && count_max <= CHOICE_MAX);
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         struct candidate candidate = {
             .member = m,
@@ -155,7 +156,7 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
         };
 
         if (is_eligible(registry, wish, like, m))
-            count = insert_candidate(candidates, count, wish->count, &candidate);
+            count = insert_candidate(candidates, count, count_max, &candidate);
     }
     for (size_t i = 0; i < count; i++)
         best[i] = candidates[i].member;
