@@ -39,6 +39,15 @@ typedef bool redis_handler(struct redis_client *r, struct resp_command *command,
 /* Sends <out> now, and empties it. Closes the client if <out> has failed. */
 void redis_send(struct redis_client *r, struct buffer *out);
 
+/* The memory of an unfinished command. It counts like that of the client's subscriptions. Begins as zeros. */
+struct redis_charge {
+    struct account *payer; /* held, since the client may change its account */
+    uint64_t bytes;
+};
+
+/* Replaces the amount. Set it to 0 in the end. */
+void redis_set_charge(struct redis_client *r, struct redis_charge *charge, uint64_t bytes);
+
 /* Switches between RESP2 and RESP3, also for the messages of its subscriptions. */
 void redis_set_protocol(struct redis_client *r, bool is_resp3);
 

@@ -28,6 +28,8 @@ struct redis_pubsub {
     struct resp_command arguments; /* their text follows */
     struct buffer out;             /* the elements of the answer so far */
     size_t element_count;
+    struct redis_charge charge; /* set in each pause */
+    size_t bytes;               /* that it has allocated, without <out> */
 
     const struct count_question *question; /* that it waits for */
     uint64_t subscribers;                  /* of the current channel */
@@ -118,6 +120,7 @@ static void note_name(struct redis_pubsub *s, struct bytes name)
         free(copy);
         s->out.has_failed = true;
     }
+    s->bytes += 3 * sizeof *copy + name.len; /* with its share of the table */
     resp_put_string(&s->out, name);
     s->element_count++;
 }
@@ -183,8 +186,10 @@ static void run_subcommand(struct redis_client *r)
     while (!p->is_closing && r->pubsub->subcommand->advance(r)) {
         if (step_is_over(p->shard, 1))
             client_session_yield(&r->client);
-        if (p->is_suspended)
+        if (p->is_suspended) {
+            redis_set_charge(r, &r->pubsub->charge, r->pubsub->bytes + r->pubsub->out.cap);
             return;
+        }
     }
     send_answer(p, r->pubsub);
     redis_pubsub_end(r);
@@ -200,7 +205,8 @@ static void begin_subcommand(struct redis_client *r, const struct subcommand *su
         peer_close(&r->client.peer, STATUS_OUT_OF_MEMORY);
         return;
     }
-    *s = (struct redis_pubsub){.subcommand = subcommand, .arguments = *arguments};
+    *s = (struct redis_pubsub){
+        .subcommand = subcommand, .arguments = *arguments, .bytes = sizeof *s + rest.len};
     s->arguments.rest.data = memcpy(s->text, rest.data, rest.len);
     buffer_init(&s->out, SIZE_MAX / 4);
     r->pubsub = s;
@@ -253,6 +259,7 @@ void redis_pubsub_end(struct redis_client *r)
         return;
     for (uint32_t at = 0; (name = table_next(&r->pubsub->found, &at)) != NULL;)
         free(name);
+    redis_set_charge(r, &r->pubsub->charge, 0);
     table_fini(&r->pubsub->found);
     buffer_fini(&r->pubsub->out);
     free(r->pubsub);

@@ -2,6 +2,7 @@
 
 #include "lib/redis/redis_commands.h"
 #include "lib/redis/redis_names.h"
+#include "node/broker/account/accounts.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/login/login_rate_limit.h"
@@ -31,6 +32,7 @@ struct redis_transaction {
     bool is_spoiled;   /* EXEC fails, so nothing is kept */
     bool is_running;
     struct buffer answers;
+    struct redis_charge charge; /* for <answers> */
 };
 
 static bool is_queuing(const struct redis_client *r)
@@ -47,6 +49,21 @@ void redis_send(struct redis_client *r, struct buffer *out)
     else if (out->len > 0)
         peer_send(&r->client.peer, buffer_bytes(out));
     out->len = 0;
+}
+
+void redis_set_charge(struct redis_client *r, struct redis_charge *charge, uint64_t bytes)
+{
+    if (bytes == charge->bytes)
+        return;
+    if (charge->bytes == 0) {
+        charge->payer = r->client.account;
+        account_hold(charge->payer);
+    }
+    r->client.subscription_bytes += bytes - charge->bytes;
+    atomic_fetch_add(&charge->payer->subscription_bytes, bytes - charge->bytes);
+    charge->bytes = bytes;
+    if (bytes == 0)
+        account_release(charge->payer);
 }
 
 void redis_set_protocol(struct redis_client *r, bool is_resp3)
@@ -135,8 +152,10 @@ static bool publish(struct redis_client *r, const struct resp_publish *message,
 
 static void end_transaction(struct redis_client *r)
 {
-    if (r->transaction != NULL)
-        buffer_fini(&r->transaction->answers);
+    if (r->transaction == NULL)
+        return;
+    redis_set_charge(r, &r->transaction->charge, 0);
+    buffer_fini(&r->transaction->answers);
     free(r->transaction);
     r->transaction = NULL;
 }
@@ -455,6 +474,8 @@ static size_t redis_input(struct peer *p, struct bytes bytes, struct block *hold
             client_session_yield(&r->client);
         }
     }
+    if (r->transaction != NULL)
+        redis_set_charge(r, &r->transaction->charge, r->transaction->answers.cap);
     buffer_fini(&in.out);
     client_session_end_input(&r->client);
     return bytes.len - in.rest.len - kept_bytes(r);

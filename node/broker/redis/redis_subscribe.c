@@ -90,8 +90,7 @@ struct action {
 /* An unfinished command. */
 struct redis_subscribing {
     const struct action *action;
-    struct account *payer; /* its memory counts like that of subscriptions there */
-    uint64_t bytes;
+    struct redis_charge charge;
     uint32_t count;       /* of <sids>; 0: it ends all subscriptions of its kind */
     uint32_t checked;     /* sids so far */
     uint32_t at;          /* the next sid; without any, a place in the client's table */
@@ -309,11 +308,8 @@ static void begin_command(struct redis_client *r, const struct action *action,
         peer_close(&r->client.peer, STATUS_OUT_OF_MEMORY);
         return;
     }
-    *s = (struct redis_subscribing){
-        .action = action, .payer = r->client.account, .bytes = bytes, .count = names.count};
-    account_hold(s->payer); /* a reload can move the client to another account */
-    atomic_fetch_add(&s->payer->subscription_bytes, bytes);
-    r->client.subscription_bytes += bytes;
+    *s = (struct redis_subscribing){.action = action, .count = names.count};
+    redis_set_charge(r, &s->charge, bytes);
     buffer_init(&s->buffer, SIZE_MAX / 4);
     text = (char *)s->sids + list_bytes;
     for (uint32_t i = 0; i < s->count; i++) {
@@ -371,9 +367,7 @@ void redis_subscribe_end(struct redis_client *r)
 
     if (s == NULL)
         return;
-    r->client.subscription_bytes -= s->bytes;
-    atomic_fetch_sub(&s->payer->subscription_bytes, s->bytes);
-    account_release(s->payer);
+    redis_set_charge(r, &s->charge, 0);
     table_fini(&s->added);
     buffer_fini(&s->buffer);
     free(s);

@@ -104,13 +104,16 @@ Test(redis_session, transaction_publishes_only_at_exec)
 Test(redis_session, no_message_stands_within_the_answer_of_a_throttled_exec)
 {
     struct client *c;
+    uint64_t bytes;
 
     configure(USERS("limits { max_messages_per_second: 1 }"));
     c = join_redis();
     ask(c, "HELLO 3 AUTH u x\nSUBSCRIBE a\nMULTI\nPUBLISH a 1\nPUBLISH a 2\n");
     cr_assert_str_eq(ask(c, "EXEC\nPING\n"), MESSAGE("1"));
+    bytes = c->subscription_bytes; /* with the answers so far */
     pass(2);
     cr_assert_str_eq(heard(c), MESSAGE("2") "*2\r\n:1\r\n:1\r\n+PONG\r\n");
+    cr_assert_lt(c->subscription_bytes, bytes);
 }
 
 /* The runtime copies the rest of the input whenever a part is consumed: up to 8 MiB for each pause. */

@@ -123,3 +123,22 @@ Test(redis_subscribe, many_patterns_take_few_steps_each_for_a_long_subject)
     cr_assert_eq(format->filter(&fixture.options, sub, bytes_of_str("x.aaaaaaaab"), &steps),
                  FILTER_ACCEPTS);
 }
+
+Test(redis_subscribe, unfinished_pubsub_counts_as_memory_of_the_account)
+{
+    uint64_t before;
+
+    begin_long_subscribe();
+    finish_command();
+    before = atomic_load(&reader->account->subscription_bytes);
+    reader = join_saying(1, NULL);
+    fixture_share();
+    fixture.work_ns_a_reading = 500 * CLOCK_NS_A_MS;
+    say(reader, "PUBSUB CHANNELS\r\n");
+    fixture.work_ns_a_reading = 0;
+    cr_assert(reader->peer.is_suspended);
+    cr_assert_gt(atomic_load(&reader->account->subscription_bytes), before);
+    finish_command();
+    cr_assert_eq(count_of(heard(reader), "$4\r\nn"), MANY);
+    cr_assert_eq(atomic_load(&reader->account->subscription_bytes), before);
+}
