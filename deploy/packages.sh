@@ -26,6 +26,8 @@ packages_test=(
     clang-format-19 clang-tidy     # 19: in Debian 12 and 13; other versions arrange some lines differently
     nats-server
     redis-server redis-tools   # the reference for Redis clients; redis-cli
+    mosquitto                  # the reference for MQTT clients
+    mosquitto-clients          # mosquitto_pub and mosquitto_sub
     nodejs npm ca-certificates # the official JavaScript clients
     gnutls-bin                 # another implementation of TLS
     bind9-dnsutils             # dig
@@ -57,6 +59,7 @@ packages_full=(
     beanstalkd            # the benchmark of work queues
     python3-redis python3-channels-redis python3-socketio python3-requests # Redis clients and frameworks
     ruby-actioncable ruby-redis php-cli php-redis
+    python3-paho-mqtt     # an MQTT client
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
     qemu-user-static      # programs for arm64
