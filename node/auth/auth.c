@@ -353,6 +353,8 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
 {
     r->auth->redis_no_auth_user =
         find_no_auth_user(r, sources->redis_no_auth_user, sources->redis_no_auth_user_place);
+    r->auth->mqtt_no_auth_user =
+        find_no_auth_user(r, sources->mqtt_no_auth_user, sources->mqtt_no_auth_user_place);
     if (sources->maps_certificates || r->auth->trust != NULL)
         return;
     r->auth->no_auth_user =

@@ -84,6 +84,7 @@ struct auth {
     bool maps_certificates;            /* verify_and_map: the certificate names the user */
     const struct user *no_auth_user; /* for clients without credentials; NULL: they are rejected */
     const struct user *redis_no_auth_user;  /* replaces it for Redis clients; or NULL */
+    const struct user *mqtt_no_auth_user;   /* the same for MQTT clients */
     char decoy[PASSWORD_HASH_SIZE];         /* a hash to check unknown names against; or "" */
     int64_t timeout_ns;                     /* for a client to send its credentials */
     struct permissions *permissions;        /* all of them, linked by <next> */
@@ -117,6 +118,8 @@ struct auth_sources {
     struct conf_place no_auth_user_place;
     const char *redis_no_auth_user;
     struct conf_place redis_no_auth_user_place;
+    const char *mqtt_no_auth_user;
+    struct conf_place mqtt_no_auth_user_place;
     const char *system_account; /* NULL or empty: AUTH_SYSTEM_ACCOUNT */
     struct conf_place system_account_place;
     bool no_system_account; /* only use AUTH_SYSTEM_ACCOUNT if it is among <accounts> */
@@ -159,6 +162,9 @@ void auth_free(struct auth *auth);
 static inline const struct user *auth_no_auth_user(const struct auth *auth,
                                                    enum connection_type type)
 {
+    if ((type & (CONNECTION_MQTT | CONNECTION_MQTT_WEBSOCKET)) != 0 &&
+        auth->mqtt_no_auth_user != NULL)
+        return auth->mqtt_no_auth_user;
     return type == CONNECTION_REDIS && auth->redis_no_auth_user != NULL ? auth->redis_no_auth_user
                                                                         : auth->no_auth_user;
 }

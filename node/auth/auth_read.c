@@ -148,7 +148,7 @@ unsigned user_connection_type(const char *name)
         enum connection_type type;
     } types[] = {{"STANDARD", CONNECTION_STANDARD}, {"WEBSOCKET", CONNECTION_WEBSOCKET},
                  {"LEAFNODE", CONNECTION_LEAFNODE}, {"LEAFNODE_WS", CONNECTION_LEAFNODE_WEBSOCKET},
-                 {"MQTT", CONNECTION_OTHER},        {"MQTT_WS", CONNECTION_OTHER},
+                 {"MQTT", CONNECTION_MQTT},         {"MQTT_WS", CONNECTION_MQTT_WEBSOCKET},
                  {"IN_PROCESS", CONNECTION_OTHER},  {"HTTP", CONNECTION_HTTP},
                  {"REDIS", CONNECTION_REDIS}};
 
@@ -254,7 +254,7 @@ static void check_user(struct auth_reading *r, struct user *user)
     if (user->connection_types == CONNECTION_OTHER) {
         auth_warn(r, user->place,
                   "this user cannot log in: natter-node has only the connection types STANDARD, "
-                  "WEBSOCKET, HTTP, REDIS, LEAFNODE and LEAFNODE_WS");
+                  "WEBSOCKET, HTTP, REDIS, MQTT, MQTT_WS, LEAFNODE and LEAFNODE_WS");
     }
     if (strlen(user->name) > AUTH_USER_NAME_MAX)
         auth_report(r, user->place, "expected a user's name of up to %d bytes", AUTH_USER_NAME_MAX);

@@ -21,11 +21,13 @@ struct rate_limit;
 enum connection_type {
     CONNECTION_STANDARD = 1,
     CONNECTION_WEBSOCKET = 2,
-    CONNECTION_OTHER = 4, /* a type that natter does not support */
+    CONNECTION_MQTT = 4,
     CONNECTION_LEAFNODE = 8,
     CONNECTION_LEAFNODE_WEBSOCKET = 16,
     CONNECTION_HTTP = 32,
-    CONNECTION_REDIS = 64
+    CONNECTION_REDIS = 64,
+    CONNECTION_MQTT_WEBSOCKET = 128,
+    CONNECTION_OTHER = 256 /* a type that natter does not support, so no connection has it */
 };
 
 enum auth_kind {

@@ -26,7 +26,15 @@
 #define LOOKUPD_PORT 4160
 
 /* The ports that clients connect to. Each has a row in client/client_protocol.c. */
-enum port_kind { PORT_NATS, PORT_WEBSOCKET, PORT_HTTP, PORT_REDIS, PORT_KINDS };
+enum port_kind {
+    PORT_NATS,
+    PORT_WEBSOCKET,
+    PORT_HTTP,
+    PORT_REDIS,
+    PORT_MQTT,
+    PORT_MQTT_WEBSOCKET,
+    PORT_KINDS
+};
 
 /* The layer that carries the text of NATS on a connection. TLS may lie below each of them. */
 enum transport { TRANSPORT_TCP, TRANSPORT_WEBSOCKET };
@@ -124,6 +132,15 @@ struct options {
     struct tls_settings redis_tls;
     char *redis_no_auth_user; /* empty: <no_auth_user> */
     int64_t redis_separator;  /* see options_redis_separator() */
+
+    /* the port for MQTT clients */
+    char *mqtt_host;
+    int64_t mqtt_port; /* 0: none; -1: any free port */
+    struct tls_settings mqtt_tls;
+    bool mqtt_tls_names_users;       /* like <tls_names_users> */
+    char *mqtt_no_auth_user;         /* empty: <no_auth_user> */
+    int64_t mqtt_max_retained;       /* messages of one account */
+    int64_t mqtt_max_retained_bytes; /* their size */
 
     /* monitoring over HTTP and HTTPS */
     char *http_host;   /* empty: the same as <host> */

@@ -43,12 +43,19 @@ static struct port_options websocket_options(const struct options *o)
 }
 
 /* These clients come through the WebSocket port, so there is nothing to open. */
-static struct port_options http_options(const struct options *o)
+static struct port_options guest_options(const struct options *o)
 {
     struct port_options port = websocket_options(o);
 
     port.port = 0;
     port.tls = &without_tls;
+    return port;
+}
+
+static struct port_options http_options(const struct options *o)
+{
+    struct port_options port = guest_options(o);
+
     if (port.ping_interval_ns > HTTP_PING_INTERVAL_NS_MAX)
         port.ping_interval_ns = HTTP_PING_INTERVAL_NS_MAX;
     return port;
@@ -60,6 +67,17 @@ static struct port_options redis_options(const struct options *o)
                                  .port = o->redis_port,
                                  .advertise = o->redis_advertise,
                                  .tls = o->redis_port == 0 ? &without_tls : &o->redis_tls,
+                                 .tls_first_ns = TLS_FIRST_ALWAYS,
+                                 .ping_interval_ns = o->ping_interval_ns,
+                                 .proxies = proxies_of(o)};
+}
+
+static struct port_options mqtt_options(const struct options *o)
+{
+    return (struct port_options){.host = o->mqtt_host,
+                                 .port = o->mqtt_port,
+                                 .tls = o->mqtt_port == 0 ? &without_tls : &o->mqtt_tls,
+                                 .tls_is_optional = o->allow_non_tls,
                                  .tls_first_ns = TLS_FIRST_ALWAYS,
                                  .ping_interval_ns = o->ping_interval_ns,
                                  .proxies = proxies_of(o)};
@@ -103,6 +121,24 @@ const struct client_protocol client_protocols[PORT_KINDS] = {
                     .urls_name = "urls",
                     .urls_offset = offsetof(struct server_info, redis.urls),
                     .options = redis_options},
+    [PORT_MQTT] = {.name = "mqtt",
+                   .label = "mqtt",
+                   .connection_type = CONNECTION_MQTT,
+                   .transport = TRANSPORT_TCP,
+                   .has_own_protocol = true,
+                   .hides_pings = true,
+                   .scheme = "mqtt",
+                   .tls_scheme = "mqtts",
+                   .options = mqtt_options},
+    [PORT_MQTT_WEBSOCKET] = {.name = "mqtt",
+                             .label = "mqtt_websocket",
+                             .connection_type = CONNECTION_MQTT_WEBSOCKET,
+                             .transport = TRANSPORT_WEBSOCKET,
+                             .has_own_protocol = true,
+                             .hides_pings = true,
+                             .scheme = "ws",
+                             .tls_scheme = "wss",
+                             .options = guest_options},
 };
 
 struct server_urls client_protocol_urls(enum port_kind kind, const struct server_info *info)

@@ -49,6 +49,11 @@ struct client_protocol {
 /* Indexed by enum port_kind. */
 extern const struct client_protocol client_protocols[PORT_KINDS];
 
+static inline bool client_protocol_is_mqtt(enum port_kind kind)
+{
+    return kind == PORT_MQTT || kind == PORT_MQTT_WEBSOCKET;
+}
+
 /* Returns the URLs that another node's <info> advertises for this kind of port. The list may be empty. */
 struct server_urls client_protocol_urls(enum port_kind kind, const struct server_info *info);
 

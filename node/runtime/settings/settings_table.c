@@ -18,6 +18,7 @@ enum section {
     SECTION_TLS,
     SECTION_WEBSOCKET,
     SECTION_REDIS,
+    SECTION_MQTT,
     SECTION_MONITORING,
     SECTION_RESOURCES,
     SECTION_LOG,
@@ -36,6 +37,7 @@ static const char *const sections[SECTION_COUNT] = {
     [SECTION_LOG] = "Logging",           [SECTION_ACCESS] = "Authentication and accounts",
     [SECTION_LIMITS] = "Limits",         [SECTION_TIME] = "Timeouts and shutdown",
     [SECTION_CLUSTER] = "Cluster",       [SECTION_LEAFNODES] = "Leaf nodes",
+    [SECTION_MQTT] = "MQTT clients",
 };
 
 static const struct option_word handshake_words[] = {
@@ -159,6 +161,26 @@ static const struct option options_table[] = {
      .help = "The character of a channel that becomes the dot of its subject. All nodes need the "
              "same one"},
     TLS_OPTIONS("redis.tls.", SECTION_REDIS, redis_tls, TLS_NO_FLAG),
+
+    /* MQTT clients */
+    {"mqtt.listen", NULL, NULL, NULL, SECTION_MQTT, OPTION_LISTEN, 0, .default_label = "disabled",
+     .help = "Host and port for MQTT clients, written as in listen. Sets mqtt.host and mqtt.port"},
+    {"mqtt.host", "net", NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_host),
+     .default_text = "0.0.0.0", .help = "Listen for MQTT clients on this address or host name"},
+    {"mqtt.port", NULL, "mqtt_port", "<port>", SECTION_MQTT, OPTION_INTEGER, FIELD(mqtt_port),
+     .min = -1, .max = 65535, .default_label = "disabled",
+     .help = "Listen for MQTT clients on this port, and at /mqtt on the WebSocket port; 1883 is "
+             "usual, or 8883 with TLS, and -1 picks a free one"},
+    {"mqtt.no_auth_user", NULL, NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_no_auth_user),
+     .default_label = "the value of no_auth_user", .is_reloadable = true,
+     .help = "Treat MQTT clients without credentials as this user"},
+    {"mqtt.max_retained", NULL, NULL, NULL, SECTION_MQTT, OPTION_INTEGER, FIELD(mqtt_max_retained),
+     .default_number = 10000, .min = 0, .max = INT32_MAX, .is_reloadable = true,
+     .help = "Keep at most this many retained messages for each account"},
+    {"mqtt.max_retained_bytes", NULL, NULL, NULL, SECTION_MQTT, OPTION_SIZE,
+     FIELD(mqtt_max_retained_bytes), .default_number = 64 * MIB, .min = 0, .max = 1024 * GIB,
+     .is_reloadable = true, .help = "Limit the size of the retained messages of each account"},
+    TLS_OPTIONS("mqtt.tls.", SECTION_MQTT, mqtt_tls, TLS_NO_FLAG),
 
     /* monitoring */
     {"http", NULL, NULL, NULL, SECTION_MONITORING, OPTION_LISTEN, 0, .prefix = "http_",
@@ -592,14 +614,15 @@ static const struct block_alias block_aliases[] = {
     {"ws", "websocket"}, {"leaf", "leafnodes"}, {NULL, NULL}};
 
 #define IN_EACH_TLS(key)                                                                           \
-    "tls." key " websocket.tls." key " redis.tls." key " cluster.tls." key " leafnodes.tls." key
+    "tls." key " websocket.tls." key " redis.tls." key " mqtt.tls." key " cluster.tls." key        \
+    " leafnodes.tls." key
 #define OF_WINDOWS(tls)                                                                            \
     tls "cert_store " tls "cert_match_by " tls "cert_match " tls "cert_match_skip_invalid " tls    \
         "ca_certs_match "
 
 static const struct unsupported_option unsupported_table[] = {
     /* encryption */
-    {"tls.insecure websocket.tls.insecure redis.tls.insecure",
+    {"tls.insecure websocket.tls.insecure redis.tls.insecure mqtt.tls.insecure",
      .ignored = "set tls.verify to choose whether clients need a certificate"},
     {"tls.verify_cert_and_check_known_urls websocket.tls.verify_cert_and_check_known_urls",
      .feature = "clients whose certificate names the host of a route",
@@ -643,6 +666,16 @@ static const struct unsupported_option unsupported_table[] = {
      .feature = "a login for the Redis port only",
      .instead = "set a token or users in authorization, outside this block"},
 
+    /* MQTT clients */
+    {"mqtt.ack_wait mqtt.ackwait mqtt.max_ack_pending mqtt.max_pending mqtt.max_inflight "
+     "mqtt.js_api_timeout mqtt.api_timeout mqtt.js_domain mqtt.stream_replicas "
+     "mqtt.consumer_replicas mqtt.consumer_memory_storage mqtt.consumer_inactive_threshold "
+     "mqtt.consumer_auto_cleanup",
+     .ignored = "natter-node stores no sessions, so a device misses the messages that are "
+                "published while it is away"},
+    {"mqtt.reject_qos2_publish mqtt.downgrade_qos2_subscribe",
+     .ignored = "the node accepts every QoS, and delivers with QoS 0"},
+
     /* WebSocket */
     {"websocket.headers", .ignored = "responses have no additional headers"},
     {"websocket.authorization websocket.authentication",
@@ -679,8 +712,6 @@ static const struct unsupported_option unsupported_table[] = {
     {"gateway", .feature = "gateways",
      .instead = "connect all servers as one cluster, with cluster.routes, and set zone to the "
                 "location of each"},
-    {"mqtt", .feature = "MQTT",
-     .instead = "keep a nats-server for MQTT devices, or use a NATS client on them"},
     {"proxies", .ignored = "clients behind a proxy are treated like all others"},
     {"server_metadata", .ignored = "monitoring only shows server_tags"},
     {"feature_flags", .ignored = "these flags belong to nats-server"},
