@@ -86,6 +86,12 @@ static void refuse_payload(struct redis_client *r, struct buffer *out)
     resp_put_error(out, "ERR message is larger than max_payload (%u bytes)", p->limits.payload_max);
 }
 
+static void refuse_channel(struct redis_client *r, struct buffer *out)
+{
+    lost_count_one(&r->client.peer, LOSS_TOO_LARGE, r->client.account, bytes_of("", 0));
+    resp_put_error(out, "ERR channel name is too long");
+}
+
 /* False if the message has to wait for a rate limit. */
 static bool publish_event(struct redis_client *r, struct event *e, struct block *holder,
                           struct buffer *out)
@@ -137,7 +143,7 @@ static bool publish(struct redis_client *r, const struct resp_publish *message,
     if (subject == NULL)
         out.has_failed = true;
     else if (e.subject.len > p->limits.control_line_max)
-        resp_put_error(&out, "ERR channel name is too long");
+        refuse_channel(r, &out);
     else if (e.payload.len > p->limits.payload_max)
         refuse_payload(r, &out);
     else
@@ -334,8 +340,9 @@ static void refuse_large(struct redis_client *r, const struct command_row *row,
         resp_put_error(out, "NOAUTH Authentication required.");
     else if (publishes && command->count == 1)
         refuse_payload(r, out);
-    else if (command->count == 0 && row != NULL &&
-             (publishes || strstr(row->name, "subscribe") != NULL))
+    else if (publishes && command->count == 0)
+        refuse_channel(r, out);
+    else if (command->count == 0 && row != NULL && strstr(row->name, "subscribe") != NULL)
         resp_put_error(out, "ERR channel name is too long");
     else
         resp_put_error(out, "ERR command is too large");

@@ -91,6 +91,15 @@ for (const max of [100, 1 << 20]) {
     });
 }
 
+test('a message to a channel with too long a name is counted', async (t) => {
+    const node = await start(t, 'max_control_line: 1000, max_payload: 2000');
+    const client = await node.connect();
+    for (const channel of ['a'.repeat(1001), ' '.repeat(400), 'a'.repeat(2001)]) {
+        assert.equal(await client.call('PUBLISH', channel, 'x'), '-ERR channel name is too long');
+    }
+    await until(async () => await node.lost('too_large') === 3);
+});
+
 test('SET fails, also in a transaction, and the log names it once', async (t) => {
     const node = await start(t);
     const client = await node.connect();
