@@ -106,6 +106,7 @@ BEGIN {
     layer("lib/websocket", nats " " net)
     layer("lib/http_nats", nats " " net)
     layer("lib/redis", base)
+    layer("lib/mqtt", base)
     settings = layer("lib/process", net " lib/json")
     settings = layer("lib/settings", settings)
 
