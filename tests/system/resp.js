@@ -39,6 +39,7 @@ function decode(text, at = 0) {
 }
 
 class Client {
+    decode = decode; // mqtt.js replaces it
     unread = '';
     isClosed = false;
     #wake = () => {};
@@ -65,7 +66,7 @@ class Client {
     }
 
     async #take() {
-        const { value, end } = await this.#until(() => decode(this.unread));
+        const { value, end } = await this.#until(() => this.decode(this.unread));
         const text = this.unread.slice(0, end);
         this.unread = this.unread.slice(end);
         return { value, text };
@@ -87,9 +88,9 @@ class Client {
 }
 
 // <options> are those of net.connect(), such as host and localAddress.
-function connect(port, options = {}) {
+function connect(port, options = {}, Class = Client) {
     return new Promise((resolve, reject) => {
-        const socket = net.connect({ port, host: '127.0.0.1', ...options }, () => resolve(new Client(socket)));
+        const socket = net.connect({ port, host: '127.0.0.1', ...options }, () => resolve(new Class(socket)));
         socket.once('error', reject);
     });
 }
