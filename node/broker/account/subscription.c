@@ -9,7 +9,8 @@ struct subscription *subscription_new(struct peer *peer, const struct subscripti
     struct bytes pattern = request->pattern;
     struct bytes sid = request->sid;
     struct bytes queue = request->queue;
-    size_t size = offsetof(struct subscription, text) + pattern.len + sid.len + queue.len;
+    size_t size = offsetof(struct subscription, text) + pattern.len + sid.len + queue.len +
+                  request->extra_bytes;
     struct subscription *sub = malloc(size < sizeof *sub ? sizeof *sub : size);
 
     if (sub == NULL)

@@ -60,6 +60,12 @@ static inline struct bytes subscription_queue(const struct subscription *sub)
                     sub->entry.owned[SUBSCRIPTION_QUEUE_LEN]);
 }
 
+/* Returns where the <extra_bytes> of its request begin in <text>. They are not initialised. Only its shard. */
+static inline size_t subscription_extra(const struct subscription *sub)
+{
+    return (size_t)(subscription_queue(sub).data - sub->text) + subscription_queue(sub).len;
+}
+
 /* The <weight> of a subscription of a route or leaf node, with 1 for INTEREST_WEIGHT_SILENT. */
 static inline uint32_t subscription_weight(const struct subscription *sub)
 {
@@ -102,6 +108,8 @@ struct subscription_request {
     struct bytes pattern;
     struct bytes sid;
     struct bytes queue;
+    uint8_t extra_bytes; /* see subscription_extra() */
+    bool skips_stored;   /* a client wants no last values */
 };
 
 /* Estimated memory for a subscription, with its places in tables and in the tree of wildcards. */

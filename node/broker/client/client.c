@@ -303,7 +303,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 
         st = stream_import_add(&importer, sub);
     }
-    if (st == STATUS_OK)
+    if (st == STATUS_OK && !request->skips_stored)
         st = replay_begin(c, sub);
     if (st != STATUS_OK)
         client_drop_subscription(c, sub);

@@ -15,6 +15,7 @@
 #include "node/broker/login/login.h"
 
 struct account;
+struct frame;
 struct permission_cache;
 struct slow_rules;
 struct subscription;
@@ -65,8 +66,8 @@ enum filter_result { FILTER_REJECTS, FILTER_ACCEPTS, FILTER_UNDECIDED };
 /* Bytes that the prefix of a format needs besides batch_prefix_len(). */
 #define FORMAT_PREFIX_EXTRA 48
 
-/* How a client with another protocol than NATS receives messages: a prefix, then "<size>CRLF<payload>CRLF". It gets
- * neither headers nor reply subjects, and has no queue groups. */
+/* How a client with another protocol than NATS receives messages: a prefix, then "<size>CRLF<payload>CRLF",
+ * or else frames (output/batch.h). It gets neither headers nor reply subjects. */
 struct message_format {
     /* Whether <sub> receives messages to <subject>, which its pattern matches. Adds its work to *steps. The result
      * must depend on nothing else that can change. Any shard, with its own <options>, while the account is locked. */
@@ -76,8 +77,13 @@ struct message_format {
      * the sid and first_byte(). */
     size_t (*write_prefix)(const struct subscription *sub, struct bytes subject, char *out);
     /* The first byte of each message: a printable one, which may differ between versions of the protocol. When it
-     * changes, call client_regroup(). */
+     * changes, call client_regroup(). NULL with frames. */
     char (*first_byte)(const struct peer *p);
+    /* NULL without frames. Subscriptions with the same prefix and <variant> of their frame share the bytes of their
+     * messages. When it changes, call client_touch_subscription(). Only the client's shard. */
+    struct frame (*frame)(const struct subscription *sub);
+    /* Whether <sub> gets the messages of its own client, although peer.echo is false. NULL: never. */
+    bool (*echoes)(const struct subscription *sub);
 };
 
 /* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two
@@ -206,6 +212,13 @@ void client_resumed(struct peer *p);
 /* Whether the client's permissions allow it to receive messages with this subject. It may have subscribed to a pattern
  * of which only a part is denied. Any shard, while the account is locked. */
 bool client_may_receive(const struct subscription *sub, struct bytes subject);
+
+/* Whether the subscription gets the messages of its own client. */
+static inline bool client_echoes(const struct peer *p, const struct subscription *sub)
+{
+    return p->echo || (p->kind->format != NULL && p->kind->format->echoes != NULL &&
+                       p->kind->format->echoes(sub));
+}
 
 /* Invalidates the plans that contain the subscription. */
 void client_touch_subscription(struct client *c, const struct subscription *sub);

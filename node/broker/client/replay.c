@@ -11,6 +11,8 @@
 #include "node/broker/client/catch_up.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/output/batch.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
@@ -157,6 +159,7 @@ struct beginning {
     struct subscription *sub;
     uint64_t number;
     bool has_number;
+    bool is_repeated; /* the subscription is not new, so no live message may be left out */
     bool has_failed;
 };
 
@@ -177,7 +180,7 @@ static void begin_in_account(struct beginning *b, struct account *account, struc
     b->has_number = true;
     model.number_max = b->number;
     b->has_failed = !add_replay(c, &model, pattern, bytes_of("", 0)) ||
-                    !waiting_hold(c, b->sub, needs_number ? b->number : 0);
+                    !waiting_hold(c, b->sub, needs_number && !b->is_repeated ? b->number : 0);
 }
 
 static bool begin_for_import(const struct stream_import *imported, void *arg)
@@ -189,15 +192,34 @@ static bool begin_for_import(const struct stream_import *imported, void *arg)
     return false;
 }
 
-enum status replay_begin(struct client *c, struct subscription *sub)
+static enum status begin(struct client *c, struct subscription *sub, bool is_repeated)
 {
-    struct beginning b = {.client = c, .sub = sub};
+    struct beginning b = {.client = c, .sub = sub, .is_repeated = is_repeated};
 
     if (!subscription_is_plain(sub))
         return STATUS_OK;
     begin_in_account(&b, c->account, subscription_pattern(sub), 0);
     stream_import_find(&c->stream_imports, sub, begin_for_import, &b);
     return b.has_failed ? STATUS_OUT_OF_MEMORY : STATUS_OK;
+}
+
+enum status replay_begin(struct client *c, struct subscription *sub)
+{
+    return begin(c, sub, false);
+}
+
+enum status replay_repeat(struct client *c, struct subscription *sub)
+{
+    struct replays *all = c->waiting == NULL ? NULL : c->waiting->replays;
+    struct replay *r;
+
+    while (all != NULL && (r = table_find(&all->by_sub, hash_of(sub), is_replay_to, sub)) != NULL) {
+        remove_replay(all, r);
+        waiting_release(c, sub);
+    }
+    if (all != NULL)
+        free_if_done(c);
+    return begin(c, sub, true);
 }
 
 void replay_forget(struct client *c, const struct subscription *sub)
@@ -230,8 +252,30 @@ static char *put_word(char *at, struct bytes word)
     return at;
 }
 
+/* The prefix is first written behind the room of the head. False when out of memory. */
+static bool send_frame(struct client *c, struct subscription *sub, const struct stored *m)
+{
+    size_t room = batch_prefix_len(m->subject, subscription_sid(sub)) + FORMAT_PREFIX_EXTRA +
+                  FRAME_HEAD_EXTRA;
+    char *text = writer_reserve(&c->peer.shard->writer, 2 * room + m->body.len);
+    struct frame frame = c->peer.kind->format->frame(sub);
+    size_t len;
+
+    if (text == NULL)
+        return false;
+    frame.is_stored = true;
+    len = c->peer.kind->format->write_prefix(sub, m->subject, text + room);
+    len = frame.write_head(&frame, bytes_of(text + room, len), m->body.len, text);
+    if (len == 0) {
+        lost_count_one(&c->peer, LOSS_TOO_LARGE, c->account, m->subject);
+        return true;
+    }
+    memcpy(text + len, m->body.data, m->body.len);
+    return client_send_message(sub, m->subject, bytes_of(text, len + m->body.len), m->body.len);
+}
+
 /* The line needs the length of the headers, so they are first written behind its room. False when out of memory. */
-static bool send_stored(struct client *c, struct subscription *sub, const struct stored *m)
+static bool send_text(struct client *c, struct subscription *sub, const struct stored *m)
 {
     size_t line_room = sizeof "HMSG     \r\n" + m->subject.len + m->reply.len +
                        subscription_sid(sub).len + (size_t)2 * BYTES_U64_MAX + FORMAT_PREFIX_EXTRA;
@@ -267,6 +311,13 @@ static bool send_stored(struct client *c, struct subscription *sub, const struct
     at = mempcpy(mempcpy(at + headers.len, m->body.data, m->body.len), "\r\n", 2);
     return client_send_message(sub, m->subject, bytes_of(text, (size_t)(at - text)),
                                headers.len + m->body.len);
+}
+
+static bool send_stored(struct client *c, struct subscription *sub, const struct stored *m)
+{
+    const struct message_format *format = c->peer.kind->format;
+
+    return format != NULL && format->frame != NULL ? send_frame(c, sub, m) : send_text(c, sub, m);
 }
 
 static bool send_status(struct client *c, struct subscription *sub, struct bytes reply,

@@ -40,6 +40,10 @@ struct subscription;
  * queue group. Sends nothing yet. STATUS_OUT_OF_MEMORY: remove the subscription. */
 enum status replay_begin(struct client *c, struct subscription *sub);
 
+/* Begins anew for a subscription that has no requests. It keeps all its live messages, so it may get a value twice.
+ * STATUS_OUT_OF_MEMORY: close the client. */
+enum status replay_repeat(struct client *c, struct subscription *sub);
+
 /* Accepts a request for the values that match <pattern>, which may be any bytes. The answers go to <sub>, with the
  * subject <reply>. No batch may be pending. May close the client. */
 void replay_request(struct client *c, struct subscription *sub, struct bytes reply,

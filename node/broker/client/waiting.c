@@ -444,10 +444,13 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
     uint32_t payload_bytes = m->size - (what->form->headers ? 0 : m->header_len);
     bool is_shared = m->size >= BATCH_SHARE_BYTES;
     uint32_t copied = is_shared ? 0 : payload_bytes + 2;
-    size_t room = batch_line_room(what->form, m) + copied;
+    uint32_t kept = what->form->is_framed && !is_shared ? payload_bytes : copied; /* of these */
+    size_t room = batch_line_room(what->form, m) + kept;
     struct waiting_entry *e = find_entry(q, what->subject);
     bool replaces = e != NULL && e->len > 0;
 
+    if (!batch_fits(what->form, m))
+        return true; /* the caller has counted it */
     if (is_shared && what->payloads[at] == NULL)
         what->payloads[at] =
             copy_to_block(q->state->sub->peer->shard, end - m->size - 2, m->size + 2);
@@ -461,8 +464,8 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
         return false;
     q->message_count += e->len == 0;
     e->len = (uint32_t)batch_write_line(what->form, m, e->text + e->subject_len);
-    memcpy(e->text + e->subject_len + e->len, end - copied, copied);
-    e->len += copied;
+    memcpy(e->text + e->subject_len + e->len, end - copied, kept);
+    e->len += kept;
     e->payload_bytes = payload_bytes;
     set_shared(q, e, what->payloads[at]);
     count_loss(client_of_queue(q), LOSS_REPLACED, replaces, what->subject);
@@ -554,18 +557,21 @@ static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting
 {
     struct shard *shard = c->peer.shard;
     char *text = c->waiting->is_broken ? NULL : writer_reserve(&shard->writer, e->len);
+    const struct message_format *format = c->peer.kind->format;
+    bool is_framed = format != NULL && format->frame != NULL;
     size_t rest = e->payload_bytes + 2;
 
     if (text == NULL)
         return false;
     memcpy(text, e->text + e->subject_len, e->len);
-    if (c->peer.kind->format != NULL) /* the client may have changed its protocol meanwhile */
-        text[0] = c->peer.kind->format->first_byte(&c->peer);
+    if (format != NULL && !is_framed) /* the client may have changed its protocol meanwhile */
+        text[0] = format->first_byte(&c->peer);
     if (!client_send_message(q->state->sub, subject_of(e), bytes_of(text, e->len),
                              e->payload_bytes))
         return false;
     if (e->shared != NULL && !outbox_append(&c->peer.outbox, &shard->slices, e->shared,
-                                            e->shared->data + e->shared->capacity - rest, rest)) {
+                                            e->shared->data + e->shared->capacity - rest,
+                                            is_framed ? e->payload_bytes : rest)) {
         c->waiting->is_broken = true;
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         return false;

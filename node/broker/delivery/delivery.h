@@ -78,7 +78,8 @@ struct delivery_results {
 
 /* Memory that each batch uses again. */
 struct delivery_scratch {
-    char *prefix; /* the beginning of each message for one receiver */
+    struct frame frame; /* of the form for the current subscribers */
+    char *prefix;       /* the beginning of each message for one receiver */
     uint32_t prefix_cap;
 
     /* how the batch is divided among the members of a queue group */
@@ -140,7 +141,7 @@ static inline bool delivery_may_reach(const struct delivery *d, const struct sub
 {
     const struct peer *to = sub->peer;
 
-    return !to->is_closing && (to != d->source.peer || to->echo) &&
+    return !to->is_closing && (to != d->source.peer || client_echoes(to, sub)) &&
            (d->source.stored_subject.len == 0 || client_may_receive(sub, d->source.stored_subject));
 }
 

@@ -91,6 +91,7 @@ void plan_cache_fini(struct plan_cache *cache)
 
 #define PREFETCH_MATCHES 32
 
+#define STYLE_FRAMED 2 /* see struct plan_match */
 #define RECENT_NAMES 16
 #define RECENT_LEAFS 16
 
@@ -152,7 +153,9 @@ static struct plan_match *add_match(const struct builder *builder, struct subscr
     if (match->shard == cache->own_shard && sub->peer->hides_replies) {
         const struct message_format *format = sub->peer->kind->format;
 
-        match->style = format == NULL ? 1 : (uint8_t)format->first_byte(sub->peer);
+        match->style = format == NULL          ? 1
+                       : format->frame != NULL ? STYLE_FRAMED
+                                               : (uint8_t)format->first_byte(sub->peer);
     }
     if (!subscription_is_plain(sub))
         match->is_silent = sub->peer->type == PEER_CLIENT ? client_of(sub->peer)->is_silent
@@ -401,6 +404,11 @@ static uint64_t rule_id(const struct plan_match *match)
     return match->rule == NULL ? 0 : match->rule->id;
 }
 
+static uint64_t variant_of(const struct plan_match *match)
+{
+    return match->sub->peer->kind->format->frame(match->sub).variant;
+}
+
 /* Order: plain subscriptions, then one queue group after the other. Within these: clients before
  * routes, near nodes before others, then by shard, then by the prefix of their messages, or silent members last. */
 static int compare_matches(const void *left, const void *right)
@@ -424,6 +432,8 @@ static int compare_matches(const void *left, const void *right)
     if (!subscription_is_plain(a->sub))
         return compare_numbers(a->is_silent, b->is_silent);
     order = compare_numbers(2U * a->style + a->headers, 2U * b->style + b->headers);
+    if (order == 0 && a->style == STYLE_FRAMED)
+        order = compare_numbers(variant_of(a), variant_of(b));
     if (order == 0)
         order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
     if (order == 0)
@@ -481,6 +491,7 @@ static bool same_group(const struct plan_match *a, const struct plan_match *b)
 {
     return a->headers == b->headers && a->style == b->style && a->name.end == b->name.end &&
            rule_id(a) == rule_id(b) &&
+           (a->style != STYLE_FRAMED || variant_of(a) == variant_of(b)) &&
            bytes_equal(subscription_sid(a->sub), subscription_sid(b->sub));
 }
 

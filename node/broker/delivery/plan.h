@@ -194,7 +194,7 @@ struct plan_match {
     uint8_t tier;   /* distance: see queue_affinity */
     bool headers;   /* a client on this shard that accepts headers */
     bool is_silent; /* a member of a queue group: see silent_member.h */
-    /* 0, unless such a client gets no reply subjects. Then 1, or the first byte of its struct message_format. */
+    /* 0, unless such a client gets no reply subjects. Then 1, 2 with frames, or the first byte of its format. */
     uint8_t style;
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;

@@ -150,6 +150,12 @@ __attribute__((noinline)) static bool write_rare_prefix(struct delivery *d,
     form->prefix =
         bytes_of(d->scratch.prefix, 1 + format->write_prefix(sub, subject, d->scratch.prefix + 1));
     form->reply_cut = BATCH_WHOLE_REPLY;
+    if (format->frame != NULL) {
+        d->scratch.frame = format->frame(sub);
+        form->frame = &d->scratch.frame;
+        form->prefix = bytes_after(form->prefix, 1);
+        form->is_framed = true;
+    }
     return true;
 }
 
@@ -163,6 +169,31 @@ static bool write_prefix(struct delivery *d, const struct subscription *sub, str
                                : write_nats_prefix(d, sub, subject, form);
 }
 
+/* Leaves out the messages that are too large for the frames of <receivers> subscribers, such as <sub>. */
+__attribute__((noinline)) static void keep_fitting(struct shard *shard, const struct form *form,
+                                                   struct selection *what,
+                                                   const struct subscription *sub,
+                                                   uint32_t receivers)
+{
+    struct delivery *d = shard->delivery;
+    uint64_t count = batch_keep_fitting(&d->batch, form, what, d->scratch.next);
+
+    if (count > 0)
+        delivery_lose(shard, LOSS_TOO_LARGE, count * receivers, sub->peer);
+}
+
+/* Renders messages for <receivers> subscribers that get the same bytes as <sub>. False when out of memory. */
+static inline bool render_for(struct shard *shard, const struct subscription *sub,
+                              struct plan_name name, struct form *form, struct selection *what,
+                              uint32_t receivers)
+{
+    if (!write_prefix(shard->delivery, sub, name, form))
+        return false;
+    if (form->is_framed)
+        keep_fitting(shard, form, what, sub, receivers);
+    return batch_render(&shard->delivery->batch, &shard->writer, form, what);
+}
+
 static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
 {
     struct delivery *d = shard->delivery;
@@ -174,8 +205,7 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
 
     if (i == g->member_count)
         return 0;
-    if (!write_prefix(d, p->members[g->member_at], g->name, &form) ||
-        !batch_render(&d->batch, &shard->writer, &form, &all)) {
+    if (!render_for(shard, p->members[g->member_at], g->name, &form, &all, g->member_count - i)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * (g->member_count - i), NULL);
         return g->member_count; /* there are subscribers */
     }
@@ -347,6 +377,9 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
         d->scratch.next[what.count - 1] = BATCH_END;
         passing = batch_select_chain(&d->batch, &form, d->scratch.next, (uint16_t)(what.count - 1));
     }
+    if (form.is_framed)
+        keep_fitting(shard, &form, &passing, d->current.plan->members[g->member_at],
+                     g->member_count);
     what.bytes = passing.tail_bytes + passing.count * form.prefix.len;
     for (uint32_t i = next_accepting_member(d, g, 0); i < g->member_count;
          i = next_accepting_member(d, g, i + 1), reached++) {
@@ -448,8 +481,7 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
                         .reply_cut = reply_cut(d, member->sub->peer->hides_replies)};
     struct selection chain = batch_select_chain(&d->batch, &form, d->scratch.next, first);
 
-    if (!write_prefix(d, member->sub, member->name, &form) ||
-        !batch_render(&d->batch, &shard->writer, &form, &chain)) {
+    if (!render_for(shard, member->sub, member->name, &form, &chain, 1)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain.count, NULL);
         return;
     }

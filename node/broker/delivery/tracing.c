@@ -342,7 +342,7 @@ static void note_other_client(struct others *others, const struct subscription *
         set_error(&entry, ERROR_DENIED, TRACE_RECEIVE_DENIED);
         entry.rule =
             describe_rule(permissions_find_receive_denial(permissions, subject, entry.queue), rule);
-    } else if (sub->peer == others->from->peer && !sub->peer->echo) {
+    } else if (sub->peer == others->from->peer && !client_echoes(sub->peer, sub)) {
         set_error(&entry, ERROR_NO_ECHO, TRACE_NO_ECHO);
     } else if (!subscription_is_plain(sub)) {
         entry.step = TRACE_MEMBER;

@@ -58,6 +58,33 @@ struct selection batch_select_chain(const struct batch *batch, const struct form
     return chain;
 }
 
+bool batch_fits(const struct form *form, const struct message *m)
+{
+    return !form->is_framed ||
+           form->frame->write_head(form->frame, form->prefix, m->size - m->header_len, NULL) > 0;
+}
+
+uint32_t batch_keep_fitting(const struct batch *batch, const struct form *form,
+                            struct selection *selection, uint16_t *next)
+{
+    uint32_t count = selection->count;
+    uint16_t first = BATCH_END;
+    uint16_t *link = &first;
+
+    if (form->frame->write_head(form->frame, form->prefix, selection->payload_bytes, NULL) > 0)
+        return 0;
+    for (uint32_t i = 0, at = selection->at; i < count; i++) {
+        if (batch_fits(form, &batch->messages[at])) {
+            *link = (uint16_t)at;
+            link = &next[at];
+        }
+        at = selection->next == NULL ? at + 1 : next[at];
+    }
+    *link = BATCH_END;
+    *selection = batch_select_chain(batch, form, next, first);
+    return count - selection->count;
+}
+
 static char *put_bytes(char *at, const char *data, size_t len)
 {
     memcpy(at, data, len);
@@ -266,8 +293,20 @@ static inline char *put_message(char *at, const struct form *form, const struct 
     return put_short_bytes(at, m->tail, m->tail_len);
 }
 
+/* Without the payload if that <is_shared>. */
+static inline char *put_framed(char *at, const struct form *form, const struct message *m,
+                               bool is_shared)
+{
+    size_t len = m->size - m->header_len;
+
+    at += form->frame->write_head(form->frame, form->prefix, len, at);
+    return is_shared ? at : put_short_bytes(at, m->tail + m->tail_len - 2 - len, len);
+}
+
 size_t batch_line_room(const struct form *form, const struct message *m)
 {
+    if (form->is_framed)
+        return form->prefix.len + FRAME_HEAD_EXTRA;
     return form->prefix.len + m->tail_len - m->size - 2;
 }
 
@@ -275,6 +314,8 @@ size_t batch_write_line(const struct form *form, const struct message *m, char *
 {
     size_t len = unchanged_len(form, m);
 
+    if (form->is_framed)
+        return (size_t)(put_framed(out, form, m, true) - out);
     if (m->header_len > 0 && !form->headers)
         return (size_t)(put_stripped_line(out, form, m) - out);
     return (size_t)(put_bytes(put_head(out, form, m, m->header_len > 0),
@@ -335,8 +376,9 @@ static inline void skip_message(struct remaining *remaining, const struct messag
 
 /* Renders messages until STRETCH_BYTES are full or a message has a shared tail, which becomes a
  * piece of its own. Returns false if memory runs out. */
-static bool render_stretch(struct batch *batch, struct writer *writer, const struct form *form,
-                           const struct selection *selection, struct remaining *remaining)
+__attribute__((always_inline)) static inline bool
+render_stretch(struct batch *batch, struct writer *writer, const struct form *form,
+               const struct selection *selection, struct remaining *remaining, bool is_framed)
 {
     const struct message *m = &batch->messages[remaining->at];
     const struct message *shared = NULL;
@@ -358,11 +400,17 @@ static bool render_stretch(struct batch *batch, struct writer *writer, const str
         skip_message(remaining, m, selection);
         if (shares)
             shared = m;
-        to = shares ? put_head(to, form, m, m->header_len > 0) : put_message(to, form, m);
+        if (is_framed)
+            to = put_framed(to, form, m, shares);
+        else
+            to = shares ? put_head(to, form, m, m->header_len > 0) : put_message(to, form, m);
     }
     add_piece(batch, writer->block, begin, (size_t)(to - begin));
     writer_commit(writer, (size_t)(to - begin));
-    if (shared != NULL) {
+    if (shared != NULL && is_framed) {
+        add_piece(batch, batch->holder, shared->tail + shared->tail_len - 2 - shared->size,
+                  shared->size);
+    } else if (shared != NULL) {
         size_t len = unchanged_len(form, shared);
 
         add_piece(batch, batch->holder, shared->tail + shared->tail_len - len, len);
@@ -370,10 +418,14 @@ static bool render_stretch(struct batch *batch, struct writer *writer, const str
     return true;
 }
 
-bool batch_render(struct batch *batch, struct writer *writer, const struct form *form,
-                  const struct selection *selection)
+/* <is_framed> is a constant, so each kind of form has a loop of its own. */
+__attribute__((always_inline)) static inline bool render(struct batch *batch, struct writer *writer,
+                                                         const struct form *form,
+                                                         const struct selection *selection,
+                                                         bool is_framed)
 {
-    size_t head_bytes = head_bytes_max(batch, form);
+    size_t head_bytes =
+        is_framed ? form->prefix.len + FRAME_HEAD_EXTRA : head_bytes_max(batch, form);
     struct remaining remaining = {.at = selection->at,
                                   .count = selection->count,
                                   .head_bytes = head_bytes,
@@ -382,10 +434,24 @@ bool batch_render(struct batch *batch, struct writer *writer, const struct form 
 
     assert(batch->piece_count == 0);
     while (remaining.count > 0) {
-        if (!render_stretch(batch, writer, form, selection, &remaining)) {
+        if (!render_stretch(batch, writer, form, selection, &remaining, is_framed)) {
             batch_drop_pieces(batch);
             return false;
         }
     }
     return true;
+}
+
+__attribute__((noinline)) static bool render_frames(struct batch *batch, struct writer *writer,
+                                                    const struct form *form,
+                                                    const struct selection *selection)
+{
+    return render(batch, writer, form, selection, true);
+}
+
+bool batch_render(struct batch *batch, struct writer *writer, const struct form *form,
+                  const struct selection *selection)
+{
+    return form->is_framed ? render_frames(batch, writer, form, selection)
+                           : render(batch, writer, form, selection, false);
 }

@@ -64,6 +64,20 @@ struct batch {
     uint32_t subject_max; /* at least every <subject_len>; set it before batch_add() */
 };
 
+/* Bytes that the head of a frame may have besides the prefix. */
+#define FRAME_HEAD_EXTRA 16
+
+/* How a binary protocol sends a message: a head that depends on the size, and the payload. Nothing follows. */
+struct frame {
+    /* Writes the head, and returns its length. Returns 0 if the receiver does not take a message of this size. With
+     * <out> NULL it only returns that length. */
+    size_t (*write_head)(const struct frame *frame, struct bytes prefix, size_t payload_len,
+                         char *out);
+    uint64_t variant; /* see struct message_format */
+    bool is_stored;   /* the message comes from the store of last values */
+    bool is_retained; /* its publisher has set the retain flag */
+};
+
 /* How to render messages for one group of receivers.
  *
  * For clients, the prefix is "HMSG subject sid "; messages without headers skip its first byte. For
@@ -77,9 +91,10 @@ struct batch {
  * <has_origin>. */
 struct form {
     struct bytes prefix;
-    union {                 /* for messages with another subject than the one in <prefix> */
-        size_t sid_len;     /* to clients */
-        size_t subject_len; /* to servers: of the one in <prefix> */
+    union {                        /* for messages with another subject than the one in <prefix> */
+        size_t sid_len;            /* to clients */
+        size_t subject_len;        /* to servers: of the one in <prefix> */
+        const struct frame *frame; /* with <is_framed>; then there is only one subject */
     };
     /* Bytes at the end of each reply that clients do not receive: "@" and the stored subject (jetstream.h). Then
      * <prefix> has that subject. 0: none. BATCH_WHOLE_REPLY: they receive no reply. */
@@ -91,6 +106,7 @@ struct form {
     char server_letter;
     bool has_origin; /* the prefix names a cluster of leaf nodes */
     bool headers;
+    bool is_framed; /* without headers and replies */
 };
 
 /* Some messages of a batch: all of them, or a linked chain. The totals apply to one struct form. */
@@ -128,6 +144,14 @@ size_t batch_write_tail(const struct event *e, char *out);
 size_t batch_line_room(const struct form *form, const struct message *m);
 size_t batch_write_line(const struct form *form, const struct message *m, char *out);
 
+/* False if the receivers of a form with a frame do not take the message, since it is too large. */
+bool batch_fits(const struct form *form, const struct message *m);
+
+/* Removes such messages from <selection>, and returns their number. It may become a chain in <next>, which must be
+ * its own array if it is a chain already. */
+uint32_t batch_keep_fitting(const struct batch *batch, const struct form *form,
+                            struct selection *selection, uint16_t *next);
+
 void batch_clear(struct batch *batch);
 
 struct selection batch_select_all(const struct batch *batch, const struct form *form);
@@ -136,7 +160,8 @@ struct selection batch_select_all(const struct batch *batch, const struct form *
 struct selection batch_select_chain(const struct batch *batch, const struct form *form,
                                     const uint16_t *next, uint16_t first);
 
-/* Renders the selected messages into batch->pieces. Returns false, without pieces, if memory runs out. */
+/* Renders the selected messages into batch->pieces. All must fit: see batch_fits(). Returns false, without
+ * pieces, if memory runs out. */
 bool batch_render(struct batch *batch, struct writer *writer, const struct form *form,
                   const struct selection *selection);
 void batch_drop_pieces(struct batch *batch);

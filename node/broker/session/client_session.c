@@ -43,27 +43,28 @@ static void deny_subscription(struct client *c, const struct event *e)
                 &(struct denial){.what = "Subscription to", .name = e->subject, .queue = e->queue});
 }
 
-enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
-                                              struct bytes queue, uint32_t count)
-{
-    const struct options *options = c->peer.shard->options;
-
-    if (c->login.permissions != NULL &&
-        permissions_may_subscribe(c->login.permissions, pattern, queue) == SUBSCRIBE_DENIED)
-        return STATUS_DENIED;
-    if (options->max_sub_tokens > 0 &&
-        (int64_t)subject_token_count(pattern) > options->max_sub_tokens)
-        return STATUS_LINE_TOO_LONG;
-    return login_is_at_subscription_limit(&c->peer, count) ? STATUS_TOO_MANY_SUBSCRIPTIONS
-                                                           : STATUS_OK;
-}
-
 /* Other nodes would take the name for an origin (service_import.h), and the group would lose
  * messages. */
 static bool is_reserved_queue(struct bytes queue)
 {
     return bytes_equal_str(queue, SYSTEM_QUEUE) ||
            bytes_start_with(queue, bytes_of_str(LEFT_ACCOUNT_PREFIX));
+}
+
+enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
+                                              struct bytes queue, uint32_t count)
+{
+    const struct options *options = c->peer.shard->options;
+
+    if (is_reserved_queue(queue) ||
+        (c->login.permissions != NULL &&
+         permissions_may_subscribe(c->login.permissions, pattern, queue) == SUBSCRIBE_DENIED))
+        return STATUS_DENIED;
+    if (options->max_sub_tokens > 0 &&
+        (int64_t)subject_token_count(pattern) > options->max_sub_tokens)
+        return STATUS_LINE_TOO_LONG;
+    return login_is_at_subscription_limit(&c->peer, count) ? STATUS_TOO_MANY_SUBSCRIPTIONS
+                                                           : STATUS_OK;
 }
 
 static enum status on_subscribe(struct client *c, const struct event *e, struct block *holder)
@@ -78,7 +79,7 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
         return catch_up_begin(c, e->subject, e->sid) ? STATUS_OK : STATUS_OUT_OF_MEMORY;
     }
     st = client_session_check_subscription(c, e->subject, e->queue, client_subscription_count(c));
-    if (is_reserved_queue(e->queue) || st == STATUS_DENIED) {
+    if (st == STATUS_DENIED) {
         deny_subscription(c, e);
         return STATUS_OK;
     }

@@ -194,6 +194,11 @@ static void hold_another(struct held_pongs *held, struct pongs pong)
         peer_suspend_until(p, p->shard->now_ns + EXCESS_PAUSE_NS);
 }
 
+bool held_pongs_confirms(const struct client *c)
+{
+    return c->login.user != NULL && c->login.user->confirms == CONFIRMS_ON;
+}
+
 void held_pongs_answer(struct client *c)
 {
     struct shard *shard = c->peer.shard;
@@ -202,8 +207,7 @@ void held_pongs_answer(struct client *c)
                          .count = 1,
                          .starts_reader = catch_up_is_subscribing(c)};
 
-    if (c->has_subscribed && c->login.user != NULL && c->login.user->confirms == CONFIRMS_ON &&
-        atomic_load(&shard->broker->has_routes))
+    if (c->has_subscribed && held_pongs_confirms(c) && atomic_load(&shard->broker->has_routes))
         pong.fence = atomic_load(&shard->broker->subscription_fences.begun) + 1;
     c->has_subscribed = false;
     if (held != NULL)

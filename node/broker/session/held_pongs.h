@@ -26,6 +26,9 @@
 #define HELD_PONG_NS CLOCK_NS_A_SECOND
 #define HELD_PONGS_MAX 4096
 
+/* Whether confirm_subscriptions applies to the client. */
+bool held_pongs_confirms(const struct client *c);
+
 /* Sends the PONG for a PING, now or later. */
 void held_pongs_answer(struct client *c);
 

@@ -113,7 +113,8 @@ void workers_note(struct work_queue *q, struct subscription *sub, bool is_added)
         !subject_overlap(subscription_pattern(sub), q->pattern))
         return;
     /* A client that gets no reply subjects cannot respond. */
-    is_added = is_added && !permissions_hide_replies(client_of(sub->peer)->login.permissions);
+    is_added = is_added && sub->peer->kind->format == NULL &&
+               !permissions_hide_replies(client_of(sub->peer)->login.permissions);
     w = table_find(&q->by_sub, hash_of(sub), has_sub, sub);
     if (w == NULL && (!is_added || (w = add_worker(q, sub)) == NULL))
         return;
