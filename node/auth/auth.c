@@ -226,8 +226,8 @@ static bool index_dn(struct auth *auth, struct user *user)
 {
     struct distinguished_name dn;
 
-    return !auth->maps_certificates || !dn_read(&dn, user->name) ||
-           table_add(&auth->by_dn, dn_hash(&dn), user);
+    return !(auth->maps_certificates || auth->maps_mqtt_certificates) ||
+           !dn_read(&dn, user->name) || table_add(&auth->by_dn, dn_hash(&dn), user);
 }
 
 static void index_users(struct auth_reading *r)
@@ -468,6 +468,7 @@ struct auth *auth_build(const struct auth_sources *sources, const struct auth_li
     *r.auth = (struct auth){
         .timeout_ns = sources->timeout_ns > 0 ? sources->timeout_ns : TIMEOUT_DEFAULT_NS,
         .maps_certificates = sources->maps_certificates,
+        .maps_mqtt_certificates = sources->maps_mqtt_certificates,
         .sole = {.name = "", .password = "", .nkey = "", .account = AUTH_GLOBAL_ACCOUNT}};
     read_sources(&r, sources);
     return finish_reading(&r);

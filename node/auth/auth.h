@@ -82,6 +82,7 @@ struct auth {
     struct table by_nkey;              /* users with an nkey */
     struct table by_dn;                /* users whose name is a distinguished name */
     bool maps_certificates;            /* verify_and_map: the certificate names the user */
+    bool maps_mqtt_certificates;       /* the same, only for MQTT clients */
     const struct user *no_auth_user; /* for clients without credentials; NULL: they are rejected */
     const struct user *redis_no_auth_user;  /* replaces it for Redis clients; or NULL */
     const struct user *mqtt_no_auth_user;   /* the same for MQTT clients */
@@ -124,7 +125,9 @@ struct auth_sources {
     struct conf_place system_account_place;
     bool no_system_account; /* only use AUTH_SYSTEM_ACCOUNT if it is among <accounts> */
     bool maps_certificates; /* verify_and_map: passwords are optional, no_auth_user is ignored */
-    int64_t timeout_ns;     /* if <authorization> has no timeout; 0: two seconds */
+    bool maps_mqtt_certificates; /* the same, only for MQTT clients; constant at a reload */
+    bool has_mqtt;
+    int64_t timeout_ns; /* if <authorization> has no timeout; 0: two seconds */
     /* from the command line; these replace the credentials in <authorization> */
     const char *user;
     const char *password;
@@ -162,11 +165,18 @@ void auth_free(struct auth *auth);
 static inline const struct user *auth_no_auth_user(const struct auth *auth,
                                                    enum connection_type type)
 {
-    if ((type & (CONNECTION_MQTT | CONNECTION_MQTT_WEBSOCKET)) != 0 &&
-        auth->mqtt_no_auth_user != NULL)
+    if (connection_type_is_mqtt(type) &&
+        (auth->mqtt_no_auth_user != NULL || auth->maps_mqtt_certificates))
         return auth->mqtt_no_auth_user;
     return type == CONNECTION_REDIS && auth->redis_no_auth_user != NULL ? auth->redis_no_auth_user
                                                                         : auth->no_auth_user;
+}
+
+/* Whether the certificate names the user of such connections. */
+static inline bool auth_maps_certificates(const struct auth *auth, enum connection_type type)
+{
+    return auth->maps_certificates ||
+           (auth->maps_mqtt_certificates && connection_type_is_mqtt(type));
 }
 
 static inline bool auth_asks(const struct auth *auth)

@@ -142,7 +142,7 @@ static enum credentials_verdict check_users(const struct auth *auth, const struc
                    ? CREDENTIALS_RIGHT
                    : CREDENTIALS_WRONG;
     }
-    if (auth->maps_certificates)
+    if (auth_maps_certificates(auth, c->type))
         return check_certificate(auth, c, out);
     return check_user(auth, is_empty(c->user) ? NULL : auth_find_user(auth, c->user), c, out);
 }

@@ -205,6 +205,11 @@ void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sour
 
     if (sources->default_js_domain != NULL)
         read_default_domains(r, sources->default_js_domain);
+    if (sources->has_mqtt && block != NULL && auth_is_on(block)) {
+        auth_warn(r, block->key_place,
+                  "mqtt: natter-node stores no sessions in JetStream, so a device misses the "
+                  "messages that are published while it is away");
+    }
     if (!sources->is_in_cluster) {
         report_missing_cluster(r, block);
     } else if (block != NULL && block->kind == CONF_MAP) {

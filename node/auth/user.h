@@ -30,6 +30,11 @@ enum connection_type {
     CONNECTION_OTHER = 256 /* a type that natter does not support, so no connection has it */
 };
 
+static inline bool connection_type_is_mqtt(unsigned type)
+{
+    return type == CONNECTION_MQTT || type == CONNECTION_MQTT_WEBSOCKET;
+}
+
 enum auth_kind {
     AUTH_OPEN,    /* anyone may connect */
     AUTH_TOKEN,   /* one token for everyone */

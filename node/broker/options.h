@@ -137,8 +137,13 @@ struct options {
     char *mqtt_host;
     int64_t mqtt_port; /* 0: none; -1: any free port */
     struct tls_settings mqtt_tls;
-    bool mqtt_tls_names_users;       /* like <tls_names_users> */
-    char *mqtt_no_auth_user;         /* empty: <no_auth_user> */
+    bool mqtt_tls_names_users; /* like <tls_names_users> */
+    char *mqtt_no_auth_user;   /* empty: <no_auth_user> */
+    char *mqtt_user;           /* this and the next two: mqtt.authorization */
+    char *mqtt_password;
+    char *mqtt_token;
+    struct auth *mqtt_auth;          /* made of these; NULL: <auth> applies */
+    int64_t mqtt_auth_timeout_ns;    /* 0: that of <auth> */
     int64_t mqtt_max_retained;       /* messages of one account */
     int64_t mqtt_max_retained_bytes; /* their size */
 

@@ -114,7 +114,12 @@ static const struct auth *auth_of_clients(const struct options *options)
 
 static int64_t timeout_of_clients(const struct peer *p)
 {
-    return p->shard->options->auth->timeout_ns;
+    const struct options *options = p->shard->options;
+
+    if (options->mqtt_auth_timeout_ns != 0 &&
+        client_protocol_is_mqtt(((const struct client *)p)->port_kind))
+        return options->mqtt_auth_timeout_ns;
+    return options->auth->timeout_ns;
 }
 
 static const struct connect_options *connect_of_client(const struct peer *p)

@@ -15,9 +15,13 @@
 
 #include <stdlib.h>
 
-static const struct auth *auth_of(const struct peer *p)
+static const struct auth *auth_of(struct peer *p)
 {
-    return p->kind->login->auth_of(p->shard->options);
+    const struct options *options = p->shard->options;
+
+    if (options->mqtt_auth != NULL && connection_type_is_mqtt(login_of(p)->type))
+        return options->mqtt_auth;
+    return p->kind->login->auth_of(options);
 }
 
 static void free_certificate(struct login *login)
@@ -120,7 +124,8 @@ void login_show_certificate(struct peer *p, struct bytes der)
 
     if (!login_is_required(p) || login->certificate != NULL)
         return;
-    if (auth->maps_certificates && p->type == PEER_CLIENT)
+    /* A client of the WebSocket port may turn out to be an MQTT client. */
+    if ((auth->maps_certificates || auth->maps_mqtt_certificates) && p->type == PEER_CLIENT)
         login->certificate = certificate_read(der);
     if (auth->callout != NULL || auth->trust != NULL)
         certificate_add_pem(&login->certificate, der);
@@ -310,8 +315,9 @@ enum status login_check(struct peer *p)
 
     if (keeps_user(if_allowed(login, login->user), connect))
         return rules->accept(p, login->user);
-    login->has_credentials |= !credentials_are_empty(&credentials) ||
-                              (login->certificate != NULL && auth_of(p)->maps_certificates);
+    login->has_credentials |=
+        !credentials_are_empty(&credentials) ||
+        (login->certificate != NULL && auth_maps_certificates(auth_of(p), login->type));
     if (!login_is_required(p) && login_find_default_user(p, &result.user))
         return rules->accept(p, result.user);
     if (is_blocked(p))

@@ -72,6 +72,7 @@ void settings_imply(struct options *options)
     options->process.trace |= options->trace_verbose;
     options->cluster_tls.verify |= tls_is_configured(&options->cluster_tls);
     options->tls.verify |= options->tls_names_users;
+    options->mqtt_tls.verify |= options->mqtt_tls_names_users;
 }
 
 static void check_sizes(struct reading *r, const struct options *o)
@@ -150,20 +151,32 @@ static void check_websocket(struct reading *r, const struct options *o)
     }
 }
 
-static void check_redis(struct reading *r, const struct options *o)
+/* Checks the block of a port that has only its own TLS. <other> is the place of another option in the block. */
+static void check_own_port(struct reading *r, const struct options *o, enum port_kind kind,
+                           const struct tls_settings *tls, struct conf_place other)
 {
-    struct conf_place port = reading_place(r, "redis.port", NULL);
-    struct conf_place other = reading_place(r, "redis.separator", "redis.host");
+    const char *block = client_protocols[kind].name;
+    bool is_open = client_protocols[kind].options(o).port != 0;
+    struct conf_place port;
+    char name[32];
 
-    check_tls(r, o, "redis.tls", &o->redis_tls, false);
+    snprintf(name, sizeof name, "%s.port", block);
+    port = reading_place(r, name, NULL);
+    snprintf(name, sizeof name, "%s.tls", block);
+    check_tls(r, o, name, tls, false);
+    snprintf(name, sizeof name, "%s.tls.cert_file", block);
     if (other.file == NULL)
-        other = reading_place(r, "redis.tls.cert_file", "redis.no_auth_user");
-    if (o->redis_port == 0 && port.file == NULL && other.file != NULL)
-        reading_report(r, false, other, "redis: the block has no port, so it has no effect");
-    if (o->redis_port != 0 && tls_is_configured(&o->tls) && !tls_is_configured(&o->redis_tls)) {
+        other = reading_place(r, name, NULL);
+    snprintf(name, sizeof name, "%s.no_auth_user", block);
+    if (other.file == NULL)
+        other = reading_place(r, name, NULL);
+    if (!is_open && port.file == NULL && other.file != NULL)
+        reading_report(r, false, other, "%s: the block has no port, so it has no effect", block);
+    if (is_open && tls_is_configured(&o->tls) && !tls_is_configured(tls)) {
         reading_report(r, false, port,
-                       "redis: this port is not encrypted, because tls does not apply to it; "
-                       "add a tls block within redis");
+                       "%s: this port is not encrypted, because tls does not apply to it; "
+                       "add a tls block within %s",
+                       block, block);
     }
 }
 
@@ -198,7 +211,11 @@ void settings_check(struct reading *r, const struct options *o)
     check_monitoring(r, o);
     check_websocket(r, o);
     check_tls(r, o, "tls", &o->tls, false);
-    check_redis(r, o);
+    check_own_port(r, o, PORT_REDIS, &o->redis_tls,
+                   reading_place(r, "redis.separator", "redis.host"));
+    check_own_port(r, o, PORT_MQTT, &o->mqtt_tls,
+                   reading_place(r, "mqtt.max_retained", "mqtt.host"));
+    check_authorization(r, "mqtt", o->mqtt_user, o->mqtt_password);
     check_tls(r, o, "cluster.tls", &o->cluster_tls, true);
     check_tls(r, o, "leafnodes.tls", &o->leafnode_tls, false);
     check_sizes(r, o);
@@ -311,6 +328,29 @@ static void report_auth_warning(void *arg, struct conf_place place, const char *
     reading_report(arg, false, place, "%s", text);
 }
 
+/* As in nats-server, it cannot be combined with users, who have accounts and permissions. */
+static void build_mqtt_auth(struct reading *r, struct options *o)
+{
+    struct conf_place place =
+        reading_place(r, "mqtt.authorization.user", "mqtt.authorization.token");
+    struct auth_listener listener = {.complain = report_auth_error, .arg = r};
+
+    if (o->mqtt_user[0] == '\0' && o->mqtt_token[0] == '\0')
+        return;
+    if (o->auth->kind == AUTH_USERS || o->auth->trust != NULL || o->auth->callout != NULL) {
+        reading_report(
+            r, true, place,
+            "mqtt.authorization: a user or token here cannot be combined with other users; "
+            "add a user with allowed_connection_types: [MQTT] to those");
+        return;
+    }
+    o->mqtt_auth = auth_build(&(struct auth_sources){.slow_subscribers = o->slow_subscribers,
+                                                     .user = o->mqtt_user,
+                                                     .password = o->mqtt_password,
+                                                     .token = o->mqtt_token},
+                              &listener);
+}
+
 void settings_derive(struct reading *r, struct options *o)
 {
     struct auth_listener listener = {
@@ -345,6 +385,8 @@ void settings_derive(struct reading *r, struct options *o)
         .mqtt_no_auth_user = o->mqtt_no_auth_user,
         .mqtt_no_auth_user_place = reading_place(r, "mqtt.no_auth_user", NULL),
         .maps_certificates = o->tls_names_users,
+        .maps_mqtt_certificates = o->mqtt_tls_names_users,
+        .has_mqtt = o->mqtt_port != 0,
         .timeout_ns = timeout_ns,
         .system_account = o->system_account,
         .system_account_place = reading_place(r, "system_account", NULL),
@@ -357,6 +399,7 @@ void settings_derive(struct reading *r, struct options *o)
     leaf_remotes_build(r, o);
     if (o->auth == NULL)
         return;
+    build_mqtt_auth(r, o);
     check_leafnodes(r, o);
     check_operator(r, o);
 }
@@ -365,5 +408,7 @@ void settings_release(struct options *o)
 {
     auth_free(o->auth);
     o->auth = NULL;
+    auth_free(o->mqtt_auth);
+    o->mqtt_auth = NULL;
     leaf_remotes_free(o);
 }

@@ -174,6 +174,19 @@ static const struct option options_table[] = {
     {"mqtt.no_auth_user", NULL, NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_no_auth_user),
      .default_label = "the value of no_auth_user", .is_reloadable = true,
      .help = "Treat MQTT clients without credentials as this user"},
+    {"mqtt.authorization.user", "username", NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_user),
+     .default_label = "none", .is_never_empty = true, .is_reloadable = true,
+     .help = "Require MQTT clients to log in as this user, in place of the global user or token"},
+    {"mqtt.authorization.password", "pass", NULL, NULL, SECTION_MQTT, OPTION_TEXT,
+     FIELD(mqtt_password), .is_secret = true, .default_label = "none", .is_reloadable = true,
+     .help = "Password of that user, in plain text or as a bcrypt hash"},
+    {"mqtt.authorization.token", NULL, NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_token),
+     .is_secret = true, .default_label = "none", .is_never_empty = true, .is_reloadable = true,
+     .help = "Require MQTT clients to send this password, with any user name"},
+    {"mqtt.authorization.timeout", NULL, NULL, NULL, SECTION_MQTT, OPTION_DURATION,
+     FIELD(mqtt_auth_timeout_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_ACCEPTED,
+     .default_label = "the timeout in authorization", .is_reloadable = true,
+     .help = "Time limit for an MQTT client to send CONNECT"},
     {"mqtt.max_retained", NULL, NULL, NULL, SECTION_MQTT, OPTION_INTEGER, FIELD(mqtt_max_retained),
      .default_number = 10000, .min = 0, .max = INT32_MAX, .is_reloadable = true,
      .help = "Keep at most this many retained messages for each account"},
@@ -181,6 +194,10 @@ static const struct option options_table[] = {
      FIELD(mqtt_max_retained_bytes), .default_number = 64 * MIB, .min = 0, .max = 1024 * GIB,
      .is_reloadable = true, .help = "Limit the size of the retained messages of each account"},
     TLS_OPTIONS("mqtt.tls.", SECTION_MQTT, mqtt_tls, TLS_NO_FLAG),
+    {"mqtt.tls.verify_and_map", NULL, NULL, NULL, SECTION_MQTT, OPTION_BOOL,
+     FIELD(mqtt_tls_names_users),
+     .help = "Log in MQTT clients by their certificate. Implies verify. Give users without a "
+             "password allowed_connection_types: [MQTT], or their name is enough on other ports"},
 
     /* monitoring */
     {"http", NULL, NULL, NULL, SECTION_MONITORING, OPTION_LISTEN, 0, .prefix = "http_",
@@ -644,6 +661,7 @@ static const struct unsupported_option unsupported_table[] = {
      .instead = "export the certificates as PEM files, and set cert_file, key_file and ca_file"},
     {IN_EACH_TLS("allow_insecure_cipher_suites"), .ignored = "there are no insecure cipher suites"},
     {"websocket.tls.handshake_first websocket.tls.first websocket.tls.immediate "
+     "mqtt.tls.handshake_first mqtt.tls.first mqtt.tls.immediate "
      "cluster.tls.handshake_first cluster.tls.first cluster.tls.immediate",
      .ignored = "these connections always begin with the TLS handshake"},
     {NULL, "help_tls", .feature = "this flag",

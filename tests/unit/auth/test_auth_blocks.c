@@ -250,12 +250,13 @@ Test(auth, conflicting_credentials_are_rejected)
 Test(auth, user_without_a_supported_connection_type_causes_a_warning)
 {
     cr_assert_not_null(build_auth("authorization { users: [\n"
-                                  "{ user: a, password: x, clients: [MQTT, IN_PROCESS] }\n"
-                                  "{ user: b, password: x, clients: [MQTT, WEBSOCKET] }\n"
+                                  "{ user: a, password: x, clients: [IN_PROCESS] }\n"
+                                  "{ user: b, password: x, clients: [MQTT, IN_PROCESS] }\n"
                                   "{ user: c, password: x } ] }"));
-    cr_expect_str_eq(warnings,
-                     "2:1: this user cannot log in: natter-node has only the connection "
-                     "types STANDARD, WEBSOCKET, HTTP, REDIS, LEAFNODE and LEAFNODE_WS\n");
+    cr_expect_str_eq(
+        warnings,
+        "2:1: this user cannot log in: natter-node has only the connection "
+        "types STANDARD, WEBSOCKET, HTTP, REDIS, MQTT, MQTT_WS, LEAFNODE and LEAFNODE_WS\n");
 }
 
 Test(auth, invalid_users_are_rejected)

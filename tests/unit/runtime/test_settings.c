@@ -266,6 +266,25 @@ Test(settings, redis_block_without_port_or_tls_causes_a_warning)
     cr_expect_not_null(strstr(err_text, "redis: this port is not encrypted"), "%s", err_text);
 }
 
+Test(settings, mqtt_block_that_relies_on_stored_sessions_causes_a_warning)
+{
+    cr_assert_not_null(config("mqtt { port: 1883 }"));
+    cr_expect_str_empty(err_text);
+    cr_assert_not_null(config("mqtt { port: 1883, ack_wait: \"1m\" }"));
+    cr_expect_not_null(strstr(err_text, "natter-node stores no sessions"), "%s", err_text);
+    cr_assert_not_null(config("mqtt { port: 1883 }, jetstream {}, cluster { port: 6222 }"));
+    cr_expect_not_null(strstr(err_text, "stores no sessions in JetStream"), "%s", err_text);
+}
+
+Test(settings, mqtt_login_cannot_be_combined_with_users)
+{
+    cr_expect_null(config("mqtt { port: 1883, authorization { token: t } }\n"
+                          "authorization { users: [{ user: a, password: b }] }"));
+    cr_expect_not_null(strstr(err_text, "cannot be combined with other users"), "%s", err_text);
+    cr_expect_null(config("mqtt { port: 1883, authorization { password: p } }"));
+    cr_expect_null(config("mqtt { port: 1883, authorization { user: u, password: p, token: t } }"));
+}
+
 Test(settings, jetstream_of_an_account_causes_a_warning)
 {
     cr_assert_not_null(config("accounts { A { jetstream: enabled }, B { jetstream: disabled } }"));
