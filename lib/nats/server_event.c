@@ -222,6 +222,7 @@ char *server_event_write_client(const struct event_source *source,
                     client->name_tag != NULL ? client->name_tag : client->account);
     json_put_str(&out, "kind", client->type == NULL ? "Leafnode" : "Client");
     json_put_str_if(&out, "client_type", client->type);
+    json_put_str_if(&out, "client_id", client->mqtt_client);
     json_put_close(&out, '}');
     if (has_left) {
         put_traffic(&out, "sent", &client->sent);

@@ -77,6 +77,7 @@ struct event_client {
     const char *lang;
     const char *version;
     const char *type;              /* "nats" or "websocket"; NULL: it is no client */
+    const char *mqtt_client;       /* its client id; NULL: it is no MQTT client */
     uint64_t rtt_ns;               /* 0: unknown */
     struct event_traffic sent;     /* by the client */
     struct event_traffic received; /* by the client */

@@ -1,6 +1,7 @@
 #include "node/monitor/choice.h"
 
 #include "lib/base/array.h"
+#include "node/broker/client/client_protocol.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -149,7 +150,9 @@ bool choice_matches(const struct choice_filter *filter, const struct client_fact
            (filter->cid == 0 || filter->cid == facts->cid) &&
            matches_cut_off(filter->cut_off_since_ns, facts) &&
            matches_search(filter->search, facts) && matches_text(filter->user, facts->user) &&
-           matches_text(filter->account, facts->account);
+           matches_text(filter->account, facts->account) &&
+           matches_text(filter->mqtt_client,
+                        client_protocol_is_mqtt(facts->port_kind) ? facts->name : "");
 }
 
 /* --- items ------------------------------------------------------------------------------------- */

@@ -30,6 +30,7 @@ struct choice_filter {
     char search[256];          /* part of the name, user or address, in any case */
     char user[CLIENT_USER_MAX + 1];
     char account[256];
+    char mqtt_client[256]; /* a client id */
 };
 
 bool choice_matches(const struct choice_filter *filter, const struct client_facts *facts);

@@ -145,6 +145,7 @@ static bool read_parameters(struct connz_query *query)
         !request_flag(request, "auth", &query->shows_users) ||
         !request_detail(request, &query->detail) ||
         !request_text(request, "user", filter->user, sizeof filter->user) ||
+        !request_text(request, "mqtt_client", filter->mqtt_client, sizeof filter->mqtt_client) ||
         !request_text(request, "acc", filter->account, sizeof filter->account) ||
         !read_cut_off(request, filter) || !read_subject(query))
         return false;
@@ -226,6 +227,8 @@ static void begin_connection(const struct connz_query *query, struct page *page,
     page_str(page, "kind", "Client");
     page_str(page, "type", client_protocols[facts->port_kind].name);
     page_fields(page, fields, sizeof fields / sizeof fields[0], facts);
+    if (client_protocol_is_mqtt(facts->port_kind))
+        page_str_if(page, "mqtt_client", &facts->name);
     if (facts->slow_rule[0] != '\0' || facts->waiting > 0)
         page_fields(page, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);
     if (facts->is_silent)

@@ -216,6 +216,21 @@ static void put_redis(struct request *request)
     page_close(page, '}');
 }
 
+static void put_mqtt(struct request *request)
+{
+    const struct options *options = request->facts.options;
+    struct page *page = &request->page;
+
+    page_open(page, "mqtt", '{');
+    if (options->mqtt_port != 0) {
+        page_str(page, "host", options->mqtt_host);
+        page_number(page, "port", request->facts.broker->ports[PORT_MQTT]);
+        page_str_if(page, "no_auth_user", &options->mqtt_no_auth_user);
+        put_expiry(request, "mqtt");
+    }
+    page_close(page, '}');
+}
+
 /* Writes a list in which a blank follows each subject. */
 static void put_subjects(struct page *page, const char *name, const char *subjects)
 {
@@ -303,7 +318,7 @@ static void put_by_kind(struct page *page, const char *name, uint64_t sum, uint6
 /* Features of nats-server that natter does not have. */
 static void put_unsupported(struct page *page)
 {
-    static const char *const names[] = {"gateway", "mqtt", "jetstream"};
+    static const char *const names[] = {"gateway", "jetstream"};
 
     for (size_t i = 0; i < COUNT(names); i++) {
         page_open(page, names[i], '{');
@@ -363,6 +378,7 @@ void varz_write(struct request *request)
     put_leafnodes(request);
     put_websocket(request);
     put_redis(request);
+    put_mqtt(request);
     put_unsupported(page);
     page_wall_time(page, "start", facts->usage.started_wall_ns);
     page_wall_time(page, "config_load_time", facts->configured_wall_ns);

@@ -6,7 +6,7 @@ static uint64_t first_expiry(const json_t *varz)
 {
     const json_t *const ports[] = {varz, json_object_get(varz, "cluster"),
                                    json_object_get(varz, "websocket"),
-                                   json_object_get(varz, "redis")};
+                                   json_object_get(varz, "redis"), json_object_get(varz, "mqtt")};
     uint64_t first = 0;
 
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {

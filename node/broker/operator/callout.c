@@ -97,6 +97,8 @@ static void put_client(struct buffer *out, struct peer *p, const struct connect_
     }
     json_put_str(out, "kind", c == NULL ? "Leafnode" : "Client");
     json_put_str_if(out, "type", c == NULL ? NULL : client_protocols[c->port_kind].name);
+    if (c != NULL && client_protocol_is_mqtt(c->port_kind))
+        json_put_str_if(out, "mqtt_id", connect->name);
     json_put_str_if(out, "nonce", connect->sig == NULL ? NULL : login_of(p)->nonce);
     json_put_close(out, '}');
 }

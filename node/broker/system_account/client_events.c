@@ -46,6 +46,8 @@ static char *write_event(struct client *c, const char *account, const char *user
                                   .lang = facts.lang,
                                   .version = facts.version,
                                   .type = client_protocols[facts.port_kind].name,
+                                  .mqtt_client =
+                                      client_protocol_is_mqtt(facts.port_kind) ? facts.name : NULL,
                                   .rtt_ns = facts.rtt_ns,
                                   .sent = {facts.in_msgs, facts.in_bytes},
                                   .received = {facts.out_msgs, facts.out_bytes},
