@@ -72,8 +72,8 @@ lookupd:
 external:
   # `LoadBalancer` or `NodePort`: create another Service, for clients outside the Kubernetes cluster.
   type: ""
-  # Ports of this Service: `nats` for clients, `leafnodes`, `websocket`, `redis`. Empty: `[nats]`, but a hub has to
-  # choose.
+  # Ports of this Service: `nats` for clients, `leafnodes`, `websocket`, `redis`, `mqtt`. Empty: `[nats]`, but a hub
+  # has to choose.
   publish: []
   # Ports that this Service or an Ingress may publish although anybody can log in there, such as `[websocket]`.
   allowAnonymous: []
@@ -118,6 +118,13 @@ redis:
   # The lookup daemons answer as Sentinels on port 26379 of the gate. They name the addresses of pods, so this is only
   # for clients inside the Kubernetes cluster that are set up for Sentinels. Other clients use the Service of the nodes.
   sentinel: false
+
+## MQTT devices
+
+mqtt:
+  # Let MQTT clients connect to port 1883 of the nodes, and to the WebSocket port if that is on. With `tls.clients`, the
+  # port requires TLS.
+  enabled: false
 
 ## Service discovery
 

@@ -317,7 +317,7 @@ describe("published ports", () => {
   const certificates = { enabled: true, secretName: "certificate", verify: true };
 
   it("are only those in the values, also in the policies", () => {
-    const all = { accessSecret: "users", leafnodes: { port: 7422 }, websocket: { enabled: true }, redis: { enabled: true } };
+    const all = { accessSecret: "users", leafnodes: { port: 7422 }, websocket: { enabled: true }, redis: { enabled: true }, mqtt: { enabled: true } };
     const open = (values) => {
       const objects = render("default", ...withValues(stringify({ ...all, ...values })));
       const service = objects.find(({ metadata }) => metadata.name === "shop-natter-external");
@@ -328,6 +328,7 @@ describe("published ports", () => {
     assert.deepEqual(open({ external: external("leafnodes") }), [[7422], [7422]]);
     assert.deepEqual(open({ external: external("websocket", "leafnodes") }), [[7422, 8080], [7422, 8080, 8080]]);
     assert.deepEqual(open({ external: external("redis") }), [[6379], [6379]]);
+    assert.deepEqual(open({ external: external("mqtt") }), [[1883], [1883]]);
     assert.deepEqual(open({ external: external("redis"), redis: { enabled: true, sentinel: true } }), [[6379], [6379]]);
     assert.deepEqual(open({ websocket: ingress }), [undefined, [8080, 8080]]);
   });
@@ -367,6 +368,11 @@ describe("published ports", () => {
       ["nats: there are no users", { config: { authorization: { tokens: [] } } }],
       ["leafnodes: there are no users", hub],
       ["leafnodes: there are no users", { ...hub, tls: { clients: certificates } }],
+      ["mqtt: there are no users", { mqtt: { enabled: true }, external: external("mqtt") }],
+      ["mqtt: there are no users",
+        { mqtt: { enabled: true }, tls: { clients: certificates }, config: { allow_non_tls: true }, external: external("mqtt") }],
+      ["websocket: config.mqtt.no_auth_user admits everybody",
+        { mqtt: { enabled: true }, websocket: ingress, config: { authorization: ali, mqtt: { no_auth_user: "ali" } } }],
       ["redis: there are no users", { redis: { enabled: true }, external: external("redis") }],
       ["redis: config.redis.no_auth_user admits everybody",
         { redis: { enabled: true }, config: { authorization: ali, redis: { no_auth_user: "ali" } }, external: external("redis") }],
@@ -384,6 +390,7 @@ describe("published ports", () => {
       { config: { authorization: { tokens: [{ secret_file: "/secret" }] }, accounts: { $SYS: { users: [ali] } } } },
       { accessSecret: "users" },
       { tls: { clients: certificates }, websocket: { enabled: true }, external: external("nats", "websocket") },
+      { mqtt: { enabled: true }, config: { mqtt: { authorization: { token: "t" } } }, external: external("mqtt") },
       { tls: { clients: certificates }, redis: { enabled: true }, external: external("redis") },
       { leafnodes: { port: 7422, authorization: site }, external: external("leafnodes") },
       { leafnodes: { port: 7422 }, config: { authorization: ali }, external: external("leafnodes") },

@@ -46,6 +46,8 @@ leafnodes.remotes: use leafnodes.remotes in the values
 http: other ports are not supported
 lookupds: use lookupd
 monitor_port: other ports are not supported
+mqtt.listen: use mqtt.enabled in the values
+mqtt.port: use mqtt.enabled in the values
 redis.listen: use redis.enabled in the values
 redis.port: use redis.enabled in the values
 zone: use zone in the values

@@ -141,6 +141,11 @@ redis:
   port: 6379
   {{- include "natter.clientTls" . | replace "\n" "\n  " }}
 {{- end }}
+{{- if .Values.mqtt.enabled }}
+mqtt:
+  port: 1883
+  {{- include "natter.clientTls" . | replace "\n" "\n  " }}
+{{- end }}
 {{- end }}
 
 {{/* The options of a lookup daemon that the chart sets, as YAML. */}}

@@ -13,7 +13,7 @@
      ingress       an Ingress leads to the port, and whether that has TLS. The port itself then has none
      tls           the blocks of options that can give the port a certificate; the first one that has any applies
      tlsValue      the value that switches TLS on
-     logins        who can log in there: `clients`, or `leafnodes`. See natter.lacksLogin */}}
+     logins        who can log in there: `clients`, `leafnodes` or `mqtt`. See natter.lacksLogin */}}
 {{- define "natter.portTable" -}}
 - name: nats
   isOn: true
@@ -48,7 +48,7 @@
   {{- end }}
   tls: [websocket.tls, tls]
   tlsValue: tls.clients
-  logins: [clients{{ if .Values.leafnodes.port }}, leafnodes{{ end }}]
+  logins: [clients{{ if .Values.leafnodes.port }}, leafnodes{{ end }}{{ if .Values.mqtt.enabled }}, mqtt{{ end }}]
 - name: redis
   isOn: {{ .Values.redis.enabled }}
   port: 6379
@@ -60,6 +60,14 @@
   tls: [redis.tls]
   tlsValue: tls.clients
   logins: [clients]
+- name: mqtt
+  isOn: {{ .Values.mqtt.enabled }}
+  port: 1883
+  protocol: TCP
+  servicePort: 1883
+  tls: [mqtt.tls]
+  tlsValue: tls.clients
+  logins: [mqtt]
 {{- end }}
 
 {{/* The rows of the ports that are on, as YAML, with more fields:
@@ -107,7 +115,7 @@
 {{- if and (or $block.cert_file $block.certs) (not $found) }}{{ $found = $block }}{{ end -}}
 {{- end -}}
 {{- if and $found (not (dig .port.name "no_tls" false $options)) -}}
-{{- toYaml (set $found "isOptional" (and (eq .port.name "nats") $options.allow_non_tls)) -}}
+{{- toYaml (set $found "isOptional" (and (has .port.name (list "nats" "mqtt")) $options.allow_non_tls)) -}}
 {{- end -}}
 {{- end }}
 
@@ -172,17 +180,20 @@ only the system account has users
 {{- end -}}
 {{- end }}
 
-{{/* Why anybody can use a port, or nothing. A required client certificate of a private CA is a login. Leaf nodes log in
-     as clients do, unless they have users of their own. Takes (dict "root" $ "port" ROW). */}}
+{{/* Why anybody can use a port, or nothing. A required client certificate of a private CA is a login. Leaf nodes and
+     MQTT clients log in as clients do, unless they have users of their own. Takes (dict "root" $ "port" ROW). */}}
 {{- define "natter.lacksLogin" -}}
 {{- $tls := include "natter.portTls" . | fromYaml -}}
 {{- $reason := "" -}}
 {{- if not (and (or $tls.verify $tls.verify_and_map) $tls.ca_file (not $tls.isOptional)) -}}
-{{- if dig .port.name "no_auth_user" "" .root.Values.config -}}
-{{- $reason = printf "config.%s.no_auth_user admits everybody" .port.name -}}
+{{- range append .port.logins .port.name -}}
+{{- if dig . "no_auth_user" "" $.root.Values.config -}}
+{{- $reason = printf "config.%s.no_auth_user admits everybody" . -}}
 {{- end -}}
+{{- end -}}
+{{- $blocks := dict "leafnodes" .root.Values.leafnodes.authorization "mqtt" (dig "mqtt" "authorization" dict .root.Values.config) -}}
 {{- range .port.logins -}}
-{{- $own := eq . "leafnodes" | ternary $.root.Values.leafnodes.authorization dict | include "natter.usersOf" | fromYamlArray -}}
+{{- $own := get $blocks . | include "natter.usersOf" | fromYamlArray -}}
 {{- if $own -}}
 {{- $reason = $reason | default (include "natter.openUsers" $own) -}}
 {{- else -}}

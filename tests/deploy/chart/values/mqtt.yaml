@@ -1,0 +1,6 @@
+mqtt: {enabled: true}
+tls:
+  clients: {enabled: true, secretName: clients}
+config:
+  authorization: {token: hunter2}
+  mqtt: {max_retained: 500}
