@@ -14,6 +14,7 @@ add_subdirectory(system_account)
 add_subdirectory(operator)
 add_subdirectory(session)
 add_subdirectory(redis)
+add_subdirectory(mqtt)
 
 add_library(natter_broker INTERFACE)
-target_link_libraries(natter_broker INTERFACE natter_redis_session)
+target_link_libraries(natter_broker INTERFACE natter_redis_session natter_mqtt_session)

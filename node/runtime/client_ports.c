@@ -6,6 +6,7 @@
 #include "lib/net/proxy_header.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/broker/mqtt/mqtt_session.h"
 #include "node/broker/redis/redis_session.h"
 #include "node/broker/session/client_session.h"
 #include "node/runtime/loop/connection.h"
@@ -36,8 +37,9 @@ static struct peer *make_client(void *arg, const struct peer_setup *setup)
     struct client *c;
 
     at_port.port_kind = *(const enum port_kind *)arg;
-    c = at_port.port_kind == PORT_REDIS ? redis_session_begin(&at_port)
-                                        : client_session_begin(&at_port);
+    c = at_port.port_kind == PORT_REDIS              ? redis_session_begin(&at_port)
+        : client_protocol_is_mqtt(at_port.port_kind) ? mqtt_session_begin(&at_port)
+                                                     : client_session_begin(&at_port);
     return c == NULL ? NULL : &c->peer;
 }
 

@@ -127,6 +127,7 @@ BEGIN {
     broker = layer("node/broker/operator", broker)
     broker = layer("node/broker/session", broker)
     broker = layer("node/broker/redis", broker " lib/redis")
+    broker = layer("node/broker/mqtt", broker " lib/mqtt")
     node = layer("node/monitor", broker " " settings)
     node = layer("node/runtime/settings", node)
     node = layer("node/runtime/system", node)

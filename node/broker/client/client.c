@@ -220,7 +220,7 @@ static void note_new_interest(const struct client *c)
     shard->has_system_changes |= c->account == &shard->broker->system;
 }
 
-static void count_subscription_bytes(struct client *c, int64_t bytes)
+void client_charge(struct client *c, int64_t bytes)
 {
     c->subscription_bytes += (uint64_t)bytes;
     atomic_fetch_add_explicit(&c->account->subscription_bytes, (uint64_t)bytes,
@@ -266,7 +266,7 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
         waiting_forget(c, sub, LOSS_NONE);
     }
     silent_member_end(c);
-    count_subscription_bytes(c, -(int64_t)subscription_bytes(sub));
+    client_charge(c, -(int64_t)subscription_bytes(sub));
     if (table_count(&c->stream_imports) > 0) {
         struct importer importer = importer_of(c);
 
@@ -297,7 +297,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
         subscription_free(sub);
         return st;
     }
-    count_subscription_bytes(c, (int64_t)subscription_bytes(sub));
+    client_charge(c, (int64_t)subscription_bytes(sub));
     if (atomic_load(&c->account->imports) != NULL) {
         struct importer importer = importer_of(c);
 
@@ -605,7 +605,7 @@ void client_free(struct peer *p)
     if (c->has_jobs && atomic_load(&c->account->work_hooks) != NULL)
         atomic_load(&c->account->work_hooks)->client_left(c);
     permission_cache_free(c->permission_cache);
-    count_subscription_bytes(c, -(int64_t)c->subscription_bytes);
+    client_charge(c, -(int64_t)c->subscription_bytes);
     p->shard->has_new_interest = true;
     note_account_change(c);
     if (c->is_logged_in)

@@ -197,6 +197,10 @@ struct subscription *client_find_subscription(const struct client *c, struct byt
 /* Estimated memory for the client, without its subscriptions and outbox. */
 size_t client_memory_bytes(const struct client *c);
 
+/* Counts memory like that of its subscriptions, or takes it back if <bytes> is negative. client_free() takes back the
+ * rest. The client must stay in its account until then. */
+void client_charge(struct client *c, int64_t bytes);
+
 /* Adds a subscription. The sid must not be in use. Errors are those of interest_add(). */
 enum status client_add_subscription(struct client *c, const struct subscription_request *request);
 

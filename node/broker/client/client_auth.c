@@ -165,6 +165,36 @@ const struct login_rules client_login_rules = {.offset = offsetof(struct client,
                                                .refusal_level = LOG_INFO,
                                                .refusal_window = &refused_clients};
 
+/* False when out of memory. */
+static bool set_text(char **text, struct bytes value)
+{
+    free(*text);
+    *text = value.data == NULL ? NULL : bytes_dup(value);
+    return value.data == NULL || *text != NULL;
+}
+
+static bool has_nul(struct bytes text)
+{
+    return text.len > 0 && memchr(text.data, 0, text.len) != NULL;
+}
+
+enum status client_auth_set_credentials(struct client *c, struct bytes user, struct bytes password,
+                                        bool may_be_token)
+{
+    struct connect_options *connect = &c->connect;
+    bool is_jwt = c->peer.shard->options->auth->trust != NULL &&
+                  bytes_start_with(password, bytes_of_str("eyJ"));
+
+    if (user.len + password.len > c->peer.limits.control_line_max || has_nul(user) ||
+        has_nul(password))
+        return login_refuse(&c->peer);
+    return set_text(&connect->user, user) && set_text(&connect->pass, password) &&
+                   (!may_be_token ||
+                    set_text(is_jwt ? &connect->jwt : &connect->auth_token, password))
+               ? STATUS_OK
+               : STATUS_OUT_OF_MEMORY;
+}
+
 /* --- new clients, and reloads ---------------------------------------------------------------- */
 
 bool client_auth_asks_for_credentials(struct client *c)

@@ -24,6 +24,13 @@ enum status client_auth_begin(struct client *c);
  * theirs only if it is true. */
 bool client_auth_asks_for_credentials(struct client *c);
 
+/* For a protocol that has only a user name and a password: puts them where CONNECT has them. Each is missing if its
+ * <data> is NULL. Call it only if login_is_required().
+ *   STATUS_NOT_AUTHORIZED  they contain a NUL, or are longer than max_control_line together
+ *   STATUS_OUT_OF_MEMORY */
+enum status client_auth_set_credentials(struct client *c, struct bytes user, struct bytes password,
+                                        bool may_be_token);
+
 /* Call this after a reload, also for a closing client. Afterwards the old configuration may be freed. */
 void client_auth_options_changed(struct client *c);
 

@@ -2,11 +2,10 @@
 
 #include "lib/redis/redis_commands.h"
 #include "node/auth/auth.h"
+#include "node/broker/client/client_auth.h"
 #include "node/broker/redis/redis_connection.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/system_account/client_events.h"
-
-#include <stdlib.h>
 
 #define FAILED_LOGINS_MAX 3
 #define DEFAULT_USER "default"
@@ -35,29 +34,15 @@ void redis_send_error(struct peer *p, enum status st)
         peer_send(p, buffer_bytes(&out));
 }
 
-/* Puts the credentials where CONNECT has them. */
 static enum status set_credentials(struct client *c, struct bytes user, struct bytes password)
 {
     const struct auth *auth = c->peer.shard->options->auth;
-    struct connect_options *connect = &c->connect;
     bool is_default = bytes_equal_str(user, DEFAULT_USER);
     bool is_named = !is_default || auth->kind == AUTH_USER || auth->callout != NULL ||
                     auth_find_user(auth, DEFAULT_USER) != NULL;
-    char **token = auth->trust != NULL && bytes_start_with(password, bytes_of_str("eyJ"))
-                       ? &connect->jwt
-                       : &connect->auth_token;
 
-    if (user.len + password.len > c->peer.limits.control_line_max ||
-        memchr(user.data, 0, user.len) != NULL || memchr(password.data, 0, password.len) != NULL)
-        return login_refuse(&c->peer);
-    free(connect->user);
-    connect->user = is_named ? bytes_dup(user) : NULL;
-    connect->pass = bytes_dup(password);
-    *token = is_default ? bytes_dup(password) : NULL;
-    return (is_named && connect->user == NULL) || connect->pass == NULL ||
-                   (is_default && *token == NULL)
-               ? STATUS_OUT_OF_MEMORY
-               : STATUS_OK;
+    return client_auth_set_credentials(c, is_named ? user : (struct bytes){0}, password,
+                                       is_default);
 }
 
 /* Begins a check. user.data == NULL: the client has only its certificate. */

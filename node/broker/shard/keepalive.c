@@ -123,6 +123,8 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
     p->needs_rtt = false;
     p->ping_sent_ns = now_ns;
     if (p->kind->ping_rules(p).is_left_to_tcp) {
+        if (p->kind->ping_rules(p).must_speak)
+            p->ping_due_ns = p->heard_ns + ping_interval_ns(p);
         if (p->shard->probe_socket != NULL && p->shard->probe_socket(p) && p->outbox.pending == 0)
             p->confirmed_msgs = p->pinged_msgs = p->out_msgs;
         return;
@@ -201,6 +203,9 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
             return p->flushed_in > 0 ? STATUS_SLOW_DEADLINE : STATUS_STALE;
         p->probed_ns = p->flushed_in > 0 ? now_ns : 0;
     }
+    if (now_ns >= p->ping_due_ns && p->kind->ping_rules(p).must_speak &&
+        now_ns - p->heard_ns >= ping_interval_ns(p))
+        return STATUS_STALE;
     if (p->pings_out > 0 && needs_ping(p, now_ns)) {
         if (is_alive(p, p->ping_sent_ns))
             p->pings_out = 0;

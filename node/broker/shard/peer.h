@@ -51,6 +51,7 @@ struct ping_rules {
     uint64_t interval_ns;
     int64_t unanswered_max;
     bool is_left_to_tcp; /* its protocol has no PING for servers: see shard.probe_socket */
+    bool must_speak;     /* it is stale after one interval of silence */
 };
 
 enum __attribute__((packed)) peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };

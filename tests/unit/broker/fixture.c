@@ -2,10 +2,12 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/mqtt/mqtt_session.h"
 #include "node/broker/redis/redis_session.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/turn.h"
@@ -332,8 +334,9 @@ struct client *join_saying(unsigned shard, const char *connect)
                                .has_handshake = fixture.has_handshake,
                                .port_kind = fixture.port_kind,
                                .now_ns = fixture.now_ns};
-    struct client *c = fixture.port_kind == PORT_REDIS ? redis_session_begin(&setup)
-                                                       : client_session_begin(&setup);
+    struct client *c = fixture.port_kind == PORT_REDIS              ? redis_session_begin(&setup)
+                       : client_protocol_is_mqtt(fixture.port_kind) ? mqtt_session_begin(&setup)
+                                                                    : client_session_begin(&setup);
 
     if (c == NULL)
         return NULL;
