@@ -550,6 +550,12 @@ static bool visit_each_of(struct interest_entry *ring, interest_visit_fn *visit,
     return true;
 }
 
+bool interest_match_literal(const struct interest *in, struct bytes pattern,
+                            interest_visit_fn *visit, void *arg)
+{
+    return visit_each_of(interest_find_literal(in, pattern), visit, arg);
+}
+
 /* Visits the entries at <node> and at its chain of "*" children, which are not in <edges>. */
 static bool visit_node(const struct interest_node *node, interest_visit_fn *visit, void *arg)
 {

@@ -106,6 +106,10 @@ bool interest_match(const struct interest *in, struct bytes subject, interest_vi
 /* Returns one of the entries with this pattern, which has no wildcards; or NULL. */
 struct interest_entry *interest_find_literal(const struct interest *in, struct bytes pattern);
 
+/* Calls <visit> for each of these entries. Returns false if a visitor stopped that. */
+bool interest_match_literal(const struct interest *in, struct bytes pattern,
+                            interest_visit_fn *visit, void *arg);
+
 /* The patterns that match a subject: for each, one of its entries. Subjects with the same patterns have the same
  * entries. */
 #define INTEREST_PATTERNS_MAX 8

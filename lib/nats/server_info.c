@@ -66,6 +66,7 @@ static const struct field fields[] = {
     FIELD(ready_nodes, NUMBER, false),
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
+    FIELD(retain_mark, FLAG, false),
     FIELD(service_checks, FLAG, false),
     FIELD(work_queues, FLAG, false),
     FIELD(lanes, FLAG, false),

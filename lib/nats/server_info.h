@@ -111,6 +111,7 @@ struct server_info {
     bool work_queues;     /* natter only: the node knows WQ and JMSG */
     bool lanes;           /* natter only: the node knows LANE, and has several shards */
     bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */
+    bool retain_mark;     /* natter only: the hub knows the mark for the retain flag of MQTT */
     bool
         service_checks; /* natter only: the node knows SERVER_INFO_LOOKUPD_INBOX and _CLIENT_SUBJECT */
     /* natter only: subjects that the node accepts messages to, as in cluster.permissions.import. Only the first word of

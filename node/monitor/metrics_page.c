@@ -82,7 +82,7 @@ static void put_last_value_metric(const struct accounts *accounts, const struct 
     for (const struct account *a = accounts->first; a != NULL; a = accounts_next_local(a)) {
         struct last_value_stats stats = {0};
 
-        if (!last_values_are_kept(a))
+        if (last_values_option_digest(a) == 0)
             continue;
         last_values_add_stats(a, &stats);
         buffer_put_str(out, metric->name);

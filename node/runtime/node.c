@@ -112,10 +112,15 @@ static void follow_idle_time(struct node *node)
 
 void node_make_accounts(struct node *node)
 {
-    const struct auth *auth = node_options(node)->auth;
+    const struct options *options = node_options(node);
+    struct accounts *accounts = &node->broker.accounts;
 
     follow_idle_time(node);
-    if (auth != NULL && !accounts_configure(&node->broker.accounts, auth))
+    accounts->last_values.retained_count_max =
+        options->mqtt_port == 0 ? 0 : options->mqtt_max_retained;
+    accounts->last_values.retained_bytes_max = options->mqtt_max_retained_bytes;
+    if (options->auth == NULL ? !account_configure(&node->broker.global, NULL)
+                              : !accounts_configure(accounts, options->auth))
         log_event(LOG_ERROR, "accounts.missing",
                   "reason=\"out of memory, or more than %d accounts\"", ACCOUNTS_MAX);
 }

@@ -335,12 +335,20 @@ static void count_subscription(const struct account *account, const struct inter
                                   memory_order_relaxed);
 }
 
+/* Such interest concerns the plans of all subjects. */
+static void note_retaining(struct account *account, const struct subscription *sub)
+{
+    if (interest_is_for_retained(subscription_pattern(sub)))
+        interest_touch_all(&account->interest);
+}
+
 static void remove_interest(struct account *account, struct subscription *sub,
                             const struct interest_source *source)
 {
     tell_work_queues(account, sub, false);
     count_subscription(account, source, -1);
     interest_remove(&account->interest, &sub->entry);
+    note_retaining(account, sub);
     if (subscription_is_plain(sub) || !table_remove(&account->unannounced, hash_of(sub), sub))
         withdraw(account, sub, source);
 }
@@ -356,6 +364,7 @@ enum status account_add_from(struct account *account, struct subscription *sub,
         interest_remove(&account->interest, &sub->entry);
         return STATUS_OUT_OF_MEMORY;
     }
+    note_retaining(account, sub);
     tell_work_queues(account, sub, true);
     count_subscription(account, source, 1);
     account_note_use(account);

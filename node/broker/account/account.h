@@ -98,6 +98,15 @@ static inline bool interest_is_for_rings(struct bytes pattern)
     return bytes_start_with(pattern, bytes_of_str(INTEREST_RING_PREFIX));
 }
 
+/* Interest in exactly this subject asks for all messages with the retain flag: see delivery/storable.h. Permissions
+ * apply to the subjects of these messages, not to this one. */
+#define INTEREST_RETAINED "$MQTT.natter.retained"
+
+static inline bool interest_is_for_retained(struct bytes pattern)
+{
+    return bytes_equal(pattern, bytes_of(INTEREST_RETAINED, sizeof INTEREST_RETAINED - 1));
+}
+
 /* Requests from other accounts get reply subjects with this prefix: see delivery/service_reply.h. */
 #define SERVICE_REPLY_PREFIX "_R_."
 

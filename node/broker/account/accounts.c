@@ -269,6 +269,8 @@ bool account_configure(struct account *account, const struct auth_account *confi
 {
     static const struct auth_account none = {
         .max_connections = -1, .max_subscriptions = -1, .max_payload = -1, .max_leafnodes = -1};
+    bool has_clients =
+        configured != NULL || (account->all != NULL && account == account->all->first);
 
     if (configured == NULL)
         configured = &none;
@@ -292,7 +294,8 @@ bool account_configure(struct account *account, const struct auth_account *confi
     atomic_store(&account->rate_limit, configured->rate_limit);
     account->work_queues =
         configured->work_queues.rule_count == 0 ? NULL : &configured->work_queues;
-    return last_values_configure(account, &configured->last_value);
+    return has_clients ? last_values_configure_retaining(account, &configured->last_value)
+                       : last_values_configure(account, &configured->last_value);
 }
 
 /* Passes <has_new_streams> on to the importers of such accounts. False if there were none. */

@@ -322,6 +322,24 @@ bool last_values_read(struct last_value_cursor *cursor, uint64_t now_ns, uint32_
 
 /* --- single values ---------------------------------------------------------------------------- */
 
+bool last_values_may_retain(const struct account *account, struct bytes pattern)
+{
+    struct last_value_store *store = atomic_load(&account->last_values);
+    struct bytes prefix = bytes_of(pattern.data, prefix_len_of(pattern));
+    const struct stored_value *v;
+    bool is_found;
+
+    if (store == NULL || !atomic_load(&store->retains))
+        return false;
+    stored_read(store, 0);
+    v = prefix.len == pattern.len
+            ? stored_find(store, pattern)
+            : stored_by_subject(tree_after(store->by_subject, stored_compare_subject, &prefix));
+    is_found = v != NULL && bytes_start_with(stored_subject(v), prefix);
+    stored_read_end(store);
+    return is_found;
+}
+
 bool last_values_have_later(struct account *account, struct bytes subject, uint64_t number)
 {
     struct last_value_store *store = atomic_load(&account->last_values);

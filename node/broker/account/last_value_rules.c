@@ -23,7 +23,9 @@ bool last_values_has_keep(const struct subscription *sub)
 
 bool last_values_are_kept(const struct account *account)
 {
-    return last_values_option_digest(account) != 0;
+    const struct last_value_store *store = atomic_load(&account->last_values);
+
+    return store != NULL && atomic_load(&store->rule_count) > atomic_load(&store->retains);
 }
 
 uint64_t last_values_option_digest(const struct account *account)
@@ -66,11 +68,12 @@ bool last_values_overlap(const struct account *account, struct bytes pattern)
     struct last_value_store *store = atomic_load(&account->last_values);
     bool overlaps = false;
 
-    if (store == NULL || atomic_load(&store->rule_count) == 0)
+    if (store == NULL || !last_values_are_kept(account))
         return false;
     stored_read(store, 0);
     for (uint32_t i = 0; i < atomic_load(&store->rule_count) && !overlaps; i++)
-        overlaps = subject_overlap(subscription_pattern(store->rules[i].sub), pattern);
+        overlaps = !store->rules[i].is_for_retained &&
+                   subject_overlap(subscription_pattern(store->rules[i].sub), pattern);
     stored_read_end(store);
     return overlaps;
 }
@@ -158,6 +161,7 @@ static struct store_rule *new_rules(struct account *account, const struct last_v
         rule->max_age_ns = max_age_in(option, i);
         rule->grace_ns = grace_of(&option->rules[i]);
         rule->keep = option->rules[i].keep;
+        rule->is_for_retained = interest_is_for_retained(request.pattern);
         rule->swept = AGE_KEY_FIRST;
         rule->sweeps = rule->max_age_ns != INT64_MAX;
         for (uint32_t before = 0; before < i; before++)
@@ -229,6 +233,8 @@ static bool replace_rules(struct last_value_store *store, const struct last_valu
         atomic_store(&store->reloaded_number, ++store->all->number);
     }
     store->rules = rules;
+    atomic_store(&store->retains,
+                 option->rule_count > 0 && rules[option->rule_count - 1].is_for_retained);
     atomic_store(&store->rule_count, option->rule_count);
     atomic_store(&store->option_digest, digest);
     store->is_reviewed = store->by_subject != NULL;
@@ -249,6 +255,7 @@ static struct last_value_store *new_store(struct account *account)
     store->all = all;
     store->account = account;
     store->merged_ns = store->reloaded_ns = INT64_MIN;
+    store->retained[0].skipped = store->retained[1].skipped = AGE_KEY_FIRST;
     store->lock.callbacks = account->lock.callbacks;
     store->next = all->first;
     if (store->next != NULL)
@@ -280,11 +287,34 @@ bool last_values_configure(struct account *account, const struct last_value_opti
     if (option->rule_count > 0) {
         store->count_max = (uint64_t)option->max_count; /* -1 becomes the largest number */
         store->bytes_max = (uint64_t)option->max_bytes;
+        store->retained_count_max = (uint64_t)store->all->retained_count_max;
+        store->retained_bytes_max = (uint64_t)store->all->retained_bytes_max;
     }
     stored_write_end(store);
     is_done = has_rules_of(store, option) || replace_rules(store, option);
     atomic_store(&store->all->due_ns, 0);
     return is_done;
+}
+
+bool last_values_configure_retaining(struct account *account,
+                                     const struct last_value_option *option)
+{
+    struct last_value_rule rules[LAST_VALUE_RULES_MAX + 1];
+    struct last_value_option extended = *option;
+
+    if (account->all_last_values->retained_count_max == 0)
+        return last_values_configure(account, option);
+    for (uint32_t i = 0; i < option->rule_count; i++) {
+        rules[i] = option->rules[i];
+        rules[i].max_age_ns = max_age_in(option, i);
+    }
+    rules[extended.rule_count++] =
+        (struct last_value_rule){.pattern = INTEREST_RETAINED, .max_age_ns = -1};
+    extended.rules = rules;
+    extended.max_age_ns = -1;
+    if (option->rule_count == 0)
+        extended.max_count = extended.max_bytes = -1;
+    return last_values_configure(account, &extended);
 }
 
 void last_values_note_reload(struct account *account, uint64_t now_ns)

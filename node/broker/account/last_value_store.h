@@ -38,9 +38,10 @@ struct stored_value {
     uint32_t header_len;
     uint16_t subject_len;
     uint16_t spare;        /* bytes after the payload */
-    uint8_t rule;          /* index; not valid while the store is reviewed */
+    unsigned rule : 9;     /* index; not valid while the store is reviewed */
     bool is_live : 1;      /* it has arrived as a message */
     bool is_merged : 1;    /* see struct last_value */
+    bool is_retained : 1;  /* its rule is that for retained values */
     unsigned defences : 3; /* see LAST_VALUE_DEFENDED */
     char text[];           /* subject, payload */
 };
@@ -54,6 +55,7 @@ struct subject_key {
 struct store_rule {
     struct subscription *sub; /* has the pattern */
     bool is_subscribed;
+    bool is_for_retained;
     uint32_t keep;
     int64_t max_age_ns;   /* INT64_MAX: no limit */
     int64_t grace_ns;     /* 0: its values do not end with their clients */
@@ -62,6 +64,13 @@ struct store_rule {
     /* If a pattern returns before its former entries have been freed, these have missed messages. They are those up to
      * this change. */
     uint64_t since;
+};
+
+/* The retained values of a store, or their deletions. */
+struct retained_entries {
+    uint64_t count;
+    uint64_t bytes;
+    struct age_key skipped; /* all entries up to here are retained ones */
 };
 
 struct last_value_store {
@@ -78,6 +87,11 @@ struct last_value_store {
     _Atomic uint64_t option_digest;
     uint64_t count_max;
     uint64_t bytes_max;
+
+    _Atomic bool retains; /* the last rule is for retained values */
+    uint64_t retained_count_max;
+    uint64_t retained_bytes_max;
+    struct retained_entries retained[2]; /* values, deletions */
 
     struct table by_hash;
     struct tree_node *by_subject;

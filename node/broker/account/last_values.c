@@ -9,7 +9,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for its rule");
+#define RULE_MASK 511U
+static_assert(LAST_VALUE_RULES_MAX <= RULE_MASK, "an entry has nine bits for its rule");
 
 #define NO_RULE (-1)
 
@@ -24,6 +25,9 @@ static_assert(LAST_VALUE_RULES_MAX <= UINT8_MAX + 1, "an entry has one byte for 
 
 /* Other shards may be about to evict. So new values are refused only if the stores exceed their memory by this part. */
 #define EXCESS_SHARE 16
+
+/* So that a full store still takes new values of its subjects, these may exceed max_retained_bytes by this part. */
+#define REPLACING_SHARE 8
 
 #define TRIM_BYTES_MIN (UINT64_C(8) << 20) /* less is not worth returning to the system */
 
@@ -121,7 +125,8 @@ static int find_rule(const struct last_value_store *store, struct bytes subject)
     uint32_t count = atomic_load_explicit(&store->rule_count, memory_order_relaxed);
 
     for (uint32_t i = 0; i < count; i++) {
-        if (subject_matches(subscription_pattern(store->rules[i].sub), subject))
+        if (store->rules[i].is_for_retained ||
+            subject_matches(subscription_pattern(store->rules[i].sub), subject))
             return (int)i;
     }
     return NO_RULE;
@@ -141,6 +146,8 @@ static int rule_of(const struct last_value_store *store, const struct stored_val
     if (!store->is_reviewed)
         return v->rule;
     rule = find_rule(store, stored_subject(v));
+    if (rule != NO_RULE && store->rules[rule].is_for_retained && !v->is_retained)
+        return NO_RULE;
     return rule != NO_RULE && v->key.change > store->rules[rule].since ? rule : NO_RULE;
 }
 
@@ -169,6 +176,7 @@ struct last_value stored_describe(const struct stored_value *v, int64_t now_ns)
                                .header_len = v->header_len,
                                .age_ns = age_of(v, now_ns),
                                .version = v->version,
+                               .is_retained = v->is_retained,
                                .change = v->key.change,
                                .is_merged = v->is_merged};
 }
@@ -203,6 +211,14 @@ static void count_bytes(struct last_value_store *store, uint64_t added, uint64_t
 
 static void add_by_age(struct last_value_store *store, struct stored_value *v)
 {
+    struct retained_entries *retained = &store->retained[v->payload_len == 0];
+
+    if (v->is_retained) {
+        retained->count++;
+        retained->bytes += bytes_of_entry(v);
+    } else if (age_key_compare(&v->key, &retained->skipped) <= 0) {
+        retained->skipped = (struct age_key){v->key.time_ns, v->key.change - 1};
+    }
     toggle_digest(store->digests, v);
     tree_add(v->payload_len == 0 ? &store->deletions : &store->values, &v->by_age,
              stored_compare_age, &v->key);
@@ -211,6 +227,10 @@ static void add_by_age(struct last_value_store *store, struct stored_value *v)
 
 static void remove_by_age(struct last_value_store *store, const struct stored_value *v)
 {
+    if (v->is_retained) {
+        store->retained[v->payload_len == 0].count--;
+        store->retained[v->payload_len == 0].bytes -= bytes_of_entry(v);
+    }
     toggle_digest(store->digests, v);
     tree_remove(v->payload_len == 0 ? &store->deletions : &store->values, stored_compare_age,
                 &v->key);
@@ -237,7 +257,7 @@ static void remove_entry(struct last_value_store *store, struct stored_value *v)
 
 void stored_end(struct last_value_store *store, struct stored_value *v, enum value_end why)
 {
-    if (v->payload_len > 0 && rule_of(store, v) != NO_RULE)
+    if (v->payload_len > 0 && !v->is_retained && rule_of(store, v) != NO_RULE)
         stored_add_notice(store, stored_subject(v), why);
     remove_entry(store, v);
 }
@@ -254,9 +274,12 @@ static uint64_t memory_share(const struct last_values *all, uint64_t share)
 /* Returns the option that limits the store now, or NULL if it is within all limits. */
 static const char *exceeded_limit(const struct last_value_store *store)
 {
-    if (table_count(&store->by_hash) + store->kept_count > store->count_max)
+    const struct retained_entries *retained = store->retained;
+
+    if (table_count(&store->by_hash) + store->kept_count - retained[0].count - retained[1].count >
+        store->count_max)
         return "max_last_values";
-    if (store->stats.bytes > store->bytes_max)
+    if (store->stats.bytes - retained[0].bytes - retained[1].bytes > store->bytes_max)
         return "max_last_value_bytes";
     return NULL;
 }
@@ -266,11 +289,30 @@ static bool exceeds_memory(const struct last_values *all)
     return all->bytes > memory_share(all, MEMORY_SHARE);
 }
 
+/* Returns the oldest deletion, or else the oldest value, or NULL. */
+static struct stored_value *oldest_entry(struct last_value_store *store, bool spares_retained)
+{
+    struct stored_value *v = NULL;
+
+    for (int are_deletions = 1; are_deletions >= 0 && v == NULL; are_deletions--) {
+        struct age_key *skipped = &store->retained[are_deletions].skipped;
+        struct tree_walk walk;
+
+        tree_walk_begin(&walk, are_deletions ? store->deletions : store->values, stored_compare_age,
+                        spares_retained ? skipped : &AGE_KEY_FIRST);
+        while ((v = stored_by_age(tree_walk_next(&walk))) != NULL && spares_retained &&
+               v->is_retained)
+            *skipped = v->key;
+    }
+    return v;
+}
+
 /* Evicts one entry, if the store or the node has too many. False if there was no need, or if a larger store
  * must give way. */
 static bool evict_one(struct last_value_store *store)
 {
     const char *limit = exceeded_limit(store);
+    bool spares_retained = limit != NULL;
     struct stored_value *v;
 
     if (limit == NULL) {
@@ -288,8 +330,7 @@ static bool evict_one(struct last_value_store *store)
         store->stats.evicted++;
         return true;
     }
-    v = stored_by_age(tree_after(store->deletions != NULL ? store->deletions : store->values,
-                                 stored_compare_age, &AGE_KEY_FIRST));
+    v = oldest_entry(store, spares_retained);
     if (v == NULL)
         return false;
     log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
@@ -311,13 +352,13 @@ static bool evict_some(struct last_value_store *store)
 
 /* Returns why the store cannot take an entry of <bytes> in place of <old>, which may be NULL. NULL: it can. */
 static const char *why_no_room(const struct last_value_store *store, const struct stored_value *old,
-                               uint64_t bytes)
+                               uint64_t bytes, bool is_retained)
 {
     const struct last_values *all = store->all;
 
     if (old != NULL && bytes <= bytes_of_entry(old))
         return NULL;
-    if (bytes > store->bytes_max)
+    if (bytes > store->bytes_max && !is_retained)
         return "max_last_value_bytes";
     if (bytes > memory_share(all, MEMORY_SHARE) ||
         (atomic_load_explicit(&all->is_memory_short, memory_order_relaxed) &&
@@ -325,7 +366,8 @@ static const char *why_no_room(const struct last_value_store *store, const struc
         (all->bytes / (EXCESS_SHARE + 1) > memory_share(all, MEMORY_SHARE) / EXCESS_SHARE &&
          store->stats.bytes + bytes > largest_bytes(all) / 2))
         return "max_memory";
-    return exceeded_limit(store); /* eviction has not caught up with an earlier change */
+    /* Eviction may not have caught up with an earlier change. */
+    return is_retained ? NULL : exceeded_limit(store);
 }
 
 const struct store_rule *stored_rule_for(const struct last_value_store *store, struct bytes subject)
@@ -337,7 +379,7 @@ const struct store_rule *stored_rule_for(const struct last_value_store *store, s
 
 bool stored_has_room(const struct last_value_store *store, uint64_t bytes)
 {
-    return why_no_room(store, NULL, bytes) == NULL;
+    return why_no_room(store, NULL, bytes, false) == NULL;
 }
 
 void stored_count_bytes(struct last_value_store *store, uint64_t added, uint64_t removed)
@@ -386,8 +428,10 @@ static struct stored_value *allocate_entry(struct last_value_store *store, const
     size_t size = offsetof(struct stored_value, text) + text_len;
     struct stored_value *v;
 
-    *why = subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long"
-                                                : why_no_room(store, c->old, bytes_for(text_len));
+    *why = subject.len > LAST_VALUE_SUBJECT_MAX
+               ? "subject_too_long"
+               : why_no_room(store, c->old, bytes_for(text_len),
+                             store->rules[c->rule].is_for_retained);
     if (*why != NULL)
         return NULL;
     v = malloc(size < sizeof *v ? sizeof *v : size);
@@ -426,20 +470,40 @@ static void refuse_change(struct last_value_store *store, const struct change *c
                     c->value->payload.len, why);
 }
 
+/* Returns the option that keeps a retained value or its deletion out, or NULL. */
+static const char *why_not_retained(const struct last_value_store *store, const struct change *c,
+                                    size_t payload_len)
+{
+    const struct retained_entries *retained = &store->retained[payload_len == 0];
+    const struct stored_value *old = c->old;
+    uint64_t bytes = retained->bytes + bytes_for(c->value->subject.len + payload_len);
+
+    if (old != NULL && old->is_retained && (old->payload_len == 0) == (payload_len == 0)) {
+        if (payload_len <= (size_t)old->payload_len + old->spare)
+            return NULL;
+        bytes -= bytes_of_entry(old);
+        bytes -= bytes / REPLACING_SHARE;
+    } else if (retained->count >= store->retained_count_max) {
+        return "max_retained";
+    }
+    return bytes > store->retained_bytes_max ? "max_retained_bytes" : NULL;
+}
+
 /* False if the subject has no entry afterwards. */
 static bool apply_change(struct last_value_store *store, const struct change *c)
 {
     size_t payload_len = last_value_is_deletion(c->value) ? 0 : c->value->payload.len;
     struct stored_value *v = c->old;
-    const char *why = NULL;
+    bool is_retained = store->rules[c->rule].is_for_retained;
+    const char *why = is_retained ? why_not_retained(store, c, payload_len) : NULL;
 
     if (v != NULL && v->version.author != c->version.author)
         stored_note_gone(store, v);
-    if (v != NULL && fits_into(v, payload_len)) {
+    if (why == NULL && v != NULL && fits_into(v, payload_len)) {
         remove_by_age(store, v);
         v->spare = (uint16_t)((size_t)v->payload_len + v->spare - payload_len);
         v->payload_len = (uint32_t)payload_len;
-    } else if ((v = allocate_entry(store, c, payload_len, &why)) == NULL) {
+    } else if (why != NULL || (v = allocate_entry(store, c, payload_len, &why)) == NULL) {
         refuse_change(store, c, why);
         evict_some(store);
         return false;
@@ -450,7 +514,8 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     v->is_merged = false; /* if it is evicted at once, nobody gets it in place of its message */
     v->is_live = !c->is_merged;
     v->defences = 0;
-    v->rule = (uint8_t)c->rule;
+    v->rule = (unsigned)c->rule & RULE_MASK;
+    v->is_retained = is_retained;
     v->header_len = payload_len == 0 ? 0 : c->value->header_len;
     if (payload_len > 0)
         memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
@@ -515,7 +580,8 @@ bool last_values_put(struct account *account, const struct last_value *value,
     change->number = c.put_number = ++all->number;
     c.key = (struct age_key){store->now_ns, change->number};
     if (begin_change(store, &c)) {
-        is_stored = put(store, &c, change);
+        is_stored =
+            (value->is_retained || !store->rules[c.rule].is_for_retained) && put(store, &c, change);
         change->ends_with_client = store->rules[c.rule].grace_ns > 0;
     } else if (c.old != NULL) {
         remove_entry(store, c.old);
@@ -621,6 +687,16 @@ static void count_operation(struct tick *tick)
     tick->is_over = tick->ask(tick->arg);
 }
 
+static void set_rule(struct last_value_store *store, struct stored_value *v, int rule)
+{
+    v->rule = (unsigned)rule & RULE_MASK;
+    if (v->is_retained && !store->rules[rule].is_for_retained) {
+        remove_by_age(store, v);
+        v->is_retained = false;
+        add_by_age(store, v);
+    }
+}
+
 /* Gives entries their new rules after a reload, and frees those without one. */
 static void review_entries(struct last_value_store *store, struct tick *tick)
 {
@@ -639,7 +715,7 @@ static void review_entries(struct last_value_store *store, struct tick *tick)
         if (rule == NO_RULE)
             remove_entry(store, v);
         else
-            v->rule = (uint8_t)rule;
+            set_rule(store, v, rule);
         if (rule != NO_RULE && store->rules[rule].grace_ns > 0)
             stored_note_publisher(store, bytes_of(store->reviewed.text, store->reviewed.len), 0);
         count_operation(tick);
@@ -738,6 +814,7 @@ static uint64_t check_by_age(const struct last_value_store *store, bool are_dele
     struct tree_walk walk;
     uint64_t bytes = 0;
     uint64_t count = 0;
+    uint64_t retained_bytes = 0;
 
     tree_walk_begin(&walk, are_deletions ? store->deletions : store->values, stored_compare_age,
                     &before);
@@ -748,7 +825,9 @@ static uint64_t check_by_age(const struct last_value_store *store, bool are_dele
         assert(store->is_reviewed || v->rule == find_rule(store, stored_subject(v)));
         before = v->key;
         bytes += bytes_of_entry(v);
+        retained_bytes += v->is_retained ? bytes_of_entry(v) : 0;
     }
+    assert(retained_bytes == store->retained[are_deletions].bytes);
     assert(count == (are_deletions ? store->stats.deletions : store->stats.values));
     return bytes;
 }

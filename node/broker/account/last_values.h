@@ -4,6 +4,10 @@
  * last_values_put(). A message with an empty body deletes the value. The store remembers that for an hour, so that
  * another node cannot bring the value back. Of two values, the one with the higher version stays (value_version.h).
  *
+ * A node with an MQTT port also keeps *retained* values: messages with the retain flag to subjects that the option does
+ * not name. They have limits of their own, at which new subjects are refused, and only MQTT clients get them. For them
+ * the node subscribes to INTEREST_RETAINED, which works like a last rule that matches all subjects.
+ *
  * Threads    Any, unless noted. The store of each account has its own lock, which each function takes for itself.
  *            Callbacks run under it, and must take no lock. Those that read values may run on several shards at once.
  * Memory     About 135 bytes for each value, besides subject and payload. Replacing a value by one of similar size
@@ -38,6 +42,8 @@ struct last_value {
     uint32_t header_len;  /* 0: no headers */
     uint64_t age_ns;      /* since it was published */
     struct value_version version;
+    bool
+        is_retained; /* put: the message has the retain flag. From the store: it is a retained value */
 
     /* set by the store */
     uint64_t change; /* the number of the change that stored it */
@@ -66,6 +72,10 @@ struct last_value_stats {
 /* State that the stores of all accounts share. Part of struct accounts. */
 struct last_values {
     struct peer *peer; /* of the node's own subscriptions */
+
+    /* Of each account, for the next last_values_configure(). -1: no limit. A count of 0: the node retains nothing. */
+    int64_t retained_count_max;
+    int64_t retained_bytes_max;
 
     _Atomic uint64_t due_ns;          /* of last_values_tick(); UINT64_MAX: never */
     _Atomic uint64_t presence_due_ns; /* the same for presence_tick() */
@@ -105,6 +115,9 @@ bool last_values_are_kept(const struct account *account);
 
 /* Whether a subject that matches <pattern> can have a value. Takes no lock for accounts without the option. */
 bool last_values_overlap(const struct account *account, struct bytes pattern);
+
+/* False if no retained value matches <pattern> now. Takes no lock if the account retains nothing. */
+bool last_values_may_retain(const struct account *account, struct bytes pattern);
 
 /* Set in the number of a value that is older than a reload that has changed the patterns. Subscriptions from before
  * that reload may have received its message, so it is only for those whose number is at least
@@ -218,7 +231,8 @@ enum last_value_merge last_values_merge(struct account *account, const struct la
 /* Call it after each reload: see LAST_VALUE_BEFORE_RELOAD. */
 void last_values_note_reload(struct account *account, uint64_t now_ns);
 
-/* The same on all nodes whose option has the same patterns; 0 only without the option. Takes no lock. */
+/* The same on all nodes whose option has the same patterns; 0 only if the account neither has the option nor
+ * retains. Takes no lock. */
 uint64_t last_values_option_digest(const struct account *account);
 
 /* --- for the node ---------------------------------------------------------------------------- */
@@ -227,6 +241,10 @@ uint64_t last_values_option_digest(const struct account *account);
  * ones. Values of other subjects are invisible at once, and last_values_tick() frees them. Returns false if memory runs
  * out; the former patterns then stay. One thread at a time, which holds no lock. */
 bool last_values_configure(struct account *account, const struct last_value_option *option);
+
+/* The same, but the account also keeps retained values if the node does. */
+bool last_values_configure_retaining(struct account *account,
+                                     const struct last_value_option *option);
 
 /* Takes the node's own subscriptions out of the account's interest, or adds them again. Call it before any shard
  * runs. */

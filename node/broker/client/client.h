@@ -84,6 +84,7 @@ struct message_format {
     struct frame (*frame)(const struct subscription *sub);
     /* Whether <sub> gets the messages of its own client, although peer.echo is false. NULL: never. */
     bool (*echoes)(const struct subscription *sub);
+    bool takes_retained; /* its subscriptions get retained values: see last_values.h */
 };
 
 /* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two
@@ -96,6 +97,11 @@ struct denial {
     struct bytes of;
     const char *end;
 };
+
+static inline bool client_takes_retained(const struct peer *p)
+{
+    return p->kind->format != NULL && p->kind->format->takes_retained;
+}
 
 /* Returns NULL if the peer is not a client. */
 static inline struct client *client_of(struct peer *p)

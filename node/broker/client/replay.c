@@ -163,6 +163,13 @@ struct beginning {
     bool has_failed;
 };
 
+static bool may_have_values(const struct client *c, const struct account *account,
+                            struct bytes pattern)
+{
+    return last_values_overlap(account, pattern) ||
+           (client_takes_retained(&c->peer) && last_values_may_retain(account, pattern));
+}
+
 static void begin_in_account(struct beginning *b, struct account *account, struct bytes pattern,
                              uint64_t import_id)
 {
@@ -171,7 +178,7 @@ static void begin_in_account(struct beginning *b, struct account *account, struc
         c->peer.shard->shard_messages.count > 1 || last_values_reloaded(account) != 0;
     struct replay model = {.sub = b->sub, .account = account, .import_id = import_id};
 
-    if (b->has_failed || !last_values_overlap(account, pattern))
+    if (b->has_failed || !may_have_values(c, account, pattern))
         return;
     /* The subscription is in the interest by now. So it receives all messages with a higher number live: see
      * store_batch(). */
@@ -187,7 +194,7 @@ static bool begin_for_import(const struct stream_import *imported, void *arg)
 {
     struct bytes pattern = subscription_pattern(imported->sub);
 
-    if (last_values_overlap(imported->account, pattern))
+    if (may_have_values(((struct beginning *)arg)->client, imported->account, pattern))
         begin_in_account(arg, imported->account, pattern, stream_import_id(imported));
     return false;
 }
@@ -404,6 +411,7 @@ static bool send_value(void *arg, const struct last_value *value)
     const struct permissions *permissions = reading->client->login.permissions;
 
     if (subject.len == 0 ||
+        (value->is_retained && !client_takes_retained(&reading->client->peer)) ||
         (r->reply_len == 0 &&
          catch_up_replaces_value(reading->client, r->account, value->subject)) ||
         (permissions != NULL && !permissions_may_receive(permissions, subject, bytes_of("", 0))) ||

@@ -35,7 +35,8 @@ bool route_permissions_announce(const struct shard *shard, const struct account 
 {
     const struct permissions *p = permissions_for(shard, account);
 
-    return p == NULL || permissions_may_publish_some(p, pattern);
+    return p == NULL || interest_is_for_retained(pattern) ||
+           permissions_may_publish_some(p, pattern);
 }
 
 bool route_permissions_export(const struct shard *shard, const struct account *account,

@@ -218,7 +218,8 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
 static struct account *payer_of_import(const struct shard *shard, const struct source *from,
                                        struct bytes subject)
 {
-    if (storable_is_answer(from->left_accounts) || storable_mark_for(subject).len == 0)
+    if (storable_is_answer(from->left_accounts) || storable_is_retained(from->left_accounts) ||
+        storable_mark_for(subject).len == 0)
         return from->account;
     return service_import_first_account(shard, from->left_accounts);
 }
@@ -672,7 +673,7 @@ static void note_reroutes(struct source *from)
         from->kind = from->kind == SOURCE_ROUTE ? SOURCE_ROUTE_REROUTED : SOURCE_LEAF_REROUTED;
 }
 
-/* Removes the left accounts from the names in a message. A leaf connection can only mark an answer: see storable.h. */
+/* Removes the left accounts from the names in a message. A leaf connection can only send a mark: see storable.h. */
 static inline struct bytes take_left_accounts(const struct peer *from, struct bytes *queues)
 {
     if (queues->len == 0)
@@ -830,7 +831,8 @@ void delivery_publish_stored(struct shard *shard, struct account *account,
 {
     struct source from = {.account = account,
                           .kind = SOURCE_STORED,
-                          .version.author = why == NULL ? 0 : STORABLE_NOTICE};
+                          .left_accounts = bytes_of_str(value->is_retained ? RETAIN_MARK : ""),
+                          .version.author = why == NULL ? STORABLE_VALUE : STORABLE_NOTICE};
     struct delivery *d = shard->delivery;
     char age[BYTES_U64_MAX];
     const struct headers_field fields[] = {

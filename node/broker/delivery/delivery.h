@@ -163,7 +163,8 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
     if (origin == 0 || origin != d->current.origin_id)
         return false;
     if (!is_imported &&
-        d->source.left_accounts.len < sizeof ANSWER_MARK) /* it has left no account */
+        (d->source.left_accounts.len < sizeof ANSWER_MARK ||
+         storable_is_retained(d->source.left_accounts))) /* it has left no account */
         return place !=
                TO_HUBS; /* two connections of one account to a hub lead to different accounts */
     return place == TO_HUBS && (d->current.rule.plain & TO_NODES) == 0; /* it comes from a hub */

@@ -197,6 +197,14 @@ static bool append_fitting(struct shard *shard, struct link *link, const struct 
     return true;
 }
 
+/* nats-server takes each name from a leaf connection for a queue group. */
+static bool gets_mark(const struct leaf *leaf, struct bytes left_accounts)
+{
+    return storable_is_retained(left_accounts)
+               ? leaf->knows_retain_mark
+               : leaf->is_natter && storable_is_answer(left_accounts);
+}
+
 /* Whether this connection receives the batch in this form. */
 static bool receives(const struct delivery *d, struct peer *to, const struct form *form)
 {
@@ -204,10 +212,9 @@ static bool receives(const struct delivery *d, struct peer *to, const struct for
 
     if (to->is_closing || to->headers != form->headers || (to->type == PEER_LEAF) != is_for_leafs)
         return false;
-    if (is_for_leafs) { /* nats-server takes each name from a leaf connection for a queue group */
+    if (is_for_leafs) {
         return (form->left_accounts.len > 0) ==
-               (d->source.left_accounts.len > 0 && leaf_of(to)->is_natter &&
-                storable_is_answer(d->source.left_accounts));
+               (d->source.left_accounts.len > 0 && gets_mark(leaf_of(to), d->source.left_accounts));
     }
     return form->has_origin == (d->source.origin.len > 0 && route_reads_origins(route_of(to)));
 }
@@ -321,6 +328,7 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct delivery *d = shard->delivery;
     struct bytes subject = targets->subject;
     struct bytes no_sid = bytes_of("", 0);
+    struct bytes names = d->source.left_accounts;
     struct form form = {
         .subject_len = subject.len, .queues = targets->queues, .server_letter = 'L'};
 
@@ -334,10 +342,8 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     form.prefix = batch_write_prefix(subject, no_sid, d->scratch.prefix);
     form.prefix.len--; /* the blank after the sid */
     append_in_both_forms(shard, targets, chain, &form);
-    if (d->source.left_accounts.len > 0 && storable_is_answer(d->source.left_accounts)) {
-        form.left_accounts = bytes_of_str(ANSWER_MARK);
+    if (names.len > 0 && (form.left_accounts = storable_take_mark(&names)).len > 0)
         append_in_both_forms(shard, targets, chain, &form);
-    }
 }
 
 /* Sends pending RS+ lines before the messages: replies to them may come back immediately. */

@@ -28,58 +28,6 @@
 /* Spreads the same subject of different accounts over the cache. */
 #define ACCOUNT_HASH_FACTOR UINT32_C(0x9e3779b1)
 
-void plan_cache_init(struct plan_cache *cache, unsigned own_shard)
-{
-    *cache = (struct plan_cache){.own_shard = own_shard};
-}
-
-static void plan_free(struct plan *p)
-{
-    free(p->subject);
-    free(p->groups);
-    free(p->queues);
-    free(p->queue_members);
-    free(p->remotes);
-    free(p->links);
-    free(p->members);
-    free(p->candidates);
-    free(p->text);
-    *p = (struct plan){0};
-}
-
-static size_t plan_bytes(const struct plan *p)
-{
-    return p->subject_cap + p->text_cap + p->group_cap * sizeof *p->groups +
-           p->queue_cap * sizeof *p->queues + p->queue_member_cap * sizeof *p->queue_members +
-           p->remote_cap * sizeof *p->remotes + p->link_cap * sizeof *p->links +
-           p->member_cap * sizeof(struct subscription *) + p->candidate_cap * sizeof *p->candidates;
-}
-
-/* Frees all plans but <kept>, which may be NULL. Skips slots that were never used, so that they
- * take no memory. */
-static void free_all_except(struct plan_cache *cache, const struct plan *kept)
-{
-    for (size_t i = 0; i < PLAN_CACHE_SLOTS; i++) {
-        if (cache->last_used[i / PLAN_CACHE_WAYS] != 0 && &cache->plans[i] != kept)
-            plan_free(&cache->plans[i]);
-    }
-    cache->bytes = kept == NULL ? 0 : plan_bytes(kept);
-}
-
-void plan_cache_clear(struct plan_cache *cache)
-{
-    free_all_except(cache, NULL);
-}
-
-void plan_cache_fini(struct plan_cache *cache)
-{
-    plan_cache_clear(cache);
-    plan_free(&cache->for_links);
-    free(cache->plans);
-    free(cache->matches);
-    plan_cache_init(cache, cache->own_shard);
-}
-
 /* Makes room for <count> items. False when out of memory, or for more than PLAN_ITEMS_MAX. */
 #define GROW(items, cap, count)                                                                    \
     ((count) <= PLAN_ITEMS_MAX && array_grow(&(items), &(cap), (count), sizeof *(items)))
@@ -383,6 +331,22 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     } else {
         note_waiting(builder, match);
     }
+    return true;
+}
+
+/* Adds a server that asks for messages with the retain flag, or this node's own store. */
+static bool collect_retaining(struct interest_entry *entry, void *arg)
+{
+    struct plan *p = ((struct builder *)arg)->plan;
+    const struct subscription *sub = subscription_of(entry);
+
+    if (!subscription_is_plain(sub))
+        return true;
+    if (sub->peer->type == PEER_ROUTE || sub->peer->type == PEER_LEAF)
+        return (sub->peer->type == PEER_LEAF && sub->stream_import != NULL) ||
+               collect_match(entry, arg);
+    if (last_values_is_subscription(sub) && !p->is_stored)
+        p->is_stored = p->is_only_retained = true;
     return true;
 }
 
@@ -747,7 +711,7 @@ static void plan_clear(struct plan *p)
     p->copies = p->subscriber_count = 0;
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = p->has_importers = false;
-    p->is_stored = p->is_kept = p->may_wait = p->is_held_back = false;
+    p->is_stored = p->is_only_retained = p->is_kept = p->may_wait = p->is_held_back = false;
     p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = p->has_undecided_filter = false;
 }
@@ -762,6 +726,12 @@ static bool collect_matches(struct builder *builder, struct account *account)
     bool is_complete =
         interest_match(&account->interest, subject, collect_match, builder, &visited);
 
+    if (storable_is_retained(plan_left_accounts(builder->plan))) {
+        builder->depends_on_subject = builder->plan->depends_on_left_accounts = true;
+        is_complete = is_complete &&
+                      interest_match_literal(&account->interest, bytes_of_str(INTEREST_RETAINED),
+                                             collect_retaining, builder);
+    }
     cache->visits = 1 + visited + cache->match_count +
                     builder->listed_bytes / LEAF_RULES_BYTES_A_VISIT +
                     builder->filter_steps / FILTER_STEPS_A_VISIT;
@@ -770,6 +740,7 @@ static bool collect_matches(struct builder *builder, struct account *account)
     if (is_complete || visited <= visited_max || builder->is_cheap)
         return is_complete;
     plan_clear(builder->plan);
+    builder->plan->depends_on_left_accounts = true;
     builder->plan->has_too_many_wildcards = true;
     builder->depends_on_subject = true;
     cache->match_count = 0;
@@ -916,7 +887,8 @@ static inline bool plan_is_for(const struct plan *p, const struct account *accou
                                struct bytes subject, struct bytes left_accounts, uint32_t hash)
 {
     return p->hash == hash && p->account == account && bytes_equal(plan_subject(p), subject) &&
-           (bytes_equal(plan_left_accounts(p), left_accounts) || !p->depends_on_left_accounts);
+           (bytes_equal(plan_left_accounts(p), left_accounts) ||
+            (!p->depends_on_left_accounts && !storable_is_retained(left_accounts)));
 }
 
 /* Returns the slot for <subject>. Each subject has a pair of slots. If neither has its plan, the one used less recently
@@ -984,7 +956,7 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
     is_built = is_built && build_for_payer(p, shard, account, is_found, is_cheap);
     cache->bytes += plan_bytes(p) - bytes_before;
     if (cache->bytes > PLAN_CACHE_BYTES_MAX)
-        free_all_except(cache, p);
+        plan_free_all_except(cache, p);
     if (!is_built) {
         cache->bytes -= plan_bytes(p);
         plan_free(p); /* it may be incomplete */

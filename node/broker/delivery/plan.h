@@ -160,12 +160,13 @@ struct plan {
     /* deliver each message before the next one: a client receives several copies of each, which
      * must arrive in order, or a subscription ends soon */
     bool delivers_singly;
-    bool has_ending; /* a subscription on this shard ends soon */
-    bool is_stored;  /* the node keeps the last value of the subject: see last_values.h */
+    bool has_ending;       /* a subscription on this shard ends soon */
+    bool is_stored;        /* the node keeps the last value of the subject: see last_values.h */
+    bool is_only_retained; /* it is stored only because the messages have the retain flag */
     bool is_kept;    /* it may keep more messages: see history.h. Each is a batch of its own */
     bool may_wait;   /* messages may have to wait at a subscription: see waiting.h */
     bool is_special; /* one of these two */
-    bool depends_on_left_accounts; /* there are stream imports */
+    bool depends_on_left_accounts; /* there are stream imports, or it is for RETAIN_MARK */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
 
     struct plan_group *groups;
@@ -240,6 +241,11 @@ struct plan *plan_for_links(struct shard *shard, struct account *account, struct
 
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
+
+/* For plan.c. <kept> may be NULL. */
+size_t plan_bytes(const struct plan *p);
+void plan_free(struct plan *p);
+void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
 
 /* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, and limit the batches. */
 #define PLAN_COPIES_MIN 1000 /* fewer deliveries are never heavy work */

@@ -264,6 +264,12 @@ static bool has_batch_already(const struct delivery *d, const struct subscriptio
             !waiting_came_before(c, sub, last_values_reloaded(d->source.account)));
 }
 
+/* Whether the batch is a retained value from an exchange. */
+static bool is_retained_value(const struct delivery *d)
+{
+    return d->current.plan->is_only_retained && storable_is_value(&d->source);
+}
+
 /* Gives one subscriber the batch, now or later. <passing> are the messages that it gets if they need not wait. */
 static void deliver_or_wait(struct shard *shard, const struct waiting_messages *what,
                             const struct selection *passing)
@@ -385,6 +391,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
          i = next_accepting_member(d, g, i + 1), reached++) {
         what.sub = d->current.plan->members[g->member_at + i];
         if (subscription_is_exhausted(what.sub) ||
+            (is_retained_value(d) && !client_takes_retained(what.sub->peer)) ||
             (may_be_replayed(shard) && has_batch_already(d, what.sub)))
             continue;
         if (!tracing_is_only(shard) && !is_for_reader(d, what.sub))
@@ -408,9 +415,10 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     uint32_t readers = 0;
     struct block *payloads[BATCH_MAX];
 
-    *is_delivered = p->may_wait || p->is_kept || may_be_replayed(shard);
+    *is_delivered = p->may_wait || p->is_kept || may_be_replayed(shard) || is_retained_value(d);
     if (p->is_stored && d->current.rule.is_stored) {
-        storable_clean_batch(shard);
+        if (!p->is_only_retained)
+            storable_clean_batch(shard);
         if (!store_batch(shard)) {
             *is_delivered = true;
             return reached;

@@ -95,7 +95,7 @@ static struct bytes add_left_account(const struct source *from, char out[LEFT_AC
 
     if (from->left_accounts.len + sizeof LEFT_ACCOUNT_PREFIX + name.len > LEFT_ACCOUNTS_MAX)
         return from->left_accounts;
-    if (from->left_accounts.len > 0)
+    if (from->left_accounts.len > 0 && !storable_is_retained(from->left_accounts))
         at = append_text(append_text(at, from->left_accounts), bytes_of_str(" "));
     at = append_text(append_text(at, bytes_of_str(LEFT_ACCOUNT_PREFIX)), name);
     return bytes_of(out, (size_t)(at - out));

@@ -29,7 +29,7 @@ struct bytes storable_mark_for(struct bytes subject)
 
 bool storable_is_answer(struct bytes left_accounts)
 {
-    return storable_take_mark(&left_accounts).len > 0;
+    return storable_take_mark(&left_accounts).len == sizeof ANSWER_MARK - 1;
 }
 
 struct bytes storable_take_mark(struct bytes *queues)
@@ -37,7 +37,8 @@ struct bytes storable_take_mark(struct bytes *queues)
     struct bytes rest = *queues;
     struct bytes word;
 
-    if (!bytes_take_word(&rest, &word) || !bytes_equal_str(word, ANSWER_MARK))
+    if (!bytes_take_word(&rest, &word) ||
+        !(bytes_equal_str(word, ANSWER_MARK) || storable_is_retained(word)))
         return bytes_of("", 0);
     *queues = rest;
     return word;
@@ -255,7 +256,8 @@ bool storable_store_batch(struct shard *shard)
     struct last_value_change change = {.now_ns = shard->now_ns, .wall_ns = broker_wall_ns(shard)};
     bool is_given;
     struct last_value value = {.subject = plan_subject(d->current.plan),
-                               .version = first_version(shard, change.wall_ns, &is_given)};
+                               .version = first_version(shard, change.wall_ns, &is_given),
+                               .is_retained = storable_is_retained(d->source.left_accounts)};
     struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
     uint32_t end = d->batch.count;
 
@@ -281,7 +283,8 @@ bool storable_store_batch(struct shard *shard)
     d->current.number = change.number;
     d->source.version = change.version;
     d->source.version.time_ns -= end - 1;
-    return !change.was_overtaken || end < d->batch.count; /* requests must arrive */
+    /* Requests must arrive, and NATS clients have not got a retained value. */
+    return !change.was_overtaken || end < d->batch.count || d->current.plan->is_only_retained;
 }
 
 /* --- notices ---------------------------------------------------------------------------------- */
@@ -290,6 +293,11 @@ static bool ignore_value(void *arg, const struct last_value *value)
 {
     (void)arg, (void)value;
     return true;
+}
+
+bool storable_is_value(const struct source *from)
+{
+    return from->version.time_ns == 0 && from->version.author == STORABLE_VALUE;
 }
 
 bool storable_is_outdated(struct shard *shard, const struct source *from, struct bytes subject,

@@ -14,6 +14,10 @@
  *
  * The response of a client is a plain publish. So the requester needs the permission: see storable_allows_reply().
  *
+ * A message with the retain flag of MQTT has RETAIN_MARK in the same place, and nothing else. It has a plan of its own,
+ * which also lists the servers with interest in INTEREST_RETAINED. So it travels once, under its own subject and with
+ * the permissions for that. It loses the mark when it goes to a service of another account.
+ *
  * Threads   the shard's.
  * Costs     only messages to subjects with last values pay for the search in their headers. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_STORABLE_H
@@ -25,6 +29,7 @@
 #include <stdbool.h>
 
 #define ANSWER_MARK LEFT_ACCOUNT_PREFIX
+#define RETAIN_MARK LEFT_ACCOUNT_PREFIX "*"
 
 struct last_value;
 struct permissions;
@@ -42,7 +47,13 @@ struct bytes storable_mark_for(struct bytes subject);
 /* Whether a message with these left accounts is an answer. */
 bool storable_is_answer(struct bytes left_accounts);
 
-/* Removes ANSWER_MARK from the front of the names in a message from a leaf node or hub, and returns it, or nothing. */
+/* Whether it has the retain flag. */
+static inline bool storable_is_retained(struct bytes left_accounts)
+{
+    return bytes_equal(left_accounts, bytes_of(RETAIN_MARK, sizeof RETAIN_MARK - 1));
+}
+
+/* Removes either mark from the front of the names in a message from a leaf node or hub, and returns it, or nothing. */
 struct bytes storable_take_mark(struct bytes *queues);
 
 /* Removes LAST_VALUE_AGE_HEADER and LAST_VALUE_DELETED_HEADER from the messages of the shard's batch, so that no live
@@ -66,6 +77,10 @@ bool storable_store_batch(struct shard *shard);
 
 /* A notice (presence.h) has this author in a version without a time. */
 #define STORABLE_NOTICE UINT64_MAX
+#define STORABLE_VALUE (UINT64_MAX - 1) /* the same for a value from an exchange */
+
+/* Whether the message is such a value, and not live. */
+bool storable_is_value(const struct source *from);
 
 /* Whether the message is a notice or a value from an exchange, and its subject has a later value. <number> is that of
  * its change. Each shard asks just before it delivers one, so it never follows the message of a later value. */

@@ -105,6 +105,7 @@ struct leaf {
     bool is_replaced;           /* for that, leaf_callbacks.closed() has been called early */
     bool is_hub;                /* the other side is the hub */
     bool is_natter;             /* the other side is natter, by its version */
+    bool knows_retain_mark;     /* see delivery/storable.h */
     int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
     char name[SERVER_INFO_NAME_MAX + 1];
     char cluster[SERVER_INFO_NAME_MAX + 1];    /* of the other side, as other nodes know it */

@@ -334,6 +334,31 @@ enum loss client_session_publish(struct client *c, struct event *e, struct block
     return loss;
 }
 
+enum loss client_session_publish_retained(struct client *c, struct event *e, struct block *holder)
+{
+    struct shard *shard = c->peer.shard;
+    struct source from = {.peer = &c->peer,
+                          .account = c->account,
+                          .kind = SOURCE_CLIENT,
+                          .left_accounts = bytes_of_str(RETAIN_MARK)};
+    struct bytes subject = e->subject; /* before mappings */
+    enum loss loss = LOSS_NONE;
+
+    delivery_flush(shard);
+    c->peer.in_msgs++;
+    c->peer.in_bytes += e->payload.len;
+    shard->last_loss = LOSS_NONE;
+    shard->delivery->results.had_no_subscribers = false;
+    if (check_publish(c, e) && may_publish(c, e->subject))
+        shard->delivery->results.had_no_subscribers =
+            delivery_publish_at_once(shard, &from, e, holder) == 0;
+    else
+        loss = shard->last_loss;
+    if (traffic_is_sample(&c->peer))
+        count_sample(c, subject, e->payload.len);
+    return loss;
+}
+
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
  * does. A person with a token may not trace: it would learn the names and subscriptions of others. */
 static bool may_trace(struct client *c, const struct event *e)

@@ -42,6 +42,10 @@ void client_session_yield(struct client *c);
 enum loss client_session_publish(struct client *c, struct event *e, struct block *holder,
                                  uint32_t *receivers);
 
+/* The same for a message with the retain flag of MQTT (delivery/storable.h), which is delivered at once. Its tail may
+ * be empty. */
+enum loss client_session_publish_retained(struct client *c, struct event *e, struct block *holder);
+
 /* Whether a client with <count> subscriptions may add this one. <queue> may be empty. The first error counts:
  *   STATUS_DENIED, STATUS_LINE_TOO_LONG (above max_sub_tokens), STATUS_TOO_MANY_SUBSCRIPTIONS */
 enum status client_session_check_subscription(const struct client *c, struct bytes pattern,

@@ -39,7 +39,7 @@ static bool has_news(struct broker *broker, const struct account *a)
 
 static bool has_rules(const struct account *a)
 {
-    return last_values_are_kept(a) || a->work_queues != NULL;
+    return last_values_option_digest(a) != 0 || a->work_queues != NULL;
 }
 
 static bool is_unused(struct broker *broker, struct account *a)

@@ -80,6 +80,7 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .nonce = leaf->login.nonce,
                                .info_on_connect = true,
                                .value_versions = true,
+                               .retain_mark = true,
                                .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
     char line[SERVER_INFO_LINE_MAX];
@@ -251,6 +252,7 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->is_hub = connect->is_hub;
     leaf->moves = connect->moves;
     leaf->link.values.has_versions = connect->value_versions;
+    leaf->knows_retain_mark = connect->retain_mark;
     leaf->told.is_isolated = connect->isolate;
     leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
@@ -359,6 +361,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
                                          .is_hub = leaf->remote->is_leaf,
                                          .isolate = leaf->remote->requests_isolation,
                                          .value_versions = info->value_versions,
+                                         .retain_mark = info->retain_mark,
                                          .moves = info->value_versions, /* only natter reads it */
                                          .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
@@ -387,6 +390,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     leaf->is_natter = strstr(text_or_empty(info->version), "natter") != NULL;
     leaf->proto = info->proto;
     leaf->link.values.has_versions = info->value_versions;
+    leaf->knows_retain_mark = info->retain_mark;
     leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
@@ -565,6 +569,7 @@ static bool is_needless(const struct leaf *leaf, const struct interest_change *c
     if (interest_is_for_loops(change->pattern))
         return change->queue.len > 0;
     return leaf->dial == NULL && !subject_has_wildcard(change->pattern) &&
+           !interest_is_for_retained(change->pattern) &&
            leaf_rules_check(leaf, LEAF_OUTWARD, change->pattern) != LEAF_CROSSES;
 }
 

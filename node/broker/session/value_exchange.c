@@ -349,7 +349,8 @@ static bool is_wanted(const struct value_exchange *x, const struct last_value *v
         return false;
     while (bytes_take_word(&patterns, &pattern)) {
         step_count(x->link->peer.shard, 1);
-        if (subject_matches(pattern, value->subject))
+        if (interest_is_for_retained(pattern) ? value->is_retained
+                                              : subject_matches(pattern, value->subject))
             return value_rules_may_send(x->link, x->account, value->subject);
     }
     return false;

@@ -125,8 +125,10 @@ enum last_value_merge value_rules_take(struct link *link, struct account *accoun
     }
     change.connected_ns = connected_since(link, value->version);
     result = last_values_merge(account, value, &change);
-    if (result == LAST_VALUE_NEWS)
+    if (result == LAST_VALUE_NEWS) {
+        value->is_retained = !last_values_overlap(account, value->subject);
         delivery_publish_stored(shard, account, value, change.number, NULL);
+    }
     return result;
 }
 

@@ -527,3 +527,90 @@ Test(last_values, reload_without_memory_keeps_the_former_patterns)
         cr_assert_eq(account->interest.entry_count, is_done ? 2 : 1);
     }
 }
+
+/* --- retained values ------------------------------------------------------------------------- */
+
+static void begin_retaining(const char *configuration, int64_t count_max, int64_t bytes_max)
+{
+    begin("");
+    fixture.broker.accounts.last_values.retained_count_max = count_max;
+    fixture.broker.accounts.last_values.retained_bytes_max = bytes_max;
+    configure(configuration);
+}
+
+static bool retain(const char *subject, const char *body)
+{
+    return put_value((struct last_value){
+        .subject = bytes_of_str(subject), .payload = bytes_of_str(body), .is_retained = true});
+}
+
+Test(last_values, subject_without_a_rule_keeps_only_messages_with_the_retain_flag)
+{
+    begin_retaining("", 10, -1);
+    cr_expect_not(last_values_may_retain(account, bytes_of_str(">")));
+    cr_expect(retain("r.a", "1"));
+    cr_expect_not(put("r.a", "2"));
+    cr_expect_not(put("r.b", "2"));
+    cr_expect_str_eq(values(">"), "r.a=1 ");
+    cr_expect(last_values_may_retain(account, bytes_of_str("r.*")));
+    cr_expect_not(last_values_may_retain(account, bytes_of_str("q.*")));
+    cr_expect_not(last_values_are_kept(account));
+    cr_expect_not(last_values_overlap(account, bytes_of_str(">")));
+}
+
+Test(last_values, full_store_refuses_new_retained_subjects_but_replaces_and_deletes)
+{
+    begin_retaining("", 2, -1);
+    retain("a", "1");
+    retain("b", "1");
+    cr_expect_not(retain("c", "1"));
+    cr_expect(retain("a", "a longer value"));
+    retain("b", "");
+    cr_expect(retain("c", "2"));
+    for (int i = 0; i < 5; i++)
+        retain(numbered(i, 1), "");
+    cr_expect_str_eq(values(">"), "a=a longer value c=2 ");
+    cr_expect_eq(stats().deletions, 2);
+}
+
+Test(last_values, retained_value_may_grow_a_little_beyond_the_limit_of_bytes)
+{
+    char large[500] = "";
+
+    begin_retaining("", -1, 300);
+    retain("a", "1");
+    retain("b", "1");
+    cr_expect_not(retain("c", "1"));
+    cr_expect(retain("a", "123456789012345678901234567890"));
+    memset(large, 'x', sizeof large - 1);
+    cr_expect_not(retain("a", large));
+    cr_expect_str_eq(values(">"), "b=1 ");
+    cr_expect_eq(stats().refused, 2);
+}
+
+Test(last_values, limits_of_the_option_spare_retained_values)
+{
+    begin_retaining(LIMITS("max_last_values: 1, max_last_value_age: 10s"), 10, -1);
+    retain("a", "1");
+    retain("b", "1");
+    put_many(3, 1);
+    cr_expect_str_eq(values(">"), "a=1 b=1 p.0.2=1 ");
+    tick_for(20);
+    cr_expect_str_eq(values(">"), "a=1 b=1 ");
+    cr_expect_eq(stats().evicted, 2);
+}
+
+Test(last_values, reload_gives_retained_values_to_a_new_rule_and_drops_those_of_a_former_one)
+{
+    begin_retaining(PRICES, 10, -1);
+    put("p.a", "1");
+    retain("q", "1");
+    retain("r", "1");
+    configure("last_value: [ q ]");
+    pass(0.1);
+    cr_expect_str_eq(values(">"), "q=1 r=1 ");
+    configure("");
+    pass(0.1);
+    cr_expect_str_eq(values(">"), "r=1 ");
+    cr_expect_eq(stats().values, 1);
+}
