@@ -215,10 +215,10 @@ bool leaf_remotes_have_account(const struct options *options, const char *name)
 {
     const struct auth *auth = options->auth;
 
-    if (strcmp(name, GLOBAL_ACCOUNT) == 0 ||
-        (auth != NULL && auth->trust != NULL && nkey_is_valid(NKEY_ACCOUNT, name)))
+    if (auth == NULL || strcmp(name, GLOBAL_ACCOUNT) == 0 ||
+        (auth->trust != NULL && nkey_is_valid(NKEY_ACCOUNT, name)))
         return true;
-    for (size_t i = 0; auth != NULL && i < auth->account_count; i++) {
+    for (size_t i = 0; i < auth->account_count; i++) {
         if (strcmp(auth->accounts[i].name, name) == 0)
             return true;
     }

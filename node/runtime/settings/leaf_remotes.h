@@ -17,7 +17,7 @@ struct reading;
 void leaf_remotes_build(struct reading *reading, struct options *options);
 void leaf_remotes_free(struct options *options);
 
-/* Whether leaf nodes and hubs can be connected with this account. */
+/* Whether leaf nodes and hubs can be connected with this account. True if the accounts had errors. */
 bool leaf_remotes_have_account(const struct options *options, const char *name);
 
 #endif

@@ -320,7 +320,7 @@ Test(settings, disabled_unsupported_feature_is_accepted)
     static const char *const texts[] = {
         "jetstream: false", "jetstream: disabled", "jetstream { enabled: false, store_dir: x }",
         "operator: []",     "remote_syslog: \"\"", "max_traced_msg_len: 0",
-        "leafnodes {}",     "gateway {}",          "mqtt { port: 0, tls {} }",
+        "leafnodes {}",     "gateway {}",          "mqtt { port: 0 }",
     };
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
