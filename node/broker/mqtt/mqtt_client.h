@@ -11,6 +11,7 @@
 #include "lib/mqtt/mqtt_packets.h"
 #include "node/broker/client/client.h"
 
+struct mqtt_subscribing;
 struct mqtt_will;
 
 enum __attribute__((packed)) mqtt_stage { MQTT_AWAITS_CONNECT, MQTT_LOGS_IN, MQTT_IS_CONNECTED };
@@ -20,9 +21,10 @@ struct mqtt_client {
     struct mqtt_will *will; /* or NULL */
     /* The packet ids of QoS 2 that await PUBREL. Most devices have only one at a time, and need no bitmap. */
     uint8_t *unreleased_bits;
-    uint16_t unreleased_id;    /* 0: none */
-    uint16_t keep_alive_s;     /* 0: none */
-    uint32_t packet_bytes_max; /* that it takes; UINT32_MAX: no limit */
+    uint16_t unreleased_id;               /* 0: none */
+    uint16_t keep_alive_s;                /* 0: none */
+    struct mqtt_subscribing *subscribing; /* an unfinished (UN)SUBSCRIBE, or NULL */
+    uint32_t packet_bytes_max;            /* that it takes; UINT32_MAX: no limit */
     enum mqtt_stage stage;
     bool is_v5;
 };

@@ -4,6 +4,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/mqtt/mqtt_connect.h"
 #include "node/broker/mqtt/mqtt_publish.h"
+#include "node/broker/mqtt/mqtt_subscribe.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/held_pongs.h"
 #include "node/broker/shard/keepalive.h"
@@ -26,6 +27,9 @@ static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packe
     switch (packet->type) {
     case MQTT_CONNECT:
         return mqtt_connect(m, packet);
+    case MQTT_SUBSCRIBE:
+    case MQTT_UNSUBSCRIBE:
+        return mqtt_subscribe(m, packet);
     case MQTT_PINGREQ:
         mqtt_put_pingresp(&out);
         peer_send(p, buffer_bytes(&out));
@@ -152,6 +156,7 @@ static void mqtt_options_changed(struct peer *p)
 
 static void mqtt_free(struct peer *p)
 {
+    mqtt_subscribe_end(mqtt_client_of(p));
     mqtt_publish_end(mqtt_client_of(p));
     client_session_free(p);
 }
@@ -160,6 +165,7 @@ static const struct peer_kind mqtt_kind = {
     CLIENT_SESSION_KIND,
     .extra_bytes = sizeof(struct mqtt_client) - sizeof(struct client),
     .login = &client_login_rules,
+    .format = &mqtt_message_format,
     .input = mqtt_input,
     .need = mqtt_need,
     .options_changed = mqtt_options_changed,
