@@ -152,6 +152,8 @@ __attribute__((noinline)) static bool write_rare_prefix(struct delivery *d,
     form->reply_cut = BATCH_WHOLE_REPLY;
     if (format->frame != NULL) {
         d->scratch.frame = format->frame(sub);
+        d->scratch.frame.is_stored = storable_is_value(&d->source);
+        d->scratch.frame.is_retained = storable_is_retained(d->source.left_accounts);
         form->frame = &d->scratch.frame;
         form->prefix = bytes_after(form->prefix, 1);
         form->is_framed = true;

@@ -207,6 +207,8 @@ static void send_text(struct leaf *leaf, struct buffer *text)
 
 static bool concerns_other_side(const struct leaf *leaf, struct bytes pattern)
 {
+    if (interest_is_for_retained(pattern)) /* a nats-server would close for lack of permission */
+        return leaf->knows_retain_mark;
     return !is_own_subject(leaf, pattern) && (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
                                               leaf_rules_concern(&leaf->rules, pattern));
 }

@@ -213,7 +213,7 @@ bool leaf_rules_deny(const struct leaf_rules *rules, struct bytes subject)
 
 bool leaf_rules_concern(const struct leaf_rules *rules, struct bytes pattern)
 {
-    return interest_is_for_loops(pattern) || interest_is_for_retained(pattern) ||
-           interest_is_for_answers(pattern) || bytes_equal_str(pattern, GATEWAY_REPLY_PREFIX ">") ||
+    return interest_is_for_loops(pattern) || interest_is_for_answers(pattern) ||
+           bytes_equal_str(pattern, GATEWAY_REPLY_PREFIX ">") ||
            permissions_may_publish_some(&rules->permissions, pattern);
 }

@@ -76,10 +76,12 @@ static inline void publish_event(struct mqtt_client *m, struct event *e, struct 
 {
     uint32_t receivers;
 
-    (void)is_retained;
     if (protocol_log_is_on())
         protocol_log_event(&m->client.peer, e);
-    client_session_publish(&m->client, e, holder, &receivers);
+    if (is_retained)
+        client_session_publish_retained(&m->client, e, holder);
+    else
+        client_session_publish(&m->client, e, holder, &receivers);
 }
 
 /* --- acknowledgements ------------------------------------------------------------------------- */

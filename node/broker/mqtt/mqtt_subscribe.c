@@ -84,8 +84,11 @@ static bool echoes(const struct subscription *sub)
     return (flags_of(sub) & IS_NO_LOCAL) == 0;
 }
 
-const struct message_format mqtt_message_format = {
-    .filter = filter_subject, .write_prefix = write_topic, .frame = frame_for, .echoes = echoes};
+const struct message_format mqtt_message_format = {.filter = filter_subject,
+                                                   .write_prefix = write_topic,
+                                                   .frame = frame_for,
+                                                   .echoes = echoes,
+                                                   .takes_retained = true};
 
 /* --- one filter ------------------------------------------------------------------------------- */
 
