@@ -93,7 +93,7 @@ const struct message_format mqtt_message_format = {.filter = filter_subject,
 /* --- one filter ------------------------------------------------------------------------------- */
 
 /* Sets the subscriptions of a filter, with their texts in <room>. Returns their number, or 0 for a bad filter. */
-static size_t find_requests(const struct client *c, struct bytes filter, struct buffer *room,
+static size_t find_requests(struct bytes filter, struct buffer *room,
                             struct subscription_request requests[2])
 {
     struct mqtt_subjects subjects;
@@ -102,8 +102,7 @@ static size_t find_requests(const struct client *c, struct bytes filter, struct 
     if (filter.len >= UINT16_MAX)
         return 0;
     text = buffer_reserve(room, filter.len + 1 + MQTT_SUBJECT_BYTES_MAX(filter.len));
-    if (text == NULL || !mqtt_filter_to_subjects(filter, text + filter.len + 1, &subjects) ||
-        subjects.subject.len + subjects.group.len > c->peer.limits.control_line_max)
+    if (text == NULL || !mqtt_filter_to_subjects(filter, text + filter.len + 1, &subjects))
         return 0;
     *(char *)mempcpy(text, filter.data, filter.len) = '#';
     requests[0] = (struct subscription_request){.pattern = subjects.subject,
@@ -124,6 +123,8 @@ static enum status set_subscription(struct client *c, struct subscription_reques
     enum status st = STATUS_OK;
 
     if (sub == NULL) {
+        if (request->pattern.len + request->queue.len > c->peer.limits.control_line_max)
+            return STATUS_LINE_TOO_LONG;
         request->skips_stored = filter->retain_handling == MQTT_SEND_NO_RETAINED;
         st = client_session_check_subscription(c, request->pattern, request->queue,
                                                client_subscription_count(c));
@@ -148,7 +149,7 @@ static enum mqtt_code add_filter(struct mqtt_client *m, const struct mqtt_filter
 {
     struct client *c = &m->client;
     struct subscription_request requests[2];
-    size_t count = find_requests(c, filter->text, room, requests);
+    size_t count = find_requests(filter->text, room, requests);
     uint32_t count_before = client_subscription_count(c);
     uint32_t flags = id | (m->is_v5 ? IS_V5 : 0) | (filter->is_no_local ? IS_NO_LOCAL : 0) |
                      (filter->keeps_retain_flag ? KEEPS_RETAIN_FLAG : 0);
@@ -180,7 +181,7 @@ static enum mqtt_code add_filter(struct mqtt_client *m, const struct mqtt_filter
 static bool remove_filter(struct client *c, struct bytes filter, struct buffer *room)
 {
     struct subscription_request requests[2];
-    size_t count = find_requests(c, filter, room, requests);
+    size_t count = find_requests(filter, room, requests);
     bool has_found = false;
 
     for (size_t i = 0; i < count && !c->peer.is_suspended; i++) {
