@@ -86,7 +86,7 @@ natter_unit_tests(broker natter_broker_fixture natter_out_of_memory natter_broke
 target_compile_definitions(test_lost PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
 natter_unit_tests(broker/output natter_out_of_memory natter_output)
 foreach(folder link leafnode account shard login client cluster delivery system_account operator session work_queue
-        redis)
+        redis mqtt)
     natter_unit_tests(broker/${folder} natter_broker_fixture natter_out_of_memory natter_broker)
 endforeach()
 target_link_options(test_account_links PRIVATE LINKER:--wrap=resolver_open,--wrap=resolver_close,--wrap=resolver_fetch)
