@@ -3,10 +3,12 @@
 #ifndef NATTER_TESTS_UNIT_BROKER_LOGIN_LIMITS_COLUMNS_H
 #define NATTER_TESTS_UNIT_BROKER_LOGIN_LIMITS_COLUMNS_H
 
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/route.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
+#include "tests/unit/broker/mqtt/device.h"
 
 enum column_index {
     CLIENT,
@@ -17,6 +19,8 @@ enum column_index {
     HUB,
     ROUTE,
     REDIS_CLIENT,
+    MQTT_CLIENT,
+    WEBSOCKET_MQTT_CLIENT,
     COLUMNS
 };
 
@@ -40,6 +44,9 @@ static const struct column columns[COLUMNS] = {
     [HUB] = {"hub", PEER_LEAF, PORT_NATS, NULL, "LMSG", "LS+"},
     [ROUTE] = {"route", PEER_ROUTE, PORT_NATS, NULL, "RMSG A", "RS+ A"},
     [REDIS_CLIENT] = {"Redis client", PEER_CLIENT, PORT_REDIS, "REDIS", "PUBLISH", "SUBSCRIBE"},
+    [MQTT_CLIENT] = {"MQTT client", PEER_CLIENT, PORT_MQTT, "MQTT", NULL, NULL},
+    [WEBSOCKET_MQTT_CLIENT] = {"WebSocket MQTT client", PEER_CLIENT, PORT_MQTT_WEBSOCKET, "MQTT_WS",
+                               NULL, NULL},
 };
 
 static const struct column *column; /* under test */
@@ -48,6 +55,11 @@ static unsigned opened;             /* connections of that kind so far */
 static bool is_redis(void)
 {
     return column->port_kind == PORT_REDIS;
+}
+
+static bool is_mqtt(void)
+{
+    return client_protocol_is_mqtt(column->port_kind);
 }
 
 /* Opens a connection of the kind under test, which has sent nothing. Only for columns with a login. */
@@ -89,7 +101,14 @@ static struct peer *open_with(const char *credentials)
 {
     struct peer *p = open_silent();
 
-    if (!is_redis())
+    if (is_mqtt())
+        device_connects(p,
+                        (struct device){.user = member_of(credentials, "user"),
+                                        .password = text_of("%s%s", member_of(credentials, "pass"),
+                                                            member_of(credentials, "jwt")),
+                                        .is_v5 = *member_of(credentials, "jwt") != '\0',
+                                        .keep_alive_s = 60});
+    else if (!is_redis())
         send_text(p, text_of("CONNECT {\"verbose\":false,\"name\":\"n%u\"%s}\r\n", ++opened,
                              credentials));
     else if (*member_of(credentials, "jwt") != '\0')
@@ -112,15 +131,31 @@ static struct peer *open_peer(void)
     return &fake_hub_accepts("")->peer;
 }
 
+static bool is_device(struct peer *p)
+{
+    return client_of(p) != NULL && client_protocol_is_mqtt(client_of(p)->port_kind);
+}
+
 static const char *hear(struct peer *p)
 {
     fixture_carry();
-    return peer_hears(p).data;
+    return is_device(p) ? device_hears(p) : peer_hears(p).data;
+}
+
+static const char *topic_of(const char *subject)
+{
+    char topic[64] = "";
+
+    for (size_t i = 0; subject[i] != '\0' && i < sizeof topic - 1; i++)
+        topic[i] = (char)(subject[i] == '.' ? '/' : subject[i] == '*' ? '+' : subject[i]);
+    return text_of("%s", topic);
 }
 
 static void publish(struct peer *p, const char *subject_and_reply, const char *payload)
 {
-    if (is_redis())
+    if (is_mqtt())
+        device_publishes(p, 0, 0, topic_of(subject_and_reply), payload);
+    else if (is_redis())
         send_command(p, column->publish, subject_and_reply, payload);
     else
         send_text(p, text_of("%s %s %zu\r\n%s\r\n", column->publish, subject_and_reply,
@@ -130,7 +165,9 @@ static void publish(struct peer *p, const char *subject_and_reply, const char *p
 /* A client uses the subject as its sid. */
 static void subscribe(struct peer *p, const char *subject)
 {
-    if (is_redis())
+    if (is_mqtt())
+        device_subscribes(p, topic_of(subject));
+    else if (is_redis())
         send_text(
             p, text_of("%s%s %s\r\n", strchr(subject, '*') ? "P" : "", column->subscribe, subject));
     else
@@ -143,7 +180,10 @@ static bool answers_ping(struct peer *p)
 {
     const char *text;
 
-    send_text(p, "PING\r\n");
+    if (is_device(p))
+        device_sends(p, 0xc0, bytes_of("", 0));
+    else
+        send_text(p, "PING\r\n");
     text = hear(p);
     return count_of(text, "PONG\r\n") + count_of(text, "\npong\r\n") == 1 && !peer_is_closing(p);
 }
@@ -158,6 +198,11 @@ static bool is_refused(struct peer *p, const char *error)
     bool is_full = strcmp(error, NODE_IS_FULL) == 0 || strcmp(error, ACCOUNT_IS_FULL) == 0;
     const char *text;
 
+    if (is_mqtt())
+        return peer_is_closing(p) && status_text(p->status) != NULL &&
+               strcmp(status_text(p->status), error) == 0 &&
+               (!is_full ||
+                count_of(hear(p), mqtt_client_of(p)->is_v5 ? "CONNACK 136" : "CONNACK 3") == 1);
     if (!is_redis())
         return count_of(hear(p), text_of("-ERR '%s'\r\n", error)) == 1 && peer_is_closing(p);
     send_text(p, "PING\r\n");

@@ -183,13 +183,16 @@ static bool reload_checks_again(void)
     return has_stayed && is_refused(p, VIOLATION);
 }
 
-/* One failure is a wrong password, and one is an operation before CONNECT, which Redis allows. */
+/* One failure is a wrong password, and one is an operation before CONNECT, which Redis and MQTT do not count. */
 static bool failed_logins(void)
 {
     set_up((struct setup){0});
     fixture.options.max_failed_logins_per_ip = 2;
     open_with(",\"user\":\"u\",\"pass\":\"y\"");
-    send_text(open_silent(), is_redis() ? "AUTH y\r\n" : "PING\r\n");
+    if (is_mqtt())
+        open_with("");
+    else
+        send_text(open_silent(), is_redis() ? "AUTH y\r\n" : "PING\r\n");
     return is_refused(open_peer(), NODE_IS_FULL);
 }
 
@@ -492,7 +495,8 @@ static bool imports_stream(const char *options, const char *imported)
     witness_publishes("b", "ev.1", "m");
     text = hear(p);
     return count_payloads(text, "m") == 1 &&
-           count_of(text, text_of(is_redis() ? "\n%s\r" : "MSG %s ", imported)) == 1;
+           count_of(text, text_of(is_redis() ? "\n%s\r" : "MSG %s ",
+                                  is_mqtt() ? topic_of(imported) : imported)) == 1;
 }
 
 static bool stream_import(void)
@@ -601,8 +605,10 @@ static bool token_max_subscriptions(void)
     subscribe(p, "a");
     has_room = count_of(hear(p), "-ERR") == 0;
     subscribe(p, "b");
-    return has_room && count_of(hear(p), is_redis() ? "-ERR too many subscriptions"
-                                                    : "-ERR 'maximum subscriptions exceeded'") == 1;
+    return has_room &&
+           count_of(hear(p), is_redis()  ? "-ERR too many subscriptions"
+                             : is_mqtt() ? "-ERR in SUBACK"
+                                         : "-ERR 'maximum subscriptions exceeded'") == 1;
 }
 
 static bool token_leaves_no_subscriptions(void)
@@ -740,12 +746,12 @@ static bool leaves_during_login(void)
 #define AS_NATS_SERVER "nats-server applies it only to clients, too"
 #define MANY_CLIENTS "the connection carries the messages of many clients"
 #define TOLD_AT_LOGIN "a leaf node filters by the permissions that it learns at login"
-#define NO_REPLIES "the messages of Redis have no reply subject"
+#define NO_REPLIES "the messages of Redis and MQTT have no reply subject"
 #define BY_TCP "a server cannot ping a Redis client, so TCP keep-alive watches it"
 
-#define FOR_ALL {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS}
-#define FOR_LOGINS {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, CLUSTER_LOGIN, HOLDS}
-#define FOR_ONE_ACCOUNT {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE, HOLDS}
+#define FOR_ALL {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS}
+#define FOR_LOGINS {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, CLUSTER_LOGIN, HOLDS, HOLDS, HOLDS}
+#define FOR_ONE_ACCOUNT {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE, HOLDS, HOLDS, HOLDS}
 #define ROW(experiment) #experiment, experiment
 
 static const struct row {
@@ -765,34 +771,44 @@ static const struct row {
     {ROW(max_connections_per_ip), FOR_LOGINS},
     {ROW(account_max_connections), FOR_LOGINS},
     {ROW(max_leafnodes),
-     {ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS, HOLDS, HOLDS, DIALLED, ONLY_LEAFS, ONLY_LEAFS}},
-    {ROW(unanswered_pings), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, BY_TCP}},
-    {ROW(user_rate_delays), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE, HOLDS}},
-    {ROW(user_rate_drops), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE, HOLDS}},
+     {ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS, HOLDS, HOLDS, DIALLED, ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS,
+      ONLY_LEAFS}},
+    {ROW(unanswered_pings),
+     {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, BY_TCP, HOLDS, HOLDS}},
+    {ROW(user_rate_delays),
+     {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE, HOLDS, HOLDS, HOLDS}},
+    {ROW(user_rate_drops),
+     {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE, HOLDS, HOLDS, HOLDS}},
     {ROW(account_rate_delays), FOR_ONE_ACCOUNT},
     {ROW(account_rate_drops), FOR_ONE_ACCOUNT},
     {ROW(reload_changes_rate), FOR_ONE_ACCOUNT},
     {ROW(max_subscriptions), FOR_ONE_ACCOUNT},
     {ROW(account_max_subscriptions), FOR_ONE_ACCOUNT},
     {ROW(max_sub_tokens),
-     {HOLDS, HOLDS, HOLDS, AS_NATS_SERVER, AS_NATS_SERVER, AS_NATS_SERVER, AT_ITS_NODE, HOLDS}},
+     {HOLDS, HOLDS, HOLDS, AS_NATS_SERVER, AS_NATS_SERVER, AS_NATS_SERVER, AT_ITS_NODE, HOLDS,
+      HOLDS, HOLDS}},
     {ROW(max_payload), FOR_ONE_ACCOUNT},
-    {ROW(account_max_payload), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_THE_HUB, AT_ITS_NODE, HOLDS}},
+    {ROW(account_max_payload),
+     {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_THE_HUB, AT_ITS_NODE, HOLDS, HOLDS, HOLDS}},
     {ROW(max_pending), FOR_ALL},
     {ROW(slow_subscribers),
-     {HOLDS, HOLDS, HOLDS, MANY_CLIENTS, MANY_CLIENTS, MANY_CLIENTS, AT_ITS_NODE, HOLDS}},
+     {HOLDS, HOLDS, HOLDS, MANY_CLIENTS, MANY_CLIENTS, MANY_CLIENTS, AT_ITS_NODE, HOLDS, HOLDS,
+      HOLDS}},
     {ROW(publish_permission), FOR_ALL},
     {ROW(subscribe_permission), FOR_ALL},
     {ROW(allow_responses),
-     {HOLDS, HOLDS, HOLDS, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE, NO_REPLIES}},
+     {HOLDS, HOLDS, HOLDS, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE, NO_REPLIES,
+      NO_REPLIES, NO_REPLIES}},
     {ROW(accounts_are_separate), FOR_ALL},
     {ROW(mapping), FOR_ONE_ACCOUNT},
     {ROW(stream_import), FOR_ONE_ACCOUNT},
     {ROW(stream_import_with_prefix), FOR_ONE_ACCOUNT},
     {ROW(stream_import_renamed), FOR_ONE_ACCOUNT},
     {ROW(stream_export), FOR_ALL},
-    {ROW(service_import), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE, NO_REPLIES}},
-    {ROW(service_export), {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, NO_REPLIES}},
+    {ROW(service_import),
+     {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, AT_ITS_NODE, NO_REPLIES, NO_REPLIES, NO_REPLIES}},
+    {ROW(service_export),
+     {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, NO_REPLIES, NO_REPLIES, NO_REPLIES}},
     {ROW(operator_token), FOR_LOGINS},
     {ROW(token_max_subscriptions), FOR_LOGINS},
     {ROW(token_leaves_no_subscriptions), FOR_LOGINS},
@@ -857,6 +873,10 @@ static enum column_index column_of_connection_type(enum connection_type type)
         return WEBSOCKET_LEAF;
     case CONNECTION_REDIS:
         return REDIS_CLIENT;
+    case CONNECTION_MQTT:
+        return MQTT_CLIENT;
+    case CONNECTION_MQTT_WEBSOCKET:
+        return WEBSOCKET_MQTT_CLIENT;
     case CONNECTION_OTHER:
         break;
     }

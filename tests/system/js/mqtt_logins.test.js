@@ -1,0 +1,105 @@
+'use strict';
+// The ways in which an MQTT client logs in, and its will. tests/unit/broker/login/test_limits_table.c has operator mode.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const { createHmac } = require('node:crypto');
+const { once } = require('node:events');
+const fs = require('node:fs');
+const tls = require('node:tls');
+const mqtt = require('../mqtt.js');
+const { freePort, until } = require('../support.js');
+const { admit, startService } = require('./callout.js');
+const { Key } = require('./operator.js');
+const { file, startNode, tlsBlock } = require('./ports.js');
+const { onFreePorts } = require('./server.js');
+
+const HASH_OF_SECRET = '$2a$04$zVHmKQtGGQob.b/Nc7l9NOk4HbPMyPVpyJheR4LCaMZgl/Y71rZDK';
+
+async function start(t, options, block = '') {
+    const node = await onFreePorts(async () => {
+        const mqttPort = await freePort();
+        return Object.assign(await startNode(`${options}\nmqtt { listen: "127.0.0.1:${mqttPort}"\n${block} }`), { mqttPort });
+    });
+    t.after(() => node.stop());
+    return node;
+}
+
+// Returns the code of CONNACK. A PUBLISH follows CONNECT at once, and only an accepted client gets its PUBACK.
+async function codeOf(client, user, password) {
+    client.write(mqtt.encode.connect({ user, password }) + mqtt.encode.publish('a', '', { qos: 1 }));
+    const { code } = await client.next();
+    if (code === 0) assert.equal((await client.next()).type, 'puback');
+    else assert.equal(await client.closed(), '');
+    client.close();
+    return code;
+}
+const logIn = async (node, user, password) => codeOf(await mqtt.open(node.mqttPort), user, password);
+
+it('packets wait while a hash is checked', async (t) => {
+    const node = await start(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ] }`);
+    assert.equal(await logIn(node, 'eve', 'secret'), 0);
+    assert.equal(await logIn(node, 'eve', 'secret\0more'), 5);
+    assert.equal(await logIn(node, 'eve', 'no'), 5);
+    assert.equal(await logIn(node), 5);
+    assert.equal(await logIn(node, '', 'secret'), 4);
+});
+
+it('the password may be the token, but the user name may not', async (t) => {
+    const node = await start(t, 'authorization { timeout: 45, token: secret }');
+    assert.equal(await logIn(node, 'any', 'secret'), 0);
+    assert.equal(await logIn(node, 'secret'), 5);
+});
+
+it('the password may be a JWT', async (t) => {
+    const secret = 's'.repeat(32);
+    const token = (seconds) => {
+        const text = [{ alg: 'HS256' }, { sub: 'ann', exp: Math.floor(Date.now() / 1000) + seconds }]
+            .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+        return `${text}.${createHmac('sha256', secret).update(text).digest('base64url')}`;
+    };
+    fs.writeFileSync(file('secret'), secret);
+    const node = await start(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ]
+        tokens: [ { secret_file: "${file('secret')}", permissions { publish: a, subscribe: a } } ] }`);
+    assert.equal(await logIn(node, 'any', token(600)), 0);
+    assert.equal(await logIn(node, 'any', token(-600)), 5);
+    assert.equal(await logIn(node, 'eve', 'secret'), 0);
+});
+
+it('an auth callout decides', async (t) => {
+    const issuer = new Key('A');
+    const node = await start(t, `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
+        authorization { timeout: 45, auth_callout { issuer: ${issuer.public}, account: AUTH, auth_users: [ auth ] } }`);
+    const service = await startService({ servers: node.address, user: 'auth', pass: 'x' }, issuer,
+        (request) => (request.connect_opts.pass === 'sesame' ? admit(request, issuer, { aud: 'APP', name: 'ali' }) : { error: 'no' }));
+    t.after(() => service.close());
+    assert.equal(await logIn(node, 'ali', 'sesame'), 0);
+    assert.equal(await logIn(node, 'ali', 'no'), 5);
+});
+
+it('with verify_and_map the certificate names the user', async (t) => {
+    const node = await start(t, 'authorization { timeout: 45, users: [ { user: "CN=client" } ] }',
+        tlsBlock(`ca_file: "${file('ca.pem')}", verify_and_map: true`));
+    const show = (name) => new mqtt.Client(tls.connect({ port: node.mqttPort, host: '127.0.0.1', ca: fs.readFileSync(file('ca.pem')),
+        cert: fs.readFileSync(file(`${name}.pem`)), key: fs.readFileSync(file('client.key')) }));
+    assert.equal(await codeOf(show('client')), 0);
+    assert.equal(await codeOf(show('mail'), 'CN=client'), 5);
+});
+
+it('the log explains a client that begins TLS at a port without TLS', async (t) => {
+    const node = await start(t, '');
+    await once(tls.connect(node.mqttPort, '127.0.0.1'), 'error');
+    await until(() => /mqtt.bad_packet .*mqtt.tls is not set/.test(node.log));
+});
+
+it('a closed socket and an expired keep-alive publish the will', async (t) => {
+    const node = await start(t, 'authorization { timeout: 45 }');
+    const watcher = await mqtt.connect(node.mqttPort);
+    t.after(() => watcher.close());
+    await watcher.subscribe('will');
+    (await mqtt.connect(node.mqttPort, { will: { topic: 'will', payload: 'closed' } })).close();
+    assert.equal((await watcher.next()).payload, 'closed');
+    const silent = await mqtt.connect(node.mqttPort, { keepAlive: 1, will: { topic: 'will', payload: 'silent' } });
+    assert.equal((await watcher.next()).payload, 'silent');
+    assert.equal(await silent.closed(), '');
+});
