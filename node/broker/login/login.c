@@ -294,6 +294,12 @@ static bool keeps_user(const struct user *user, const struct connect_options *co
            is_same_or_missing(connect->nkey, user->nkey);
 }
 
+/* Protocols without a field for tokens offer the password as one. */
+static bool is_token(const char *given, const char *token)
+{
+    return given != NULL && token != NULL && strcmp(given, token) == 0;
+}
+
 enum status login_check(struct peer *p)
 {
     const struct login_rules *rules = p->kind->login;
@@ -333,7 +339,7 @@ enum status login_check(struct peer *p)
                         connect->nkey != NULL ? connect->nkey : connect->user, login->type);
     if (verdict == CREDENTIALS_RIGHT && !asks_service)
         return rules->accept(p, result.user);
-    if (verdict == CREDENTIALS_WRONG || result.given == credentials.token)
+    if (verdict == CREDENTIALS_WRONG || is_token(result.given, credentials.token))
         issuer = tokens_find_issuer(auth_of(p), credentials.token, &reason);
     if (issuer != NULL)
         return check_token(p, issuer, credentials.token);

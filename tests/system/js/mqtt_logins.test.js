@@ -1,5 +1,5 @@
 'use strict';
-// The ways in which an MQTT client logs in, and its will. tests/unit/broker/login/test_limits_table.c has operator mode.
+// The logins of an MQTT client, and its will. tests/unit/broker/login/test_limits_table.c has operator mode.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
