@@ -36,6 +36,7 @@ struct last_value_option {
     int64_t max_count;
     int64_t max_bytes;
     int64_t max_age_ns;
+    bool retains_nothing; /* also on a node with an MQTT port */
 };
 
 #endif

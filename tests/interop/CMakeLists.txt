@@ -50,5 +50,7 @@ natter_interop_run(resolver SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND
     NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_resolver.test.js)
 natter_interop_run(redis SHARDS 2 LABELS clients COMMAND ${CMAKE_COMMAND} -E env
     NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run redis_cluster.test.js)
+natter_interop_run(mqtt_retained SHARDS 2 LABELS clients COMMAND ${CMAKE_COMMAND} -E env
+    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mqtt_retained.test.js)
 natter_interop_run(confirm SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
     NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_confirm.test.js)

@@ -302,7 +302,7 @@ bool last_values_configure_retaining(struct account *account,
     struct last_value_rule rules[LAST_VALUE_RULES_MAX + 1];
     struct last_value_option extended = *option;
 
-    if (account->all_last_values->retained_count_max == 0)
+    if (account->all_last_values->retained_count_max == 0 || option->retains_nothing)
         return last_values_configure(account, option);
     for (uint32_t i = 0; i < option->rule_count; i++) {
         rules[i] = option->rules[i];

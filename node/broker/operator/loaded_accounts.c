@@ -141,6 +141,7 @@ static void configure_account(struct loaded_account *entry)
         account_links_make(entry, entry->claims != NULL ? entry->claims : entry->retired.claims);
     if (entry->is_unloaded) {
         entry->linked.account.last_value.rule_count = 0;
+        entry->linked.account.last_value.retains_nothing = true;
         entry->linked.account.work_queues.rule_count = 0;
     }
     if (!account_configure(account, &entry->linked.account) || !is_complete)
