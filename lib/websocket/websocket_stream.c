@@ -176,6 +176,11 @@ void websocket_stream_allow_compression(struct stream *stream)
     websocket_state_of(stream)->upgrade.allows_compression = true;
 }
 
+void websocket_stream_allow_mqtt(struct stream *stream)
+{
+    websocket_state_of(stream)->upgrade.allows_mqtt = true;
+}
+
 static bool begin_compression(struct websocket_state *state)
 {
     state->compression = calloc(1, sizeof *state->compression);

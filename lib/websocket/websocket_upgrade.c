@@ -106,6 +106,29 @@ bool websocket_upgrade_is_plain_http(const struct http_request *request)
             bytes_skip(&path, "/request/"));
 }
 
+static bool ends_with(struct bytes text, const char *end)
+{
+    size_t len = strlen(end);
+
+    return text.len >= len && bytes_equal(bytes_after(text, text.len - len), bytes_of(end, len));
+}
+
+/* Returns the line of the response that agrees to the sub-protocol, or "". Clients of MQTT 3.1 have another name. */
+static const char *mqtt_header(const struct http_request *request)
+{
+    if (header_has(request, "Sec-WebSocket-Protocol", "mqtt"))
+        return "Sec-WebSocket-Protocol: mqtt\r\n";
+    if (header_has(request, "Sec-WebSocket-Protocol", "mqttv3.1"))
+        return "Sec-WebSocket-Protocol: mqttv3.1\r\n";
+    return "";
+}
+
+bool websocket_upgrade_is_mqtt(const struct http_request *request)
+{
+    return !websocket_upgrade_is_plain_http(request) &&
+           (ends_with(request->path, "/mqtt") || mqtt_header(request)[0] != '\0');
+}
+
 /* An event of its own: the callers' lines about other refusals would often suppress it. */
 static void log_refused_origin(const struct http_request *request)
 {
@@ -181,8 +204,8 @@ static enum websocket_upgrade_result accept_upgrade(const struct http_request *r
     buffer_printf(
         out,
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
-        "Sec-WebSocket-Accept: %s\r\n%s\r\n",
-        accept, is_compressed ? DEFLATE_HEADER : "");
+        "Sec-WebSocket-Accept: %s\r\n%s%s\r\n",
+        accept, is_compressed ? DEFLATE_HEADER : "", mqtt_header(request));
     return WEBSOCKET_UPGRADE_DONE;
 }
 
@@ -204,10 +227,7 @@ static enum websocket_upgrade_result reject_upgrade(struct websocket_upgrade *up
 /* Old nats-servers put the path of the URL behind it ("/leafnodesome/path"), newer ones before it. */
 static bool is_leafnode_path(struct bytes path)
 {
-    struct bytes name = bytes_of_str(LEAFNODE_PATH);
-
-    return path.len >= name.len && (bytes_equal(bytes_after(path, path.len - name.len), name) ||
-                                    bytes_start_with(path, name));
+    return ends_with(path, LEAFNODE_PATH) || bytes_start_with(path, bytes_of_str(LEAFNODE_PATH));
 }
 
 /* --- starting and ending ----------------------------------------------------------------------- */
@@ -259,13 +279,15 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
         break;
     case HTTP_PARSE_WHOLE:
         refusal = check_request(&request, &upgrade->policy);
+        if (refusal.status == 0 && !upgrade->allows_mqtt && websocket_upgrade_is_mqtt(&request))
+            refusal = (struct refusal){404, "it is an MQTT client, and mqtt.port is not set"};
         if (refusal.status == 0 && in.len > 0)
             refusal = (struct refusal){400, "the client sent data before the response"};
         break;
     }
     if (refusal.status != 0)
         return reject_upgrade(upgrade, refusal, out);
-    upgrade->is_leafnode = is_leafnode_path(request.path);
+    upgrade->is_leafnode = !upgrade->allows_mqtt && is_leafnode_path(request.path);
     upgrade->is_compressed =
         upgrade->allows_compression && !upgrade->is_leafnode && offers_deflate(&request);
     return accept_upgrade(&request, upgrade->is_compressed, out);

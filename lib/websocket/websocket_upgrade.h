@@ -3,7 +3,7 @@
  *     GET / ... Sec-WebSocket-Key --> 101 Switching Protocols, then frames (lib/websocket/websocket.h)
  *                                 --> 400, 403, 405 ..., and the connection closes
  *
- * Accepts any path; leaf nodes use /leafnode. Never agrees to sub-protocols. A policy says from which
+ * Accepts any path; leaf nodes use /leafnode. The only sub-protocol is that of MQTT. A policy says from which
  * pages browsers may connect (origin.h).
  *
  * Ownership  Owns the request's text while it arrives.
@@ -25,7 +25,9 @@ struct websocket_upgrade {
     const char *refusal;     /* why the request was rejected, for the log; a constant */
     bool is_leafnode;        /* the path is that for leaf nodes */
     bool allows_compression; /* the caller may set it before the request arrives */
-    bool is_compressed;      /* the response agrees to permessage-deflate; never for leaf nodes */
+    bool
+        allows_mqtt; /* the same, if the request is that of an MQTT client; otherwise it gets 404 */
+    bool is_compressed; /* the response agrees to permessage-deflate; only for NATS clients */
 };
 
 enum websocket_upgrade_result {
@@ -45,6 +47,9 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
 
 /* Whether <request> is no upgrade, and has a path of lib/http_nats. Its rejection names the option http. */
 bool websocket_upgrade_is_plain_http(const struct http_request *request);
+
+/* Whether <request> has a path that ends in /mqtt, or offers the sub-protocol of MQTT [MQTT-6.0.0-3]. */
+bool websocket_upgrade_is_mqtt(const struct http_request *request);
 
 /* --- the other side: this program is the client --- */
 

@@ -39,7 +39,8 @@ static bool is_still_pinned(struct connection *conn, const struct tls_settings *
 
 static const struct tls_settings *tls_settings_of(struct peer *p, const struct options *options)
 {
-    if (p->type == PEER_CLIENT && client_of(p)->port_kind != PORT_HTTP)
+    if (p->type == PEER_CLIENT &&
+        client_protocols[client_of(p)->port_kind].transport != TRANSPORT_WEBSOCKET)
         return client_protocols[client_of(p)->port_kind].options(options).tls;
     if (p->type == PEER_CLIENT || (p->type == PEER_LEAF && leaf_of(p)->by_websocket))
         return client_protocols[PORT_WEBSOCKET].options(options).tls;

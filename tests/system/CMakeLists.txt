@@ -253,6 +253,7 @@ foreach(name membership readiness gate websocket api access tls tls_trust non_tl
     natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
 endforeach()
 natter_add_test(system/lookupd/redis_port LABELS system clients lookupd COMMAND ${lookupd_test} redis_port.test.js)
+natter_add_test(system/lookupd/mqtt_port LABELS system clients lookupd COMMAND ${lookupd_test} mqtt_port.test.js)
 natter_add_test(system/lookupd/health LABELS system clients lookupd slow COMMAND ${lookupd_test} health.test.js)
 natter_add_test(system/lookupd/dns LABELS system clients lookupd COMMAND ${lookupd_test} dns.test.js)
 natter_add_test(system/lookupd/dns_peers LABELS system clients lookupd slow COMMAND ${lookupd_test} dns_peers.test.js)

@@ -114,7 +114,7 @@ void ending_begin(struct connection *conn)
     bool is_http = http_stream_is(&conn->stream);
     struct ending *ending;
 
-    if (is_http && conn->peer->status == STATUS_PEER_CLOSED && http_port_reopen(conn))
+    if (conn->peer->status == STATUS_PEER_CLOSED && http_port_reopen(conn))
         return;
     if (is_http)
         http_stream_end_session(&conn->stream);

@@ -374,6 +374,11 @@ static bool read_proxy_header(struct connection *conn)
     return is_plain ? finish_handshake(conn) : !peer_is_closing(p);
 }
 
+struct http_opening *handshake_opening(struct connection *conn)
+{
+    return conn->handshake == NULL ? NULL : &conn->handshake->opening;
+}
+
 bool handshake_event(struct connection *conn)
 {
     if (!peer_is_closing(conn->peer))

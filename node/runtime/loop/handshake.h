@@ -68,6 +68,9 @@ bool handshake_begin(struct connection *connection, const struct handshake_terms
  * After a failure its peer is closing. */
 bool handshake_event(struct connection *connection);
 
+/* The first request of a connection to the WebSocket port. NULL after the handshake. */
+struct http_opening *handshake_opening(struct connection *connection);
+
 /* Writes INFO, if it may be sent now. */
 void handshake_flush(struct connection *connection);
 

@@ -3,7 +3,9 @@
 #include "lib/http_nats/http_stream.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/auth/auth.h"
+#include "node/auth/certificate.h"
 #include "node/broker/client/client.h"
+#include "node/broker/mqtt/mqtt_session.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/runtime/loop/connection.h"
@@ -104,7 +106,9 @@ static bool begin_websocket(struct connection *conn, struct bytes received,
     buffer_fini(&json);
     if (!is_read || !websocket_stream_begin(&conn->stream, &terms.login.origins))
         return false;
-    if (conn->worker->shard.options->websocket_compression)
+    if (client_of(conn->peer)->port_kind == PORT_MQTT_WEBSOCKET)
+        websocket_stream_allow_mqtt(&conn->stream); /* compression looks for the lines of NATS */
+    else if (conn->worker->shard.options->websocket_compression)
         websocket_stream_allow_compression(&conn->stream);
     websocket_stream_take_request(&conn->stream, received);
     return true;
@@ -131,6 +135,12 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
     result = http_parse_head(opening->parse, &in, &request);
     if (result == HTTP_PARSE_MORE && received->len <= HTTP_HEAD_BYTES_MAX && !received->has_failed)
         return STREAM_AGAIN;
+    opening->is_for_mqtt = result == HTTP_PARSE_WHOLE &&
+                           conn->worker->shard.options->mqtt_port != 0 &&
+                           client_of(conn->peer)->port_kind == PORT_WEBSOCKET &&
+                           http_stream_is_upgrade(&request) && websocket_upgrade_is_mqtt(&request);
+    if (opening->is_for_mqtt)
+        return STREAM_CLOSED;
     if (received->has_failed)
         has_begun = false;
     else if (result == HTTP_PARSE_WHOLE && conn->worker->shard.options->websocket_http &&
@@ -149,36 +159,53 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
 /* --- another client on the same socket --------------------------------------------------------- */
 
 struct successor {
+    enum port_kind kind;
+    struct certificate *certificate; /* until the new client has taken it; or NULL */
     const char *tls_version;
     const char *tls_suite;
 };
 
 static struct peer *make_successor(void *arg, const struct peer_setup *setup)
 {
-    const struct successor *successor = arg;
+    struct successor *successor = arg;
     struct peer_setup at_port = *setup;
     struct client *c;
 
-    at_port.port_kind = PORT_WEBSOCKET;
-    c = client_session_begin(&at_port);
+    at_port.port_kind = successor->kind;
+    c = successor->kind == PORT_WEBSOCKET ? client_session_begin(&at_port)
+                                          : mqtt_session_begin(&at_port);
     if (c == NULL)
         return NULL;
     c->peer.tls_version = successor->tls_version;
     c->peer.tls_suite = successor->tls_suite;
+    if (!c->peer.is_closing) {
+        c->login.certificate = successor->certificate;
+        successor->certificate = NULL;
+    }
     return &c->peer;
 }
 
 bool http_port_reopen(struct connection *conn)
 {
     struct worker *worker = conn->worker;
-    struct successor successor = {conn->peer->tls_version, conn->peer->tls_suite};
+    struct successor successor = {PORT_WEBSOCKET, NULL, conn->peer->tls_version,
+                                  conn->peer->tls_suite};
+    struct http_opening *opening = handshake_opening(conn);
     struct address_ip address = {.port = conn->peer->port};
     struct handshake_terms terms = {.transport = TRANSPORT_WEBSOCKET};
     struct buffer received;
     struct stream stream;
 
-    if (!http_stream_hand_on(&conn->stream, &received))
+    if (opening != NULL && opening->is_for_mqtt) {
+        successor.kind = PORT_MQTT_WEBSOCKET;
+        successor.certificate = login_of(conn->peer)->certificate;
+        login_of(conn->peer)->certificate = NULL;
+        client_of(conn->peer)->is_recorded = true; /* it is not among the closed clients */
+        received = opening->received;
+        opening->received = (struct buffer){0};
+    } else if (!http_stream_is(&conn->stream) || !http_stream_hand_on(&conn->stream, &received)) {
         return false;
+    }
     snprintf(address.ip, sizeof address.ip, "%s", conn->peer->ip);
     terms.received = buffer_bytes(&received);
     stream = connection_take_stream(conn);
@@ -188,6 +215,7 @@ bool http_port_reopen(struct connection *conn)
                                                        .make = make_successor,
                                                        .arg = &successor,
                                                        .terms = &terms});
+    certificate_free(successor.certificate);
     buffer_fini(&received);
     return true;
 }

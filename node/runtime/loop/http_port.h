@@ -1,7 +1,8 @@
 /* http_port: the first request on a connection to the WebSocket port, and what lib/http_nats needs from the node.
  *
  * The head of that request decides: with websocket.http, a request that asks for no WebSocket makes the client an HTTP
- * client. All others go to the WebSocket transport, which also refuses the invalid ones.
+ * client. All others go to the WebSocket transport, which also refuses the invalid ones. An MQTT client is larger
+ * than a NATS client, so a new client takes its socket, and reads the request again.
  *
  * Threads  The connection's worker. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_HTTP_PORT_H
@@ -19,6 +20,7 @@ struct http_opening {
     struct http_parse *parse; /* NULL: none is expected */
     struct buffer received;
     size_t parsed_len;
+    bool is_for_mqtt; /* the peer closes, and leaves <received> to an MQTT client */
 };
 
 /* <received> was read from the socket already. False if memory runs out. Call http_opening_end() in any case. */
@@ -29,8 +31,8 @@ void http_opening_end(struct http_opening *opening);
  * then needs websocket_stream_accept(), and its client has the credentials of the request as defaults for CONNECT. */
 ssize_t http_opening_read(struct http_opening *opening, struct connection *connection);
 
-/* Call this when the peer of an HTTP connection is closing. If the next request needs a client of its own, frees
- * <connection>, opens another on the same socket, and returns true. */
+/* Call this when the peer is closing. If a request needs a client of its own, frees <connection>, opens another on the
+ * same socket, and returns true. */
 bool http_port_reopen(struct connection *connection);
 
 #endif
