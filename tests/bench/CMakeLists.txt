@@ -25,6 +25,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/queues --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/redis LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/redis --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/mqtt LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/mqtt --quick --only mosquitto,natter,nats --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/shards LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/shards --quick --build ${CMAKE_BINARY_DIR})
 

@@ -41,6 +41,21 @@ static pid_t pid_of(const struct load_options *options)
     return (pid_t)options->numbers[LOAD_PID];
 }
 
+/* Each connection gets a subject of its own. */
+static void subscribe_each(struct peer *peers, unsigned count)
+{
+    char subject[FRAME_SUBJECT_MAX];
+
+    for (unsigned i = 0; i < count; i++) {
+        many_subject(subject, i);
+        if (peers[i].protocol != NULL)
+            peers[i].protocol->subscribe(&peers[i], subject, 0);
+        else
+            peer_sendf(&peers[i], "SUB %s " FRAME_SID "\r\n", subject);
+        peer_sync(&peers[i]);
+    }
+}
+
 void mode_idle(const struct load_options *options)
 {
     pid_t pid = pid_of(options);
@@ -53,6 +68,8 @@ void mode_idle(const struct load_options *options)
     peer_open(&first, "first connection", &options->broker); /* it costs more: not measured */
     before = probe_memory_at_rest(pid);
     peers = open_connections(options);
+    if (options->numbers[LOAD_OWN])
+        subscribe_each(peers, (unsigned)count);
     after = probe_memory_at_rest(pid);
     check_and_close(peers, options);
     peer_close(&first);

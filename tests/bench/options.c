@@ -30,7 +30,7 @@ static const struct row {
     [LOAD_WEB_PORT] = {"web-port", 0, 65535, "readers: the port for HTTP and WebSocket"},
     [LOAD_READER] = {"reader", 0, READER_NCHAN,
                      "readers: 0: server-sent events, 1: WebSocket, 2: events of Nchan"},
-    [LOAD_PROTOCOL] = {"protocol", 0, PROTOCOL_COUNT - 1, "flow, idle: 0: NATS, 1: Redis"},
+    [LOAD_PROTOCOL] = {"protocol", 0, PROTOCOL_COUNT - 1, "flow, idle: 0: NATS, 1: Redis, 2: MQTT"},
     [LOAD_PUBS] = {"pubs", 1, 10000, "publishers"},
     [LOAD_SUBS] = {"subs", 1, 10000, "subscribers"},
     [LOAD_SIZE] = {"size", 16, 1 << 20, "payload, bytes"},
@@ -51,7 +51,8 @@ static const struct row {
         {"limit-ms", 0, 3600000,
          "neighbour: fail if nodes spend more while a message is under way; 0: never"},
     [LOAD_OWN] = {"own", 0, IS_SWITCH,
-                  "each subject has its own subscriber, and without --subjects its own publisher"},
+                  "each subject has its own subscriber, and without --subjects its own publisher; "
+                  "idle: each connection has a subscription"},
     [LOAD_QUEUE] = {"queue", 0, IS_SWITCH, "the subscribers are one queue group"},
     [LOAD_PACED] = {"paced", 0, IS_SWITCH, "flow: publish at --rate, not at full speed"},
     [LOAD_TLS] = {"tls", 0, TLS_1_3_AES_256_GCM,

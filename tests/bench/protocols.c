@@ -75,4 +75,112 @@ static const struct load_protocol redis = {
     .frame_start = '>',
 };
 
-const struct load_protocol *const protocols[PROTOCOL_COUNT] = {[PROTOCOL_REDIS] = &redis};
+/* --- MQTT ---
+ *
+ * Version 3.1.1, which all three servers know, with QoS 0. This does not use lib/mqtt, which it measures. */
+
+enum packet_start {
+    CONNECT = 0x10,
+    CONNACK = 0x20,
+    PUBLISH = 0x30,
+    SUBSCRIBE = 0x82,
+    SUBACK = 0x90,
+    PINGRESP = 0xd0
+};
+
+#define MQTT_HEAD_MAX (FRAME_SUBJECT_MAX + 16)
+
+/* Writes the fixed header of a packet with <len> more bytes, and returns its end. */
+static char *put_fixed_header(char *out, enum packet_start start, size_t len)
+{
+    *out++ = (char)start;
+    for (; len >= 128; len /= 128)
+        *out++ = (char)(128 + len % 128);
+    *out++ = (char)len;
+    return out;
+}
+
+/* Writes a string of less than 256 bytes, with slashes instead of dots, and returns its end. */
+static char *put_name(char *out, const char *name)
+{
+    *out++ = 0;
+    *out++ = (char)strlen(name);
+    for (; *name != '\0'; name++)
+        *out++ = (char)(*name == '.' ? '/' : *name);
+    return out;
+}
+
+/* Asks for a clean session, and a keep-alive of 600 seconds. */
+static void mqtt_greet(struct peer *peer)
+{
+    static const char head[] = {0, 4, 'M', 'Q', 'T', 'T', 4, 2, 600 / 256, 600 % 256};
+    char packet[MQTT_HEAD_MAX];
+    char id[32];
+    size_t id_len = (size_t)snprintf(id, sizeof id, "bench-%08d", peer->fd);
+    char *end = put_fixed_header(packet, CONNECT, sizeof head + 2 + id_len);
+
+    end = put_name(mempcpy(end, head, sizeof head), id);
+    peer_send(peer, packet, (size_t)(end - packet));
+}
+
+/* Writes a PUBLISH up to its payload, and returns that length. */
+static size_t put_publish_head(char out[MQTT_HEAD_MAX], const char *subject, size_t size)
+{
+    char *topic = put_fixed_header(out, PUBLISH, 2 + strlen(subject) + size);
+
+    return (size_t)(put_name(topic, subject) - out);
+}
+
+static size_t mqtt_subscribe(struct peer *peer, const char *subject, size_t size)
+{
+    static const char packet_id[] = {0, 1};
+    char packet[MQTT_HEAD_MAX];
+    char *end = put_fixed_header(packet, SUBSCRIBE, sizeof packet_id + 2 + strlen(subject) + 1);
+
+    end = put_name(mempcpy(end, packet_id, sizeof packet_id), subject);
+    *end++ = 0; /* QoS */
+    peer_send(peer, packet, (size_t)(end - packet));
+    return put_publish_head(packet, subject, size) + size;
+}
+
+static struct frame_block mqtt_publish(const char *subject, size_t size)
+{
+    char head[MQTT_HEAD_MAX];
+    size_t len = put_publish_head(head, subject, size);
+
+    return frame_block_fill(bytes_of(head, len), size, bytes_of_str(""));
+}
+
+/* Takes one byte. All answers have a few bytes, and end with 0 unless they refuse something. */
+static size_t mqtt_feed(struct peer *peer, const char *data, size_t len)
+{
+    uint8_t start;
+
+    (void)len;
+    peer->line[peer->line_len++] = data[0];
+    start = (uint8_t)peer->line[0];
+    if ((start != CONNACK && start != SUBACK && start != PINGRESP) ||
+        peer->line_len == sizeof peer->line)
+        fail("%s: unexpected packet 0x%02x", peer->name, start);
+    if (peer->line_len < 2 || peer->line_len < 2U + (uint8_t)peer->line[1])
+        return 1;
+    if (data[0] != 0)
+        fail("%s: packet 0x%02x has the error %u", peer->name, start, (uint8_t)data[0]);
+    peer->pongs += start == PINGRESP;
+    peer->line_len = 0;
+    return 1;
+}
+
+static const struct load_protocol mqtt = {
+    .greet = mqtt_greet,
+    .subscribe = mqtt_subscribe,
+    .publish = mqtt_publish,
+    .feed = mqtt_feed,
+    .ping = {.data = "\xc0\x00", .len = 2},
+    .frame_start = PUBLISH,
+};
+
+const struct load_protocol *const protocols[PROTOCOL_COUNT] = {
+    [PROTOCOL_REDIS] = &redis,
+    [PROTOCOL_MQTT] = &mqtt,
+};

@@ -6,7 +6,7 @@
 
 #include "lib/load/protocol.h"
 
-enum protocol_number { PROTOCOL_NATS, PROTOCOL_REDIS, PROTOCOL_COUNT };
+enum protocol_number { PROTOCOL_NATS, PROTOCOL_REDIS, PROTOCOL_MQTT, PROTOCOL_COUNT };
 
 /* The entry of NATS is NULL. */
 extern const struct load_protocol *const protocols[PROTOCOL_COUNT];

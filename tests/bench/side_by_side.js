@@ -11,7 +11,7 @@ const path = require('node:path');
 const { parseArgs } = require('node:util');
 const { freePort, until } = require('../system/support.js');
 
-const PROTOCOL = { nats: 0, redis: 1 }; // enum protocol_number
+const PROTOCOL = { nats: 0, redis: 1, mqtt: 2 }; // enum protocol_number
 const CONGESTION = '/proc/sys/net/ipv4/tcp_congestion_control';
 const SHARED_TRIES = 3;
 
@@ -26,6 +26,17 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => p
 function write(name, text) {
     fs.writeFileSync(path.join(folder, name), text);
     return path.join(folder, name);
+}
+
+// Returns the entries <natter> and <nats> for a benchmark's servers: a node with the port of <block>, whose load comes
+// from the clients of that port, or from NATS clients.
+function natterServers(block, title) {
+    const command = (build, natsPort, port) => [`${build}/bin/natter-node`, '-c',
+        write('natter.conf', `listen: "127.0.0.1:${natsPort}"\n${block} { listen: "127.0.0.1:${port}" }\n`)];
+    return {
+        natter: { title: `natter, ${title}`, protocol: PROTOCOL[block], command: ({ build, port, otherPort }) => command(build, otherPort, port) },
+        nats: { title: 'natter, NATS', protocol: PROTOCOL.nats, command: ({ build, port, otherPort }) => command(build, port, otherPort) },
+    };
 }
 
 const listens = (port) => new Promise((resolve) => {
@@ -174,4 +185,4 @@ async function compare(bench) {
 //   goals    gets figure(case, server, key), and returns rows of [title, value, 'at least' or 'at most', limit].
 const main = (bench) => compare(bench).then(process.exit);
 
-module.exports = { PROTOCOL, main, write };
+module.exports = { PROTOCOL, folder, main, natterServers, write };
