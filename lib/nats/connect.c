@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum field_type { FLAG, NUMBER, TEXT, SECRET };
+enum field_type { FLAG, NUMBER, TEXT, SECRET, HAS_TEXT /* a bool: the string is not empty */ };
 
 struct field {
     const char *name;
@@ -23,7 +23,7 @@ static const struct field fields[] = {
     FIELD(new_account, FLAG), FIELD(protocol, NUMBER),      FIELD(name, TEXT),
     FIELD(lang, TEXT),        FIELD(version, TEXT),         FIELD(user, TEXT),
     FIELD(pass, SECRET),      FIELD(auth_token, SECRET),    FIELD(nkey, TEXT),
-    FIELD(sig, SECRET),       FIELD(jwt, SECRET),           FIELD(account, TEXT),
+    FIELD(sig, SECRET),       FIELD(jwt, SECRET),           FIELD(account, HAS_TEXT),
     FIELD(cluster, TEXT),     FIELD(cluster_dynamic, FLAG),
 #undef FIELD
 };
@@ -113,6 +113,7 @@ static enum status copy_json_text(const json_t *value, char **out)
 static enum status set_field(const struct field *f, const json_t *value,
                              struct connect_options *current, struct connect_options *next)
 {
+    json_int_t number;
     char *text;
     enum status st;
 
@@ -125,7 +126,14 @@ static enum status set_field(const struct field *f, const json_t *value,
     case NUMBER:
         if (!json_is_integer(value))
             return STATUS_BAD_CONNECT;
-        *(int64_t *)(void *)((char *)next + f->offset) = json_integer_value(value);
+        number = json_integer_value(value);
+        *(int32_t *)(void *)((char *)next + f->offset) =
+            number < INT32_MIN || number > INT32_MAX ? -1 : (int32_t)number;
+        return STATUS_OK;
+    case HAS_TEXT:
+        if (!json_is_string(value))
+            return STATUS_BAD_CONNECT;
+        *(bool *)((char *)next + f->offset) = json_string_length(value) > 0;
         return STATUS_OK;
     case TEXT:
     case SECRET:

@@ -22,9 +22,10 @@ struct connect_options {
     bool headers;
     bool no_responders; /* report requests that no subscriber receives; needs <headers> */
     bool tls_required;
+    bool account;         /* it names one; obsolete, and refused */
     bool new_account;     /* obsolete; refused if set */
     bool cluster_dynamic; /* the name <cluster> was generated, not configured */
-    int64_t protocol;     /* 1: accepts INFO at any time; the caller rejects unknown values */
+    int32_t protocol;     /* 1: accepts INFO at any time; -1: out of range; the caller checks it */
 
     /* only shown in monitoring */
     char *name;
@@ -41,7 +42,6 @@ struct connect_options {
     char *nkey;
     char *sig;
     char *jwt;
-    char *account; /* obsolete; refused if set */
 };
 
 /* Sets the defaults that apply without CONNECT: verbose, pedantic and echo are true; everything

@@ -404,7 +404,7 @@ static enum status apply_connect_options(struct client *c)
 {
     bool had_headers = c->peer.headers;
 
-    if (c->connect.new_account || (c->connect.account != NULL && c->connect.account[0] != '\0'))
+    if (c->connect.new_account || c->connect.account)
         return STATUS_NOT_AUTHORIZED; /* obsolete options */
     if (c->connect.protocol < 0 || c->connect.protocol > 1)
         return STATUS_BAD_PROTOCOL_VERSION;

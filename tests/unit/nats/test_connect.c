@@ -57,7 +57,7 @@ Test(connect, all_credentials_are_read)
     cr_expect_str_eq(client.nkey, "k");
     cr_expect_str_eq(client.sig, "s");
     cr_expect_str_eq(client.jwt, "j");
-    cr_expect_str_eq(client.account, "a");
+    cr_expect(client.account);
     cr_expect(client.new_account);
 }
 
@@ -130,6 +130,8 @@ Test(connect, any_protocol_number_is_accepted)
 {
     cr_assert_eq(read_json("{\"protocol\":-7}"), STATUS_OK);
     cr_expect_eq(client.protocol, -7);
+    cr_assert_eq(read_json("{\"protocol\":4294967297}"), STATUS_OK);
+    cr_expect_eq(client.protocol, -1);
 }
 
 Test(connect, invalid_json_or_types_change_nothing)
