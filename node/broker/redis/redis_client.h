@@ -12,15 +12,21 @@ struct redis_pubsub;
 struct redis_subscribing;
 struct redis_transaction;
 
+/* At most one of them at a time: MULTI refuses the other two, and they suspend the client. */
+enum redis_unfinished { REDIS_NOTHING, REDIS_TRANSACTION, REDIS_SUBSCRIBING, REDIS_PUBSUB };
+
 struct redis_client {
     struct client client; /* first */
     struct resp_parser parser;
-    struct redis_transaction *transaction; /* NULL outside of MULTI */
-    struct redis_subscribing *subscribing; /* the unfinished (un)subscribe command, or NULL */
-    struct redis_pubsub *pubsub;           /* the same for PUBSUB */
-    uint32_t shard_channel_count;          /* among its subscriptions */
-    bool is_resp3;                         /* change it by redis_set_protocol() */
-    uint8_t login_state;                   /* see redis_login.c */
+    union { /* see <unfinished> */
+        struct redis_transaction *transaction;
+        struct redis_subscribing *subscribing;
+        struct redis_pubsub *pubsub;
+    };
+    uint32_t shard_channel_count; /* among its subscriptions */
+    uint8_t unfinished;           /* enum redis_unfinished */
+    bool is_resp3;                /* change it by redis_set_protocol() */
+    uint8_t login_state;          /* see redis_login.c */
     uint8_t failed_logins;
 };
 

@@ -53,7 +53,8 @@ static bool may_know(const struct client *c, struct bytes subject)
 
 static void on_counted(struct client *c, const struct count_question *question, uint64_t count)
 {
-    struct redis_pubsub *s = redis_client_of(&c->peer)->pubsub;
+    const struct redis_client *r = redis_client_of(&c->peer);
+    struct redis_pubsub *s = r->unfinished == REDIS_PUBSUB ? r->pubsub : NULL;
 
     if (s == NULL || s->question != question || c->peer.is_closing)
         return;
@@ -210,6 +211,7 @@ static void begin_subcommand(struct redis_client *r, const struct subcommand *su
     s->arguments.rest.data = memcpy(s->text, rest.data, rest.len);
     buffer_init(&s->out, SIZE_MAX / 4);
     r->pubsub = s;
+    r->unfinished = REDIS_PUBSUB;
     run_subcommand(r);
 }
 
@@ -244,7 +246,7 @@ void redis_pubsub_resume(struct redis_client *r)
     struct shard *shard = r->client.peer.shard;
     struct account *payer;
 
-    if (r->pubsub == NULL)
+    if (r->unfinished != REDIS_PUBSUB)
         return;
     payer = step_set_payer(shard, r->client.account);
     run_subcommand(r);
@@ -255,7 +257,7 @@ void redis_pubsub_end(struct redis_client *r)
 {
     void *name;
 
-    if (r->pubsub == NULL)
+    if (r->unfinished != REDIS_PUBSUB)
         return;
     for (uint32_t at = 0; (name = table_next(&r->pubsub->found, &at)) != NULL;)
         free(name);
@@ -263,5 +265,5 @@ void redis_pubsub_end(struct redis_client *r)
     table_fini(&r->pubsub->found);
     buffer_fini(&r->pubsub->out);
     free(r->pubsub);
-    r->pubsub = NULL;
+    r->unfinished = REDIS_NOTHING;
 }

@@ -15,6 +15,7 @@
 #include "node/broker/session/held_pongs.h"
 #include "node/broker/shard/protocol_log.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #define ANY_COUNT RESP_STRINGS_MAX
@@ -35,16 +36,25 @@ struct redis_transaction {
     struct redis_charge charge; /* for <answers> */
 };
 
+/* Beyond this size, malloc() takes 16 bytes more, and tests/bench/redis misses its goal for memory. */
+static_assert(sizeof(struct redis_client) <= 760, "keep idle Redis clients small");
+
+/* NULL outside of MULTI. */
+static struct redis_transaction *transaction_of(const struct redis_client *r)
+{
+    return r->unfinished == REDIS_TRANSACTION ? r->transaction : NULL;
+}
+
 static bool is_queuing(const struct redis_client *r)
 {
-    return r->transaction != NULL && !r->transaction->is_running;
+    return transaction_of(r) != NULL && !r->transaction->is_running;
 }
 
 void redis_send(struct redis_client *r, struct buffer *out)
 {
     if (out->has_failed)
         peer_close(&r->client.peer, STATUS_OUT_OF_MEMORY);
-    else if (r->transaction != NULL && r->transaction->is_running)
+    else if (transaction_of(r) != NULL && r->transaction->is_running)
         buffer_put(&r->transaction->answers, buffer_bytes(out));
     else if (out->len > 0)
         peer_send(&r->client.peer, buffer_bytes(out));
@@ -158,12 +168,12 @@ static bool publish(struct redis_client *r, const struct resp_publish *message,
 
 static void end_transaction(struct redis_client *r)
 {
-    if (r->transaction == NULL)
+    if (transaction_of(r) == NULL)
         return;
     redis_set_charge(r, &r->transaction->charge, 0);
     buffer_fini(&r->transaction->answers);
     free(r->transaction);
-    r->transaction = NULL;
+    r->unfinished = REDIS_NOTHING;
 }
 
 static bool on_multi(struct redis_client *r, struct resp_command *command, struct buffer *out)
@@ -171,9 +181,10 @@ static bool on_multi(struct redis_client *r, struct resp_command *command, struc
     (void)command;
     if (is_queuing(r)) {
         resp_put_error(out, "ERR MULTI calls can not be nested");
-    } else if (r->transaction == NULL) {
+    } else if (transaction_of(r) == NULL) {
         r->transaction = calloc(1, sizeof *r->transaction);
         out->has_failed |= r->transaction == NULL;
+        r->unfinished = r->transaction == NULL ? REDIS_NOTHING : REDIS_TRANSACTION;
         resp_put_status(out, "OK");
     }
     return true;
@@ -181,7 +192,7 @@ static bool on_multi(struct redis_client *r, struct resp_command *command, struc
 
 static bool on_exec(struct redis_client *r, struct resp_command *command, struct buffer *out)
 {
-    struct redis_transaction *t = r->transaction;
+    struct redis_transaction *t = transaction_of(r);
 
     (void)command;
     if (t == NULL) {
@@ -204,7 +215,7 @@ static bool on_exec(struct redis_client *r, struct resp_command *command, struct
 static bool on_discard(struct redis_client *r, struct resp_command *command, struct buffer *out)
 {
     (void)command;
-    if (r->transaction == NULL)
+    if (transaction_of(r) == NULL)
         resp_put_error(out, "ERR DISCARD without MULTI");
     else
         resp_put_status(out, "OK");
@@ -312,7 +323,7 @@ static void refuse_unknown(struct redis_client *r, struct bytes name, struct buf
 static void check_command(struct redis_client *r, const struct command_row *row,
                           const struct resp_command *command, struct buffer *out)
 {
-    const struct redis_transaction *t = r->transaction;
+    const struct redis_transaction *t = transaction_of(r);
 
     if (row == NULL)
         refuse_unknown(r, command->name, out);
@@ -374,7 +385,7 @@ static struct resp_limits limits_of(const struct redis_client *r)
 
 static size_t kept_bytes(const struct redis_client *r)
 {
-    return r->transaction == NULL ? 0 : r->transaction->kept_bytes;
+    return transaction_of(r) == NULL ? 0 : r->transaction->kept_bytes;
 }
 
 /* Checks a command, and runs or queues it. False if it must be read again. */
@@ -424,7 +435,7 @@ static bool read_command(struct redis_client *r, struct input *in)
     const char *end = in->rest.data + in->rest.len;
     const char *begin = in->rest.data;
     enum resp_result result = resp_next(&r->parser, &in->limits, &in->rest, &command);
-    struct redis_transaction *t = r->transaction;
+    struct redis_transaction *t = transaction_of(r);
     bool was_running = t != NULL && t->is_running;
 
     if (is_queuing(r))
@@ -438,7 +449,7 @@ static bool read_command(struct redis_client *r, struct input *in)
     } else if (result != RESP_MORE && !run_command(r, in, &command, result == RESP_TOO_LARGE)) {
         in->rest = bytes_of(command.begin, (size_t)(end - command.begin));
     }
-    t = r->transaction;
+    t = transaction_of(r);
     if (t != NULL && was_running)
         t->kept_bytes += (size_t)(in->rest.data - begin);
     else if (t != NULL && t->is_running)
@@ -456,7 +467,7 @@ static bool read_usual_publish(struct redis_client *r, struct input *in)
     struct resp_publish message;
     size_t len;
 
-    if (!r->client.is_logged_in || !r->client.login.is_admitted || r->transaction != NULL ||
+    if (!r->client.is_logged_in || !r->client.login.is_admitted || transaction_of(r) != NULL ||
         is_in_subscribed_state(r))
         return false;
     len = resp_read_publish(&r->parser, &in->limits, in->rest, &message);
@@ -481,7 +492,7 @@ static size_t redis_input(struct peer *p, struct bytes bytes, struct block *hold
             client_session_yield(&r->client);
         }
     }
-    if (r->transaction != NULL)
+    if (transaction_of(r) != NULL)
         redis_set_charge(r, &r->transaction->charge, r->transaction->answers.cap);
     buffer_fini(&in.out);
     client_session_end_input(&r->client);

@@ -320,6 +320,7 @@ static void begin_command(struct redis_client *r, const struct action *action,
         text = mempcpy(text + 1, name.data, name.len);
     }
     r->subscribing = s;
+    r->unfinished = REDIS_SUBSCRIBING;
     r->client.peer.active_ns = r->client.peer.shard->now_ns;
     run_command(r);
 }
@@ -353,7 +354,7 @@ void redis_subscribe_resume(struct redis_client *r)
     struct shard *shard = r->client.peer.shard;
     struct account *payer;
 
-    if (r->subscribing == NULL)
+    if (r->unfinished != REDIS_SUBSCRIBING)
         return;
     payer = step_set_payer(shard, r->client.account);
     run_command(r);
@@ -365,11 +366,11 @@ void redis_subscribe_end(struct redis_client *r)
 {
     struct redis_subscribing *s = r->subscribing;
 
-    if (s == NULL)
+    if (r->unfinished != REDIS_SUBSCRIBING)
         return;
     redis_set_charge(r, &s->charge, 0);
     table_fini(&s->added);
     buffer_fini(&s->buffer);
     free(s);
-    r->subscribing = NULL;
+    r->unfinished = REDIS_NOTHING;
 }
