@@ -74,10 +74,11 @@ static enum status begin_login(struct mqtt_client *m, const struct mqtt_connect 
     c->connect.name = bytes_dup(connect->client_id.len > 0 ? connect->client_id : bytes_of_str(id));
     if (c->connect.name == NULL)
         return STATUS_OUT_OF_MEMORY;
-    if ((connect->user.len > 0 || connect->password.len > 0) && login_is_required(&c->peer))
+    if ((connect->user.len > 0 || connect->password.len > 0) && login_is_required(&c->peer)) {
         st = client_auth_set_credentials(
             c, connect->user, connect->password.len > 0 ? connect->password : (struct bytes){0},
             true);
+    }
     if (st == STATUS_OK)
         st = login_check(&c->peer);
     if (!c->login.has_task)

@@ -83,8 +83,11 @@ static void renew_keep_alive(struct mqtt_client *m)
     struct peer *p = &m->client.peer;
     uint64_t period_ns = m->keep_alive_s * CLOCK_NS_A_SECOND;
 
-    if (period_ns > 0 && p->final_reads == 0 && p->ping_due_ns < p->heard_ns + period_ns / 4 * 5)
-        keepalive_ping_at(p, p->heard_ns + period_ns / 2 * 3);
+    if (period_ns == 0 || p->final_reads > 0 || p->ping_due_ns >= p->heard_ns + period_ns / 4 * 5)
+        return;
+    keepalive_ping_at(p, p->heard_ns + period_ns / 2 * 3);
+    if (p->confirmed_msgs != p->out_msgs) /* otherwise the timer would do it */
+        keepalive_ask_tcp(p);
 }
 
 static size_t mqtt_input(struct peer *p, struct bytes in, struct block *holder)
@@ -95,6 +98,7 @@ static size_t mqtt_input(struct peer *p, struct bytes in, struct block *holder)
     struct bytes rest = in;
 
     (void)holder;
+    renew_keep_alive(m);
     if (m->stage == MQTT_IS_CONNECTED)
         client_session_begin_input(&m->client);
     while (rest.len > 0 && !peer_is_ending(p) && !p->is_suspended &&
@@ -112,7 +116,6 @@ static size_t mqtt_input(struct peer *p, struct bytes in, struct block *holder)
         }
     }
     mqtt_copies_end(p->shard, &copies);
-    renew_keep_alive(m);
     client_session_end_input(&m->client);
     return in.len - rest.len;
 }

@@ -109,6 +109,12 @@ void keepalive_ping(struct peer *p)
     peer_send(p, bytes_of_str("PING\r\n"));
 }
 
+void keepalive_ask_tcp(struct peer *p)
+{
+    if (p->shard->probe_socket != NULL && p->shard->probe_socket(p) && p->outbox.pending == 0)
+        p->confirmed_msgs = p->pinged_msgs = p->out_msgs;
+}
+
 static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
 {
     if (!needs_ping(p, now_ns)) {
@@ -125,8 +131,7 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
     if (p->kind->ping_rules(p).is_left_to_tcp) {
         if (p->kind->ping_rules(p).must_speak)
             p->ping_due_ns = p->heard_ns + ping_interval_ns(p);
-        if (p->shard->probe_socket != NULL && p->shard->probe_socket(p) && p->outbox.pending == 0)
-            p->confirmed_msgs = p->pinged_msgs = p->out_msgs;
+        keepalive_ask_tcp(p);
         return;
     }
     p->is_timing_rtt = true;

@@ -47,6 +47,9 @@ void keepalive_set_timer(struct peer *p);
 /* Sends a PING now. It does not count towards ping_max. */
 void keepalive_ping(struct peer *p);
 
+/* For a protocol without PINGs: if TCP has acknowledged all output, those messages are no longer "perhaps lost". */
+void keepalive_ask_tcp(struct peer *p);
+
 /* Sends the next regular PING at <due_ns>, even if there is traffic. */
 void keepalive_ping_at(struct peer *p, uint64_t due_ns);
 

@@ -173,6 +173,30 @@ Test(mqtt_session, silence_of_one_and_a_half_keep_alives_closes)
     cr_assert(!peer_is_closing(without) && peer_hears(without).len == 0);
 }
 
+static bool acknowledges_all(struct peer *p)
+{
+    (void)p;
+    return true;
+}
+
+Test(mqtt_session, only_messages_since_the_last_ping_are_perhaps_lost)
+{
+    struct peer *p = open_device((struct device){.keep_alive_s = 10});
+    struct client *from = join(0);
+
+    fixture.shards[0]->probe_socket = acknowledges_all;
+    device_subscribes(p, "a");
+    for (int i = 0; i < 3; i++) {
+        pass(10);
+        device_sends(p, 0xc0, BYTES(""));
+        say(from, "PUB a 0\r\n\r\n");
+        device_hears(p);
+    }
+    pass(16);
+    fixture_part(p);
+    cr_assert_eq(fixture.broker.losses.perhaps, 1);
+}
+
 Test(mqtt_session, connect_must_come_in_time_even_without_authentication)
 {
     struct peer *silent;
