@@ -390,7 +390,7 @@ describe("published ports", () => {
       { config: { authorization: { tokens: [{ secret_file: "/secret" }] }, accounts: { $SYS: { users: [ali] } } } },
       { accessSecret: "users" },
       { tls: { clients: certificates }, websocket: { enabled: true }, external: external("nats", "websocket") },
-      { mqtt: { enabled: true }, config: { mqtt: { authorization: { token: "t" } } }, external: external("mqtt") },
+      { mqtt: { enabled: true }, config: { mqtt: { authorization: { token: "<< $DEVICES >>" } } }, external: external("mqtt") },
       { tls: { clients: certificates }, redis: { enabled: true }, external: external("redis") },
       { leafnodes: { port: 7422, authorization: site }, external: external("leafnodes") },
       { leafnodes: { port: 7422 }, config: { authorization: ali }, external: external("leafnodes") },
