@@ -279,6 +279,7 @@ static const struct line_operation operations[] = {
     {"LANE", LINE_ARGUMENTS, ROUTE_LANE, 0, read_text},
     {"COUNT", LINE_ACCOUNT, ROUTE_COUNT, 0, read_value_sync},
     {"TALLY", LINE_ARGUMENTS, ROUTE_TALLY, 0, read_text},
+    {"CLAIM", LINE_ARGUMENTS, ROUTE_CLAIM, 0, read_text},
 };
 
 static const struct line_dialect dialect = {operations, sizeof operations / sizeof operations[0]};

@@ -69,6 +69,7 @@ static const struct field fields[] = {
     FIELD(retain_mark, FLAG, false),
     FIELD(service_checks, FLAG, false),
     FIELD(work_queues, FLAG, false),
+    FIELD(client_ids, FLAG, false),
     FIELD(lanes, FLAG, false),
     FIELD(import_allow, URLS, false),
     FIELD(import_deny, URLS, false),

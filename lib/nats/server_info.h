@@ -109,6 +109,7 @@ struct server_info {
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */
     bool work_queues;     /* natter only: the node knows WQ and JMSG */
+    bool client_ids;      /* natter only: the node has clients with ids, and knows CLAIM */
     bool lanes;           /* natter only: the node knows LANE, and has several shards */
     bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */
     bool retain_mark;     /* natter only: the hub knows the mark for the retain flag of MQTT */

@@ -26,6 +26,7 @@ enum status_fate {
     X(STATUS_WRITE_ERROR, NULL, CLOSES, "Write Error")                                             \
     X(STATUS_SHUTDOWN, NULL, CLOSES, "Server Shutdown")                                            \
     X(STATUS_KICKED, NULL, CLOSES, "Kicked") /* by a request in the system account */              \
+    X(STATUS_DUPLICATE_CLIENT_ID, NULL, CLOSES, "Duplicate Client ID") /* a newer one has it */    \
     X(STATUS_UNKNOWN_OPERATION, "Unknown Protocol Operation", CLOSES_AND_LOGS, "Parse Error")      \
     X(STATUS_BAD_ARGUMENTS, NULL, CLOSES_AND_LOGS, "Parse Error")                                  \
     X(STATUS_BAD_CONNECT, NULL, CLOSES_AND_LOGS, "Parse Error")                                    \

@@ -205,6 +205,11 @@ static bool is_same_text(const char *a, const char *b)
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
+const struct token_issuer *tokens_issuer_of(const struct user *user)
+{
+    return token_user_of(user)->issuer;
+}
+
 bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b)
 {
     return is_same_text(a->issuer, b->issuer) && is_same_text(a->audience, b->audience);

@@ -66,6 +66,9 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
  *   STATUS_TOO_MANY_CONNECTIONS, STATUS_OUT_OF_MEMORY */
 enum status tokens_enter(const struct user *user, const struct user *replaced, uint64_t now_ns);
 
+/* <user> must be of AUTH_JWT. The result lives as long as the user. */
+const struct token_issuer *tokens_issuer_of(const struct user *user);
+
 /* Whether both have the same <issuer> and <audience>. */
 bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b);
 

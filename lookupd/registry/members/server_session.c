@@ -412,7 +412,7 @@ static handler *const handlers[] = {
     [ROUTE_VALUE_SYNC] = on_ignored, [ROUTE_IGNORED] = on_ignored,
     [ROUTE_JOB] = on_ignored,        [ROUTE_WORK_QUEUE] = on_ignored,
     [ROUTE_LANE] = on_ignored,       [ROUTE_COUNT] = on_ignored,
-    [ROUTE_TALLY] = on_ignored,
+    [ROUTE_TALLY] = on_ignored,      [ROUTE_CLAIM] = on_ignored,
 };
 
 static struct parser_limits limits_of(const struct server_session *session)

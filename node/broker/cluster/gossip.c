@@ -129,6 +129,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .lnocu = true,
         .value_versions = true,
         .work_queues = true,
+        .client_ids = options->mqtt_port != 0,
         .lanes = lanes_are_possible(cluster),
         .service_checks = true,
         .export = export,

@@ -10,6 +10,7 @@
 
 #include "lib/mqtt/mqtt_packets.h"
 #include "node/broker/client/client.h"
+#include "node/broker/session/client_ids.h"
 
 struct mqtt_subscribing;
 struct mqtt_will;
@@ -19,6 +20,7 @@ enum __attribute__((packed)) mqtt_stage { MQTT_AWAITS_CONNECT, MQTT_LOGS_IN, MQT
 struct mqtt_client {
     struct client client;   /* first */
     struct mqtt_will *will; /* or NULL */
+    struct client_id_claim claim;
     /* The packet ids of QoS 2 that await PUBREL. Most devices have only one at a time, and need no bitmap. */
     uint8_t *unreleased_bits;
     uint16_t unreleased_id;               /* 0: none */

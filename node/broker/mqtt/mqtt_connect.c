@@ -39,6 +39,8 @@ static enum mqtt_code code_of(enum status st, bool is_connected)
         return is_connected ? MQTT_KEEP_ALIVE_TIMEOUT : MQTT_OK;
     case STATUS_PAYLOAD_TOO_LARGE:
         return is_connected ? MQTT_TOO_LARGE : MQTT_OK;
+    case STATUS_DUPLICATE_CLIENT_ID:
+        return MQTT_TAKEN_OVER;
     default:
         return MQTT_OK;
     }
@@ -94,6 +96,12 @@ static void accept_connect(struct mqtt_client *m, const struct mqtt_connect *con
 
     step_set_payer(p->shard, c->account);
     mqtt_keep_will(m, connect);
+    /* Only MQTT 5 tells a client its assigned id, so that it can come back with it. */
+    if (!peer_is_ending(p) && (connect->client_id.len > 0 || m->is_v5) &&
+        !client_ids_claim(c, &m->claim, bytes_of_str(c->connect.name))) {
+        mqtt_drop_will(m);
+        peer_close(p, STATUS_OUT_OF_MEMORY);
+    }
     if (peer_is_ending(p))
         return;
     m->stage = MQTT_IS_CONNECTED;

@@ -159,8 +159,12 @@ static void mqtt_options_changed(struct peer *p)
 
 static void mqtt_free(struct peer *p)
 {
-    mqtt_subscribe_end(mqtt_client_of(p));
-    mqtt_publish_end(mqtt_client_of(p));
+    struct mqtt_client *m = mqtt_client_of(p);
+
+    if (client_ids_release(&m->client, &m->claim))
+        mqtt_drop_will(m);
+    mqtt_subscribe_end(m);
+    mqtt_publish_end(m);
     client_session_free(p);
 }
 

@@ -15,6 +15,7 @@
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf_handover.h"
+#include "node/broker/session/client_ids.h"
 #include "node/broker/session/link_session.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/session/subscriber_count.h"
@@ -309,6 +310,8 @@ static enum status on_route_other(struct link *link, const struct route_event *e
     case ROUTE_COUNT:
     case ROUTE_TALLY:
         return subscriber_count_on_line(route, e);
+    case ROUTE_CLAIM:
+        return client_ids_on_line(route, e->message.args);
     case ROUTE_LANE:
         return link->is_registered ? lanes_on_line(route, e->message.args) : on_lane_join(route, e);
     default:

@@ -31,6 +31,7 @@ bool broker_init(struct broker *broker, const struct options *options,
     broker->server_name =
         bytes_dup(bytes_of_str(has_name ? options->server_name : broker->server_id));
     broker->lock.callbacks = locks;
+    broker->client_ids.lock.callbacks = locks;
     broker->has_system = system != NULL;
     is_complete =
         broker->server_name != NULL && account_init(&broker->global, bytes_of_str("$G"), locks) &&
@@ -56,6 +57,7 @@ void broker_fini(struct broker *broker)
         broker_set_urls(&broker->own_urls[kind], NULL, 0);
         broker_set_urls(&broker->cluster_urls[kind], NULL, 0);
     }
+    table_fini(&broker->client_ids.claims);
     address_limits_fini(&broker->address_limits);
     accounts_fini(&broker->accounts);
     account_fini(&broker->system);

@@ -68,6 +68,13 @@ struct work_state {
     void (*_Atomic client_finished)(struct client *c); /* see work_queues_finish_client() */
 };
 
+/* The client ids of all accounts: see session/client_ids.h. Any shard, under <lock>. */
+struct client_ids {
+    struct account_lock lock;
+    struct table claims; /* by their keys */
+    uint64_t last_stamp; /* the highest that the node has made or seen */
+};
+
 #define BROKER_MOVE_ALL 1000
 #define BROKER_MOVED_SLOTS 256
 
@@ -103,6 +110,7 @@ struct broker {
     bool
         has_moved_peers; /* by peer_move(); only used while all shards are stopped: see cluster/lanes.h */
     struct work_state work;
+    struct client_ids client_ids;
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */

@@ -7,6 +7,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/login/task.h"
 #include "node/broker/mqtt/mqtt_session.h"
 #include "node/broker/redis/redis_session.h"
 #include "node/broker/session/client_session.h"
@@ -117,12 +118,30 @@ void fixture_carry_within_turn(unsigned from, unsigned to)
         continue;
 }
 
+/* Tasks wait like records. Tests with tasks that have work() replace this function. */
+static struct {
+    struct task *task;
+    unsigned to;
+} tasks[64];
+static unsigned task_count;
+
+static void send_task(void *arg, struct shard *from, struct task *task, unsigned to)
+{
+    (void)arg, (void)from;
+    assert(task->work == NULL && task_count < sizeof tasks / sizeof tasks[0]);
+    tasks[task_count].task = task;
+    tasks[task_count++].to = to;
+}
+
 void fixture_carry(void)
 {
     bool has_moved = true;
 
     while (has_moved) {
         has_moved = false;
+        for (unsigned i = 0; i < task_count; i++)
+            tasks[i].task->done(tasks[i].task, fixture.shards[tasks[i].to]);
+        task_count = 0;
         for (unsigned from = 0; from < fixture.shard_count; from++) {
             shard_messages_retry(fixture.shards[from]);
             for (unsigned to = 0; to < fixture.shard_count; to++)
@@ -209,6 +228,7 @@ static bool open_shard(unsigned index)
     shard->options = &fixture.options;
     shard->now_ns = fixture.now_ns;
     shard->step.clock = (struct step_clock){.now_ns = step_clock, .thread_ns = thread_clock};
+    shard->password_verifier.send = send_task;
     shard->callbacks = (struct shard_callbacks){
         .arg = shard, .reserve = fake_ring_reserve, .commit = fake_ring_commit};
     return true;

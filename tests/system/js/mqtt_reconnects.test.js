@@ -1,0 +1,78 @@
+'use strict';
+// 15,000 devices that connect at once all get in, and again at another node while their old connections are open.
+// Each of three child processes plays 5,000 devices, so no process needs more than 16,000 open files.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const { fork } = require('node:child_process');
+const { once } = require('node:events');
+const fs = require('node:fs');
+const os = require('node:os');
+const path = require('node:path');
+const mqtt = require('../mqtt.js');
+const { freePort, until } = require('../support.js');
+const { Server, onFreePorts } = require('./server.js');
+
+const CROWDS = 3;
+const CROWD_DEVICES = 5000;
+
+// Connects all devices to each port that the parent names, and answers when their old connections have ended.
+function playCrowd(crowd) {
+    const net = require('node:net');
+    let old = [];
+    const connectOne = (port, i) => new Promise((resolve, reject) => {
+        const socket = net.connect({ port, host: '127.0.0.1' });
+        const closed = new Promise((done) => socket.on('close', done));
+        socket.write(mqtt.encode.connect({ id: `${crowd}-${i}`, user: 'a', password: 'x', keepAlive: 600,
+            will: { topic: 'gone', payload: 'device' } }), 'latin1');
+        socket.once('data', (connack) => (connack[3] === 0 ? resolve({ closed }) : reject(new Error(`code ${connack[3]}`))));
+        socket.on('error', reject);
+        closed.then(() => reject(new Error('closed before CONNACK')));
+    });
+    process.on('disconnect', () => process.exit());
+    process.on('message', (port) => Promise.all(Array.from({ length: CROWD_DEVICES }, (_, i) => connectOne(port, i)))
+        .then(async (devices) => {
+            await Promise.all(old.map((device) => device.closed));
+            old = devices;
+            process.send('in');
+        }, (error) => process.send(error.message)));
+}
+
+async function start(t, folder, seed) {
+    const server = await onFreePorts(async () => {
+        const [clusterPort, mqttPort] = [await freePort(), await freePort()];
+        const file = path.join(folder, `${mqttPort}.conf`);
+        fs.writeFileSync(file, `authorization { user: a, password: x, timeout: 60 }
+            mqtt { listen: "127.0.0.1:${mqttPort}" }
+            cluster { name: east, listen: "127.0.0.1:${clusterPort}"
+                      routes: [ ${seed ? `"nats://127.0.0.1:${seed.clusterPort}"` : ''} ] }\n`);
+        return Object.assign(await Server.startAt(await freePort(), ['-c', file]), { clusterPort, mqttPort });
+    });
+    t.after(() => server.kill());
+    return server;
+}
+
+async function reconnectAll(t) {
+    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mqtt-reconnects-'));
+    t.after(() => fs.rmSync(folder, { recursive: true }));
+    const one = await start(t, folder);
+    const two = await start(t, folder, one);
+    const [watcher, speaker] = await Promise.all([one, two].map((node) => mqtt.connect(node.mqttPort, { user: 'a', password: 'x' })));
+    t.after(() => [watcher, speaker].forEach((client) => client.close()));
+    await watcher.subscribe('gone');
+    await until(async () => {
+        speaker.publish('gone', 'hello');
+        return (await watcher.sync()).length > 0;
+    });
+    const crowds = Array.from({ length: CROWDS }, (_, i) => fork(__filename, ['crowd', String(i)], { execArgv: [] }));
+    t.after(() => crowds.forEach((crowd) => crowd.kill()));
+    for (const node of [one, two]) {
+        crowds.forEach((crowd) => crowd.send(node.mqttPort));
+        assert.deepEqual(await Promise.all(crowds.map((crowd) => once(crowd, 'message').then(([text]) => text))),
+            crowds.map(() => 'in'));
+    }
+    assert.deepEqual((await watcher.sync()).filter((packet) => packet.payload !== 'hello'), []);
+}
+
+if (process.argv[2] === 'crowd') playCrowd(process.argv[3]);
+else it('lets 15,000 devices in at once, and publishes none of their wills', reconnectAll);
