@@ -32,6 +32,7 @@ natter_fuzz(session natter_broker)
 natter_fuzz(client_auth natter_broker)
 natter_fuzz(accounts natter_broker)
 natter_fuzz(redis natter_broker)
+natter_fuzz(mqtt natter_broker natter_mqtt)
 natter_fuzz(route_session natter_broker)
 natter_fuzz(leaf_session natter_broker)
 natter_fuzz(resolver natter_broker natter::sodium)
@@ -45,6 +46,7 @@ set(fixture ${CMAKE_SOURCE_DIR}/tests/unit/broker) # a node without sockets
 target_sources(fuzz_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
 target_sources(fuzz_client_auth PRIVATE ${fixture}/fixture.c ${fixture}/texts.c)
 target_sources(fuzz_redis PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c)
+target_sources(fuzz_mqtt PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c)
 target_sources(fuzz_accounts PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c
     ${fixture}/fake_leaf.c ${fixture}/fake_route.c)
 target_sources(fuzz_route_session PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/fake_route.c
