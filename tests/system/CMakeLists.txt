@@ -268,8 +268,8 @@ natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-patter
 natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within api.test.js)
 natter_add_test(system/lookupd/origin LABELS system clients lookupd slow COMMAND ${lookupd_test} origin.test.js)
 
-# Libraries and frameworks for Redis.
-foreach(name applications sentinel socket_io tools)
+# Libraries and frameworks for Redis and MQTT.
+foreach(name applications mqtt sentinel socket_io tools)
     natter_add_test(system/frameworks/${name} LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
         ${CMAKE_CURRENT_SOURCE_DIR}/frameworks/run ${name}.test.js)
@@ -288,6 +288,9 @@ if(NOT NATTER_SANITIZE)
     natter_add_test(system/page/compression LABELS system clients slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run compression.test.js)
+    natter_add_test(system/page/mqtt LABELS system clients slow
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
+            ${CMAKE_CURRENT_SOURCE_DIR}/page/run mqtt.test.js)
     natter_add_test(system/page/prices LABELS system docs slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run prices.test.js)

@@ -81,7 +81,8 @@ class Backplane {
     nodes = [];
     #turn = 0;
 
-    // <options> are for each node, <redisArguments> for redis-server. All end with the test <t>.
+    // <options> are for each node: a text, or a function that makes it for a node. <redisArguments> are for
+    // redis-server. All end with the test <t>.
     static async start(t, { options = '', redisArguments = [] } = {}) {
         const backplane = new Backplane();
         if (isRedis)
@@ -99,7 +100,8 @@ class Backplane {
     async #configure(options) {
         while (this.nodes.length < 2) {
             const node = new Node();
-            for (const name of ['port', 'redisPort', 'httpPort', 'clusterPort']) node[name] = await freePort();
+            for (const name of ['port', 'redisPort', 'mqttPort', 'httpPort', 'clusterPort'])
+                node[name] = await freePort();
             node.delayedPort = await startProxy(() => [node.clusterPort], (action) => setTimeout(action, 1));
             this.nodes.push(node);
         }
@@ -109,7 +111,8 @@ class Backplane {
                 cluster { name: east, listen: "127.0.0.1:${node.clusterPort}", advertise: "127.0.0.1:${node.delayedPort}"
                           routes: [ ${routes} ] }
                 redis { listen: "127.0.0.1:${node.redisPort}" }
-                lame_duck_duration: 1s, lame_duck_grace_period: 100ms\n${options}\n`;
+                lame_duck_duration: 1s, lame_duck_grace_period: 100ms
+                ${typeof options === 'function' ? options(node) : options}\n`;
         });
     }
 

@@ -3,27 +3,10 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { once } = require('node:events');
 const { until } = require('../support.js');
 const { Application } = require('./application.js');
-const { Backplane, isRedis, spawnChild } = require('./backplane.js');
-
-// The program's <output> has both stdout and stderr.
-function start(t, ...command) {
-    const child = Object.assign(spawnChild(...command), { output: '' });
-    for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => { child.output += data; });
-    t.after(() => child.kill('SIGKILL'));
-    return child;
-}
-
-async function outputOf(t, ...command) {
-    const child = start(t, ...command);
-    await once(child, 'close');
-    return child.output;
-}
-
-const untilItPrints = (child, text) => until(() => child.output.includes(text))
-    .catch(() => assert.fail(`${JSON.stringify(text)} is not in ${JSON.stringify(child.output)}`));
+const { Backplane, isRedis } = require('./backplane.js');
+const { outputOf, start, untilItPrints } = require('./tools.js');
 
 for (const protocol of ['-2', '-3']) {
     it(`redis-cli ${protocol} subscribes, counts and publishes`, async (t) => {

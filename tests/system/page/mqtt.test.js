@@ -1,0 +1,48 @@
+'use strict';
+// MQTT over WebSocket, with mqtt.js in Chromium as the client.
+
+const assert = require('node:assert/strict');
+const path = require('node:path');
+const { test } = require('node:test');
+const { connect } = require('nats');
+const { freePort, until } = require('../support');
+const { startNode } = require('../js/ports');
+const { openBrowser } = require('./browser');
+
+// Chromium always offers compression.
+for (const [protocolVersion, compression] of [[4, false], [5, true]]) {
+    test(`a page with protocol level ${protocolVersion} talks to a NATS client; compression: ${compression}`, async (t) => {
+        const server = await startNode(`mqtt { listen: "127.0.0.1:${await freePort()}" }
+            authorization { user: web, password: secret, timeout: 45 }`, `no_tls: true, compression: ${compression}`);
+        t.after(() => server.stop());
+        const nats = await connect({ port: server.port, user: 'web', pass: 'secret', reconnect: false, timeout: 45_000 });
+        t.after(() => nats.close());
+        const heard = [];
+        nats.subscribe('page.*', { callback: (_, message) => heard.push(`${message.subject} ${message.string()}`) });
+        await nats.flush();
+
+        const browser = await openBrowser();
+        t.after(() => browser.close());
+        const look = await browser.open(`file://${__filename}`);
+        await look.page.addScriptTag({ path: path.join(__dirname, 'node_modules/mqtt/dist/mqtt.min.js') });
+        const large = 'tea\r\n'.repeat(30_000);
+        await look.evaluate(async (url, protocolVersion, large) => {
+            const client = await mqtt.connectAsync(url, { protocolVersion, username: 'web', password: 'secret',
+                reconnectPeriod: 0, will: { topic: 'page/will', payload: 'closed' } }, false);
+            window.received = [];
+            client.on('message', (topic, payload, { retain }) => received.push([topic, String(payload), retain]));
+            await client.publishAsync('lamp/state', 'on', { qos: 1, retain: true });
+            await client.subscribeAsync('lamp/#');
+            await client.publishAsync('page/large', large, { qos: 2 });
+        }, `ws://127.0.0.1:${server.websocketPort}/mqtt`, protocolVersion, large);
+
+        for (const payload of [large, 'end']) nats.publish('lamp.set', payload);
+        await until(() => look.evaluate(() => received.length >= 3));
+        assert.deepEqual(await look.evaluate(() => received),
+            [['lamp/state', 'on', true], ['lamp/set', large, false], ['lamp/set', 'end', false]]);
+
+        await look.page.close();
+        await until(() => heard.length >= 2);
+        assert.deepEqual(heard, [`page.large ${large}`, 'page.will closed']);
+    });
+}
