@@ -29,8 +29,18 @@ function playCrowd(crowd) {
         socket.on('error', reject);
         closed.then(() => reject(new Error('closed before CONNACK')));
     });
+    // A socket sends CONNECT only when the event loop runs.
+    async function connectAll(port) {
+        const devices = [];
+        for (let i = 0; i < CROWD_DEVICES; i++) {
+            devices.push(connectOne(port, i));
+            devices[i].catch(() => {});
+            if (i % 50 === 0) await new Promise(setImmediate);
+        }
+        return Promise.all(devices);
+    }
     process.on('disconnect', () => process.exit());
-    process.on('message', (port) => Promise.all(Array.from({ length: CROWD_DEVICES }, (_, i) => connectOne(port, i)))
+    process.on('message', (port) => connectAll(port)
         .then(async (devices) => {
             await Promise.all(old.map((device) => device.closed));
             old = devices;
