@@ -55,7 +55,9 @@ static inline bool copy_message(struct mqtt_client *m, const struct mqtt_publish
         lost_count_one(p, LOSS_OUT_OF_MEMORY, m->client.account, bytes_of("", 0));
         peer_close(p, STATUS_OUT_OF_MEMORY);
     } else if (!mqtt_topic_to_subject(message->topic, at, &e->subject)) {
-        mqtt_refuse_packet(m, STATUS_BAD_ARGUMENTS, "invalid topic");
+        mqtt_refuse_packet(m, STATUS_BAD_ARGUMENTS,
+                           "the topic is empty, is not UTF-8, or has a wildcard, whitespace, NUL, "
+                           "DEL or the level * or >");
     } else if (e->subject.len > p->limits.control_line_max) {
         mqtt_refuse_packet(m, STATUS_LINE_TOO_LONG, "topic is longer than max_control_line");
     } else if (e->payload.len > p->limits.payload_max) {

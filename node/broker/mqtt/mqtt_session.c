@@ -51,6 +51,16 @@ static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packe
     return true;
 }
 
+/* Returns a better reason than <error> if a connection begins like another protocol. */
+static const char *explain_first_bytes(struct bytes in, const char *error)
+{
+    if (in.data[0] == 0x16) /* a ClientHello */
+        return "the client begins TLS, but mqtt.tls is not set";
+    if (in.data[0] == 'G') /* GET */
+        return "the client sends HTTP; MQTT over WebSocket needs the port of the websocket block";
+    return error;
+}
+
 /* Reads the packet that begins <in>, which is not empty. False if it is incomplete, or has closed the client. */
 static inline bool read_packet(struct mqtt_client *m, struct bytes in, struct mqtt_packet *packet)
 {
@@ -60,9 +70,7 @@ static inline bool read_packet(struct mqtt_client *m, struct bytes in, struct mq
 
     if (error != NULL) {
         mqtt_refuse_packet(m, STATUS_BAD_ARGUMENTS,
-                           !is_connected && in.data[0] == 0x16 /* a ClientHello */
-                               ? "the client begins TLS, but mqtt.tls is not set"
-                               : error);
+                           is_connected ? error : explain_first_bytes(in, error));
     } else if (is_connected == (packet->type == MQTT_CONNECT)) {
         mqtt_refuse_packet(m, STATUS_PROTOCOL_ORDER,
                            is_connected ? "second CONNECT" : "the first packet is not CONNECT");
@@ -70,7 +78,9 @@ static inline bool read_packet(struct mqtt_client *m, struct bytes in, struct mq
                                            : CONNECT_BYTES_MAX)) {
         if (packet->type == MQTT_PUBLISH)
             lost_count_one(p, LOSS_TOO_LARGE, m->client.account, bytes_of("", 0));
-        mqtt_refuse_packet(m, STATUS_PAYLOAD_TOO_LARGE, "packet is too large");
+        mqtt_refuse_packet(m, STATUS_PAYLOAD_TOO_LARGE,
+                           is_connected ? "packet is larger than max_payload"
+                                        : "CONNECT is too large");
     } else {
         return packet->len <= in.len;
     }

@@ -92,6 +92,12 @@ it('the log explains a client that begins TLS at a port without TLS', async (t) 
     await until(() => /mqtt.bad_packet .*mqtt.tls is not set/.test(node.log));
 });
 
+it('the log explains a WebSocket client at the MQTT port', async (t) => {
+    const node = await start(t, '');
+    await assert.rejects(fetch(`http://127.0.0.1:${node.mqttPort}/mqtt`));
+    await until(() => /mqtt.bad_packet .*the port of the websocket block/.test(node.log));
+});
+
 it('a closed socket and an expired keep-alive publish the will', async (t) => {
     const node = await start(t, 'authorization { timeout: 45 }');
     const watcher = await mqtt.connect(node.mqttPort);
