@@ -231,6 +231,8 @@ static size_t add_connections(json_t *rows, const json_t *answer, const struct r
         if (lang != NULL)
             json_object_set_new(c, "client",
                                 json_sprintf("%s %s", lang, version != NULL ? version : ""));
+        else if (!is_text(json_object_get(c, "type"), "nats")) /* devices name no library */
+            json_object_set(c, "client", json_object_get(c, "type"));
         if (o->subject != NULL)
             add_interest(rows, c, o->subject);
         else

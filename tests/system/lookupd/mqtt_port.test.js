@@ -12,7 +12,7 @@ const WebSocket = require('ws');
 const { file, tlsBlock } = require('../js/ports.js');
 const mqtt = require('../mqtt.js');
 const { freePort } = require('../support.js');
-const { until, withCluster } = require('./cluster.js');
+const { programs, run, until, withCluster } = require('./cluster.js');
 
 const TLS = tlsBlock(); // making the keys blocks this process, so do it before any test waits
 const CA = `ca_file: "${file('ca.pem')}"`;
@@ -32,6 +32,7 @@ async function startNode(cluster, options = '', block = '', websocket = 'no_tls:
     return Object.assign(node, {
         mqttPort,
         websocketPort,
+        httpPort,
         page: async (name) => (await fetch(`http://127.0.0.1:${httpPort}/${name}`)).json(),
         async reload(text, inBlock = '') {
             const from = node.log.length;
@@ -70,6 +71,8 @@ describe('the MQTT port', { concurrency: 3 }, () => {
         await mqtt.connect(node.mqttPort, { id: 'door' });
         assert.deepEqual((await node.page('connz?mqtt_client=lamp')).connections.map((c) => [c.type, c.mqtt_client]), [['mqtt', 'lamp']]);
         assert.deepEqual((await node.page('varz')).mqtt, { host: '127.0.0.1', port: node.mqttPort });
+        const report = await run(programs.natter, ['server', 'report', 'connections', '--http', `127.0.0.1:${node.httpPort}`]);
+        assert.match(report.stdout, / door .* mqtt$/m);
         lamp.close();
         await until(() => left.some((c) => c.client_type === 'mqtt' && c.client_id === 'lamp'));
     }));
