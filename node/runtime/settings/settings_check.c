@@ -344,6 +344,11 @@ static void build_mqtt_auth(struct reading *r, struct options *o)
             "add a user with allowed_connection_types: [MQTT] to those");
         return;
     }
+    if (!auth_asks(o->auth)) {
+        reading_report(r, false, place,
+                       "mqtt.authorization: NATS clients reach the same topics without a login; "
+                       "add an authorization block outside mqtt");
+    }
     o->mqtt_auth = auth_build(&(struct auth_sources){.slow_subscribers = o->slow_subscribers,
                                                      .user = o->mqtt_user,
                                                      .password = o->mqtt_password,
