@@ -9,6 +9,7 @@
 #include "node/broker/session/held_pongs.h"
 #include "node/broker/shard/keepalive.h"
 
+#define PUBLISH_BYTES_MIN 5
 #define CONNECT_BYTES_MAX (96u << 10)  /* anybody can send it; the longest will fits */
 #define PACKET_EXTRA_BYTES (72u << 10) /* besides max_payload: a topic and properties, or filters */
 
@@ -137,6 +138,13 @@ static size_t mqtt_need(const struct peer *p, struct bytes rest)
     (void)p;
     return mqtt_read_packet(rest, &packet) == NULL && packet.len > rest.len ? packet.len
                                                                             : rest.len + 1;
+}
+
+bool mqtt_session_has_sent_more(struct bytes kept)
+{
+    struct mqtt_packet connect;
+
+    return mqtt_read_packet(kept, &connect) == NULL && kept.len >= connect.len + PUBLISH_BYTES_MIN;
 }
 
 /* --- the other functions of a peer ------------------------------------------------------------ */

@@ -12,4 +12,8 @@
 /* Like client_session_begin(), for an MQTT client. Ignores setup->kind. */
 struct client *mqtt_session_begin(const struct peer_setup *setup);
 
+/* Whether a packet that could be a PUBLISH follows the CONNECT that begins <kept>, the input of a client that waits for
+ * its login. */
+bool mqtt_session_has_sent_more(struct bytes kept);
+
 #endif

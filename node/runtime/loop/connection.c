@@ -387,6 +387,8 @@ static void write_messages(struct connection *conn)
         ssize_t n = connection_write_front(conn, &p->outbox, writable, &is_full);
 
         if (n < 0) {
+            if (conn->handshake == NULL && accepts_input(conn))
+                input_read_last(conn);
             peer_close(p, STATUS_WRITE_ERROR);
             lost_drop_output(p);
             return;

@@ -2,7 +2,10 @@
 
 #include "lib/base/clock.h"
 #include "lib/net/tls/stream.h"
+#include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
+#include "node/broker/mqtt/mqtt_session.h"
 #include "node/broker/session/turn.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/worker.h"
@@ -285,11 +288,25 @@ static void on_read_failure(struct connection *conn)
     peer_close(conn->peer, read_failure_status(&conn->stream));
 }
 
+static bool is_device(const struct connection *conn)
+{
+    return client_of(conn->peer) != NULL &&
+           client_protocol_is_mqtt(client_of(conn->peer)->port_kind);
+}
+
+/* Whether the input that waits for the check of a password may have a message. That of a device begins with CONNECT. */
+static bool may_keep_message(const struct connection *conn)
+{
+    return conn->cut_len >= MESSAGE_BYTES_MIN &&
+           (!is_device(conn) ||
+            mqtt_session_has_sent_more(bytes_of(conn->cut->data, conn->cut_len)));
+}
+
 /* The other side has closed, or has finished sending. If it sent messages before, and its password is still being
  * checked, they are processed first. Clients that have only sent CONNECT and PING have given up. */
 static void on_input_end(struct connection *conn)
 {
-    if (conn->was_suspended && (!conn->peer->is_suspended || conn->cut_len >= MESSAGE_BYTES_MIN))
+    if (conn->was_suspended && (!conn->peer->is_suspended || may_keep_message(conn)))
         conn->is_input_over = true; /* read again after input_resume() */
     else
         peer_close_in_order(conn->peer, STATUS_PEER_CLOSED); /* the other side may still read */
@@ -330,4 +347,10 @@ bool input_read(struct connection *conn)
         peer_pause(conn->peer);
     }
     return n >= (ssize_t)FULL_READ_BYTES_MIN;
+}
+
+void input_read_last(struct connection *conn)
+{
+    if (is_device(conn))
+        input_read(conn);
 }

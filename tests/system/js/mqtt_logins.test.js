@@ -109,3 +109,28 @@ it('a closed socket and an expired keep-alive publish the will', async (t) => {
     assert.equal((await watcher.next()).payload, 'silent');
     assert.equal(await silent.closed(), '');
 });
+
+it('DISCONNECT drops the will, even if a write to the device fails before it is read', async (t) => {
+    const node = await start(t, 'authorization { timeout: 45 }\nwrite_deadline: 5m');
+    const watcher = await mqtt.connect(node.mqttPort);
+    const device = await mqtt.connect(node.mqttPort, { id: 'd', will: { topic: 'will', payload: 'gone' } });
+    t.after(() => watcher.close());
+    const find = async () => (await node.page('connz')).connections.find((c) => c.name === 'd');
+    await watcher.subscribe('will');
+    await device.subscribe('flood');
+    device.socket.pause();
+    await until(async () => {
+        watcher.publish('flood', 'x'.repeat(1e6));
+        await watcher.sync();
+        return (await find()).pending_bytes > 2e6;
+    }, 'the socket is full');
+    node.process.kill('SIGSTOP');
+    await until(() => /\) T /.test(fs.readFileSync(`/proc/${node.process.pid}/stat`, 'utf8')), 'the node has stopped');
+    await device.disconnect();
+    device.close(); // with unread input, so the kernel resets the connection
+    await device.closed();
+    node.process.kill('SIGCONT');
+    await until(async () => !await find(), 'the device has left');
+    watcher.publish('will', 'end');
+    assert.equal((await watcher.next()).payload, 'end');
+});

@@ -118,6 +118,24 @@ Test(logins, client_that_leaves_while_its_password_waits_is_closed, .timeout = T
     stop_node();
 }
 
+/* Its login would end the connection that it has made since then, and publish its will. */
+Test(logins, device_that_leaves_while_its_password_waits_is_closed, .timeout = TIMEOUT)
+{
+    static const char connect[] = "\x10\x1a\0\4MQTT\4\xc2\0\0\0\1d\0\3ali\0\6sesame";
+    struct stream device;
+
+    start_node_with("mqtt { listen: \"127.0.0.1:-1\" }\n"
+                    "authorization { user: ali, password: \"" HASH "\" }\n");
+    block_password_thread();
+    connect_to(&device, PORT_MQTT);
+    cr_assert_eq(write(device.fd, connect, sizeof connect - 1), (ssize_t)sizeof connect - 1);
+    await_waiting_passwords(1);
+    stream_close(&device);
+    await_waiting_passwords(0);
+    unblock_password_thread();
+    stop_node();
+}
+
 Test(logins, input_is_kept_while_the_password_waits, .timeout = TIMEOUT)
 {
     static const char message[] = "PUB x 0\r\n\r\n";
