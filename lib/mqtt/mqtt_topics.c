@@ -78,6 +78,9 @@ bool mqtt_subject_to_topic(struct bytes subject, char *out, struct bytes *topic)
         } else if (i + 1 < subject.len && subject.data[i + 1] == '/') {
             out[len++] = '.';
             i++;
+        } else if ((i > 0 && subject.data[i - 1] != '.') ||
+                   (i + 1 < subject.len && subject.data[i + 1] != '.')) {
+            return false; /* it is no empty level */
         }
     }
     *topic = bytes_of(out, len);

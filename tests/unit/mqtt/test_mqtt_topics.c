@@ -87,13 +87,13 @@ Test(mqtt_topics, topics_without_a_subject_are_refused)
     cr_expect(!mqtt_topic_to_subject(B("a\0b"), out, &subject));
 }
 
-Test(mqtt_topics, subjects_lose_single_slashes_or_have_no_topic)
+Test(mqtt_topics, some_subjects_have_no_topic)
 {
-    static const char *const subjects[] = {"/", "a+", "a.#", "\xff"};
+    static const char *const subjects[] = {"/",  "a+",   "a.#",  "\xff",  "a/b", "a/",
+                                           "/a", "a./b", "a/.b", "a///b", "///"};
     static char long_subject[65536];
     struct bytes topic;
 
-    cr_expect(has_topic("a/b", "ab") && has_topic("a/", "a") && has_topic("a///b", "a.b"));
     for (size_t i = 0; i < COUNT(subjects); i++)
         cr_expect(!mqtt_subject_to_topic(bytes_of_str(subjects[i]), out, &topic), "%zu", i);
     cr_expect(!mqtt_subject_to_topic(B("a\0b"), out, &topic));
