@@ -85,6 +85,8 @@ struct message_format {
     /* Whether <sub> gets the messages of its own client, although peer.echo is false. NULL: never. */
     bool (*echoes)(const struct subscription *sub);
     bool takes_retained; /* its subscriptions get retained values: see last_values.h */
+    /* With takes_retained: whether <sub> has never wanted them. */
+    bool (*skips_retained)(const struct subscription *sub);
 };
 
 /* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two

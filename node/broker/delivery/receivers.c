@@ -272,6 +272,18 @@ static bool is_retained_value(const struct delivery *d)
     return d->current.plan->is_only_retained && storable_is_value(&d->source);
 }
 
+/* Whether it is a retained message that such a value has overtaken. */
+static bool is_overtaken(const struct delivery *d)
+{
+    return d->current.plan->is_only_retained && (d->current.number & STORABLE_OVERTAKEN) != 0;
+}
+
+/* A subscription gets either the value or the messages that it has overtaken, never both. */
+static bool takes_retained_values(const struct subscription *sub)
+{
+    return client_takes_retained(sub->peer) && !sub->peer->kind->format->skips_retained(sub);
+}
+
 /* Gives one subscriber the batch, now or later. <passing> are the messages that it gets if they need not wait. */
 static void deliver_or_wait(struct shard *shard, const struct waiting_messages *what,
                             const struct selection *passing)
@@ -393,9 +405,13 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
          i = next_accepting_member(d, g, i + 1), reached++) {
         what.sub = d->current.plan->members[g->member_at + i];
         if (subscription_is_exhausted(what.sub) ||
-            (is_retained_value(d) && !client_takes_retained(what.sub->peer)) ||
+            (is_retained_value(d) && !takes_retained_values(what.sub)) ||
             (may_be_replayed(shard) && has_batch_already(d, what.sub)))
             continue;
+        if (is_overtaken(d) && takes_retained_values(what.sub)) {
+            delivery_lose(shard, LOSS_REPLACED, what.count, NULL);
+            continue;
+        }
         if (!tracing_is_only(shard) && !is_for_reader(d, what.sub))
             deliver_or_wait(shard, &what, &passing);
         if (shard->trace != NULL)
@@ -417,7 +433,6 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     uint32_t readers = 0;
     struct block *payloads[BATCH_MAX];
 
-    *is_delivered = p->may_wait || p->is_kept || may_be_replayed(shard) || is_retained_value(d);
     if (p->is_stored && d->current.rule.is_stored) {
         if (!p->is_only_retained)
             storable_clean_batch(shard);
@@ -426,6 +441,8 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
             return reached;
         }
     }
+    *is_delivered = p->may_wait || p->is_kept || may_be_replayed(shard) || is_retained_value(d) ||
+                    is_overtaken(d);
     if (!*is_delivered)
         return reached;
     if (d->source.kept.position.source != 0 && p->group_count > 0) {

@@ -283,8 +283,11 @@ bool storable_store_batch(struct shard *shard)
     d->current.number = change.number;
     d->source.version = change.version;
     d->source.version.time_ns -= end - 1;
-    /* Requests must arrive, and NATS clients have not got a retained value. */
-    return !change.was_overtaken || end < d->batch.count || d->current.plan->is_only_retained;
+    if (!change.was_overtaken || end < d->batch.count) /* requests must arrive */
+        return true;
+    if (d->current.plan->is_only_retained)
+        d->current.number |= STORABLE_OVERTAKEN;
+    return d->current.plan->is_only_retained;
 }
 
 /* --- notices ---------------------------------------------------------------------------------- */

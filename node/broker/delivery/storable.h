@@ -72,8 +72,11 @@ bool storable_batch_is_late(struct shard *shard);
 
 /* Stores the last message of the shard's batch that may be stored. The batch must have just entered this node. Sets its
  * number and version. Returns false if subscriptions must not get it: an exchange has brought it, or a later message
- * of its author, already. */
+ * of its author, already. Only some subscriptions get a retained value. So for such a message it returns true, and sets
+ * STORABLE_OVERTAKEN in the number, which travels to the other shards. */
 bool storable_store_batch(struct shard *shard);
+
+#define STORABLE_OVERTAKEN (UINT64_C(1) << 62)
 
 /* A notice (presence.h) has this author in a version without a time. */
 #define STORABLE_NOTICE UINT64_MAX

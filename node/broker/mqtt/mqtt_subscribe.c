@@ -17,6 +17,7 @@
 #define IS_V5 (UINT32_C(1) << 28)
 #define KEEPS_RETAIN_FLAG (UINT32_C(1) << 29)
 #define IS_NO_LOCAL (UINT32_C(1) << 30)
+#define SKIPS_RETAINED (UINT32_C(1) << 31)
 
 static_assert(MQTT_PUBLISH_HEAD_BYTES_MAX(0) <= FRAME_HEAD_EXTRA, "a frame has room for the head");
 
@@ -76,7 +77,8 @@ static struct frame frame_for(const struct subscription *sub)
     uint64_t bytes_max = mqtt_client_of(sub->peer)->packet_bytes_max;
 
     return (struct frame){.write_head = write_head,
-                          .variant = bytes_max << 32 | (flags_of(sub) & ~IS_NO_LOCAL)};
+                          .variant =
+                              bytes_max << 32 | (flags_of(sub) & ~(IS_NO_LOCAL | SKIPS_RETAINED))};
 }
 
 static bool echoes(const struct subscription *sub)
@@ -84,11 +86,17 @@ static bool echoes(const struct subscription *sub)
     return (flags_of(sub) & IS_NO_LOCAL) == 0;
 }
 
+static bool skips_retained(const struct subscription *sub)
+{
+    return (flags_of(sub) & SKIPS_RETAINED) != 0;
+}
+
 const struct message_format mqtt_message_format = {.filter = filter_subject,
                                                    .write_prefix = write_topic,
                                                    .frame = frame_for,
                                                    .echoes = echoes,
-                                                   .takes_retained = true};
+                                                   .takes_retained = true,
+                                                   .skips_retained = skips_retained};
 
 /* --- one filter ------------------------------------------------------------------------------- */
 
@@ -126,6 +134,7 @@ static enum status set_subscription(struct client *c, struct subscription_reques
         if (request->pattern.len + request->queue.len > c->peer.limits.control_line_max)
             return STATUS_LINE_TOO_LONG;
         request->skips_stored = filter->retain_handling == MQTT_SEND_NO_RETAINED;
+        flags |= request->skips_stored ? SKIPS_RETAINED : 0;
         st = client_session_check_subscription(c, request->pattern, request->queue,
                                                client_subscription_count(c));
         if (st == STATUS_OK)
@@ -134,6 +143,9 @@ static enum status set_subscription(struct client *c, struct subscription_reques
             return st;
         sub = client_find_subscription(c, request->sid);
     } else {
+        /* The flag is never added later: a message could then follow its value. */
+        if (filter->retain_handling != MQTT_SEND_RETAINED)
+            flags |= flags_of(sub) & SKIPS_RETAINED;
         if (flags != flags_of(sub))
             client_touch_subscription(c, sub);
         if (filter->retain_handling == MQTT_SEND_RETAINED)

@@ -1,5 +1,6 @@
 /* Versions and the exchange of last values, line by line. tests/sim plays them between whole nodes. */
 #include "node/broker/session/idle_accounts.h"
+#include "tests/unit/broker/mqtt/device.h"
 #include "tests/unit/broker/session/value_lines.h"
 
 TestSuite(value_exchange, .fini = fixture_close);
@@ -562,6 +563,93 @@ Test(value_exchange, only_the_rest_of_a_batch_follows_a_value_from_its_middle)
                     lver("p.a", in(1), DEAD, 4));
     cr_expect_str_eq(heard(c), "MSG p.a 1 1\r\n3\r\nMSG p.a 1 1\r\n4\r\n");
     cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_REPLACED], 2);
+}
+
+/* <options> is the byte that follows the filter. */
+static void subscribe_with(struct peer *device, const char *filter, char options)
+{
+    struct buffer body = {.max = SIZE_MAX};
+
+    buffer_put(&body, bytes_of("\0\1\0", 3));
+    device_put_string(&body, filter);
+    buffer_put(&body, bytes_of(&options, 1));
+    device_sends_buffer(device, 0x82, &body);
+    settle();
+    cr_assert_str_eq(device_hears(device), "SUBACK\r\n");
+}
+
+static struct peer *subscribed_device(unsigned shard, const char *filter, char options)
+{
+    struct peer *device;
+
+    fixture.port_kind = PORT_MQTT;
+    device = &join_saying(shard, NULL)->peer;
+    fixture.port_kind = PORT_NATS;
+    device_connects(device, (struct device){.is_v5 = true});
+    device_hears(device);
+    subscribe_with(device, filter, options);
+    return device;
+}
+
+static struct fake_route *begin_retaining(void)
+{
+    cluster_open(2);
+    fixture.broker.accounts.last_values.retained_count_max = -1;
+    fixture.broker.accounts.last_values.retained_bytes_max = -1;
+    configure("");
+    return offering_node("b");
+}
+
+/* The value "2" arrives before the retained messages "1", "2" and "3", which name two queue groups. */
+static void overtake_retained(struct fake_route *b)
+{
+    fake_route_say(b, lval("r.a", in(2), DEAD, "2"));
+    fake_route_say(b, lver("r.a", in(1), DEAD, 3));
+    for (int i = 1; i <= 3; i++)
+        fake_route_sayf(b, "RMSG $G r.a | _sys_.* g0 g1 1\r\n%d\r\n", i);
+}
+
+#define TO_DEVICE(body) "MSG r/a \r\n" body "\r\n"
+#define TO_CLIENT(body) "MSG r.a 1 1\r\n" body "\r\n"
+#define NO_RETAINED 0x20
+
+Test(value_exchange, overtaken_retained_message_is_only_for_those_without_its_value)
+{
+    struct fake_route *b = begin_retaining();
+    struct peer *devices[2], *members[2];
+    struct client *clients[2];
+
+    for (unsigned i = 0; i < 2; i++) {
+        devices[i] = subscribed_device(i, "r/+", 0);
+        members[i] = subscribed_device(i, text_of("$share/g%u/r/+", i), 0);
+        clients[i] = subscriber(i, "SUB r.* 1\r\n");
+    }
+    overtake_retained(b);
+    for (unsigned i = 0; i < 2; i++) {
+        cr_expect_str_eq(device_hears(devices[i]), TO_DEVICE("2") TO_DEVICE("3"), "shard %u", i);
+        cr_expect_str_eq(heard(clients[i]), TO_CLIENT("1") TO_CLIENT("2") TO_CLIENT("3"));
+        cr_expect_str_eq(device_hears(members[i]), TO_DEVICE("1") TO_DEVICE("2") TO_DEVICE("3"));
+    }
+    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_REPLACED], 4);
+}
+
+Test(value_exchange, device_that_has_never_wanted_retained_messages_gets_only_live_ones)
+{
+    struct fake_route *b = begin_retaining();
+    struct peer *never[2], *formerly, *now;
+
+    for (unsigned i = 0; i < 2; i++)
+        never[i] = subscribed_device(i, "r/+", NO_RETAINED);
+    subscribe_with(never[1], "r/+", NO_RETAINED);
+    formerly = subscribed_device(0, "r/+", 0);
+    subscribe_with(formerly, "r/+", NO_RETAINED);
+    now = subscribed_device(0, "r/+", NO_RETAINED);
+    subscribe_with(now, "r/+", 0);
+    overtake_retained(b);
+    for (unsigned i = 0; i < 2; i++)
+        cr_expect_str_eq(device_hears(never[i]), TO_DEVICE("1") TO_DEVICE("2") TO_DEVICE("3"));
+    cr_expect_str_eq(device_hears(formerly), TO_DEVICE("2") TO_DEVICE("3"));
+    cr_expect_str_eq(device_hears(now), TO_DEVICE("2") TO_DEVICE("3"));
 }
 
 Test(value_exchange, reload_that_adds_the_option_repeats_no_message)
