@@ -108,6 +108,15 @@ it('keeps exactly one of several simultaneous connections', async () => {
     }
 });
 
+it('keeps the ids of devices that stay while many others come and go', async () => {
+    const stayers = await Promise.all(Array.from({ length: 30 }, async (_, i) => {
+        for (let round = 0; round < 5; round++) (await join(nodes[0], `guest ${i} ${round}`)).close();
+        return join(nodes[0], `stayer ${i}`);
+    }));
+    await Promise.all(stayers.map((_, i) => join(nodes[i % 2], `stayer ${i}`)));
+    await Promise.all(stayers.map(assertTakenOver));
+});
+
 it('ignores failed logins, other accounts and the holders of tokens', async () => {
     const device = await join(nodes[0], 'door');
     const anns = await join(nodes[0], 'door', { password: tokenOf('ann') });
