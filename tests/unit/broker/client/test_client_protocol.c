@@ -15,7 +15,10 @@ Test(client_protocol, each_kind_of_port_has_a_complete_row_of_its_own)
         cr_expect_neq(row->connection_type, 0, "%s", row->name);
         cr_expect_not_null(row->options(&options).tls, "%s", row->name);
         for (const struct client_protocol *other = client_protocols; other < row; other++) {
-            cr_expect_str_neq(row->name, other->name);
+            /* As in nats-server, a device has the type "mqtt" also over WebSocket. */
+            bool are_devices = kind == PORT_MQTT_WEBSOCKET && other == &client_protocols[PORT_MQTT];
+
+            cr_expect_eq(strcmp(row->name, other->name) == 0, are_devices, "%s", row->name);
             cr_expect_str_neq(row->label, other->label);
             cr_expect_neq(row->connection_type, other->connection_type, "%s", row->name);
         }
