@@ -228,11 +228,12 @@ static size_t add_connections(json_t *rows, const json_t *answer, const struct r
         json_object_set_new(c, "account_name",
                             json_string(rows_name_tag(c, "account", "name_tag")));
         add_address(c);
-        if (lang != NULL)
+        if (lang != NULL) {
             json_object_set_new(c, "client",
                                 json_sprintf("%s %s", lang, version != NULL ? version : ""));
-        else if (!is_text(json_object_get(c, "type"), "nats")) /* devices name no library */
+        } else if (!is_text(json_object_get(c, "type"), "nats")) { /* devices name no library */
             json_object_set(c, "client", json_object_get(c, "type"));
+        }
         if (o->subject != NULL)
             add_interest(rows, c, o->subject);
         else

@@ -349,11 +349,12 @@ enum loss client_session_publish_retained(struct client *c, struct event *e, str
     c->peer.in_bytes += e->payload.len;
     shard->last_loss = LOSS_NONE;
     shard->delivery->results.had_no_subscribers = false;
-    if (check_publish(c, e) && may_publish(c, e->subject))
+    if (check_publish(c, e) && may_publish(c, e->subject)) {
         shard->delivery->results.had_no_subscribers =
             delivery_publish_at_once(shard, &from, e, holder) == 0;
-    else
+    } else {
         loss = shard->last_loss;
+    }
     if (traffic_is_sample(&c->peer))
         count_sample(c, subject, e->payload.len);
     return loss;
