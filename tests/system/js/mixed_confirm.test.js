@@ -24,6 +24,7 @@ function start(name, program, option, routes) {
         const file = path.join(folder, `${name}.conf`);
         const clusterPort = await freePort();
         fs.writeFileSync(file, `server_name: ${name}
+            authorization { timeout: 45 }
             accounts { A { users: [ { user: sure, password: x ${option} }, { user: plain, password: x } ] } }
             cluster { name: east, listen: "127.0.0.1:${clusterPort}", routes: [ ${routes} ] }\n`);
         return Object.assign(await Server.startAt(await freePort(), ['-c', file], program), { clusterPort });

@@ -22,7 +22,7 @@ const start = (name) => onFreePorts(async () => {
     fs.writeFileSync(file, `server_name: ${name}
         accounts { A { users: [ { user: a, password: x }, { user: a2, password: x } ] }
                    B { users: [ { user: b, password: x } ] } }
-        authorization { tokens: [ { secret_file: "${path.join(folder, 'secret')}", account: A, permissions { publish: "gone.>" } } ] }
+        authorization { timeout: 45, tokens: [ { secret_file: "${path.join(folder, 'secret')}", account: A, permissions { publish: "gone.>" } } ] }
         mqtt { listen: "127.0.0.1:${mqttPort}" }
         cluster { name: east, listen: "127.0.0.1:${clusterPort}"
                   routes: [ ${nodes.map((node) => `"nats://127.0.0.1:${node.clusterPort}"`)} ] }\n`);

@@ -30,7 +30,7 @@ async function startBoth(t) {
     });
     await onFreePorts(async () => {
         port = await freePort();
-        fs.writeFileSync(conf, `mqtt { listen: "127.0.0.1:${port}" }\n`);
+        fs.writeFileSync(conf, `mqtt { listen: "127.0.0.1:${port}", authorization { timeout: 45 } }\n`);
         node = await Server.startAt(await freePort(), ['-c', conf]);
     });
     const addresses = [[0, { path: socket }], [port]];

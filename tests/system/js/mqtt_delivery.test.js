@@ -16,7 +16,7 @@ async function start(t, options = '') {
     let port;
     const node = await onFreePorts(async () => {
         port = await freePort();
-        return startNode(`mqtt { listen: "127.0.0.1:${port}" }\n${options}`);
+        return startNode(`mqtt { listen: "127.0.0.1:${port}", authorization { timeout: 45 } }\n${options}`);
     });
     const sockets = [];
     t.after(() => { sockets.forEach((socket) => socket.destroy()); return node.stop(); });

@@ -11,7 +11,7 @@ const { freePort, until } = require('../support.js');
 const { Server, onFreePorts } = require('./server.js');
 
 // Starts a node until the end of the test.
-async function start(t, config = '') {
+async function start(t, config = 'authorization { timeout: 45 }') {
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mqtt-'));
     const node = await onFreePorts(async () => {
         const mqttPort = await freePort();
@@ -53,7 +53,7 @@ for (const [way, send] of Object.entries(ways)) {
 }
 
 test('a remaining length of four bytes works in both directions', async (t) => {
-    const node = await start(t, 'max_payload: 3MB');
+    const node = await start(t, 'max_payload: 3MB, authorization { timeout: 45 }');
     const client = await connect(node.mqttPort);
     await client.subscribe('a');
     for (const length of [2 ** 21 - 1, 2 ** 21]) {

@@ -87,7 +87,7 @@ it('with verify_and_map the certificate names the user', async (t) => {
 });
 
 it('the log explains a client that begins TLS at a port without TLS', async (t) => {
-    const node = await start(t, '');
+    const node = await start(t, 'authorization { timeout: 45 }');
     await once(tls.connect(node.mqttPort, '127.0.0.1'), 'error');
     await until(() => /mqtt.bad_packet .*mqtt.tls is not set/.test(node.log));
 });

@@ -27,6 +27,7 @@ async function start(t, name, { seed, hub, hubUser = 'a', more = '', program } =
         const file = path.join(folder, `${name}.conf`);
         const ports = { route: await freePort(), leaf: await freePort(), mqtt: await freePort() };
         fs.writeFileSync(file, `server_name: ${name}
+            authorization { timeout: 45 }
             accounts {
                 A { users: [ { user: a, password: x },
                              { user: limited, password: x, permissions { publish: "open.>", subscribe: "open.>" } },

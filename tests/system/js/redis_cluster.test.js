@@ -27,6 +27,7 @@ async function start(t, name, seed, program) {
         const [clusterPort, redisPort] = [await freePort(), await freePort()];
         const route = `127.0.0.1:${(await delayingProxy(clusterPort)).address().port}`;
         fs.writeFileSync(file, `server_name: ${name}
+            authorization { timeout: 45 }
             accounts { A { users: [ { user: a, password: x },
                                     { user: limited, password: x, permissions { publish: "open.>", subscribe: "open.>" } } ] }
                        B { users: [ { user: b, password: x } ] } }

@@ -141,7 +141,7 @@ test('commands get the answers of redis-server, in both protocols and any segmen
 
 test('logins and permissions get the answers of redis-server', { skip }, async (t) => {
     const addresses = await startBoth(t, ['--requirepass', 'secret', '--user', 'ann', 'on', '>pw', '+@all', '&a', '&b'],
-        `authorization { users: [{user: default, password: secret},
+        `authorization { timeout: 45, users: [{user: default, password: secret},
             {user: ann, password: pw, permissions: {publish: [a, b], subscribe: [a, b]}}] }`);
     await compare(addresses, {
         before: commands('PING', 'PUBLISH a b', 'PUBLISH a', 'NOSUCH', 'SUBSCRIBE a', 'HELLO 3', 'HELLO 4', 'RESET', 'QUIT'),

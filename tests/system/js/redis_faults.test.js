@@ -42,7 +42,7 @@ async function start(t, config = '') {
 }
 
 test('the third wrong password closes the connection, and commands behind a wrong one do nothing', async (t) => {
-    const node = await start(t, 'authorization { user: ann, password: secret }');
+    const node = await start(t, 'authorization { user: ann, password: secret, timeout: 45 }');
     const [subscriber, guesser] = [await node.connect('AUTH', 'ann', 'secret'), await node.connect()];
     await subscriber.call('SUBSCRIBE', 'a');
     guesser.write('AUTH ann 1\r\nPUBLISH a forged\r\nAUTH secret\r\nHELLO 3 AUTH ann 3\r\nAUTH ann secret\r\nPUBLISH a late\r\n');
@@ -52,7 +52,7 @@ test('the third wrong password closes the connection, and commands behind a wron
 });
 
 test('the token is the password of the user default, and of no other', async (t) => {
-    const node = await start(t, 'authorization { token: sesame }');
+    const node = await start(t, 'authorization { token: sesame, timeout: 45 }');
     const client = await node.connect();
     assert.equal(await client.call('AUTH', 'other', 'sesame'), WRONGPASS);
     assert.equal(await client.call('AUTH', 'sesam'), WRONGPASS);
@@ -62,7 +62,7 @@ test('the token is the password of the user default, and of no other', async (t)
 });
 
 test('one denied channel refuses the whole command, and patterns leave it out', async (t) => {
-    const node = await start(t, `authorization { users: [{user: all, password: x},
+    const node = await start(t, `authorization { timeout: 45, users: [{user: all, password: x},
         {user: ann, password: x, permissions: {publish: a.b, subscribe: {allow: "a.>", deny: a.secret}}}] }`);
     const [ann, all] = [await node.connect('HELLO', 3, 'AUTH', 'ann', 'x'), await node.connect('AUTH', 'all', 'x')];
     assert.equal(await ann.call('SUBSCRIBE', 'a.b', 'a.secret', 'a.c'), NOPERM);

@@ -33,7 +33,8 @@ for (const kind of ['natter', 'nats-server']) {
         const shop = await operator.account('shop');
         const [alice, bearer] = [await shop.user('alice'), await shop.user('browser', { bearer_token: true })];
         const daemon = await cluster.daemon({ lines: `trust_account_names: true\n${kind === 'natter' ? '' : `system_account: ${operator.system.public}`}` });
-        await (kind === 'natter' ? cluster.node({ config: operator.config() }) : cluster.natsServer({ lines: operator.config() }));
+        const config = `${operator.config()}authorization { timeout: 45 }`;
+        await (kind === 'natter' ? cluster.node({ config }) : cluster.natsServer({ lines: config }));
         await until(async () => (await daemon.readyNodes()).length === 1);
 
         const nc = await logIn(t, daemon.gatePort, alice);
@@ -87,7 +88,7 @@ test('monitoring, events and commands describe tokens, and never show one', with
         imports: [{ name: 'ask', subject: 'ask', type: 'service', account: depot.public, share: true }] });
     const alice = await shop.user('alice', { tags: ['role:b'] }, { signer, exp: Math.floor(Date.now() / 1000) + 3600 });
     const httpPort = await freePort();
-    const node = await cluster.node({ config: `${operator.config()}http: "127.0.0.1:${httpPort}"` });
+    const node = await cluster.node({ config: `${operator.config()}authorization { timeout: 45 }\nhttp: "127.0.0.1:${httpPort}"` });
     const shown = [];
     const read = (text) => { shown.push(text); return JSON.parse(text); };
     const page = async (path) => read(await (await fetch(`http://127.0.0.1:${httpPort}/${path}`)).text());

@@ -107,7 +107,7 @@ test('accounts of an operator are shown by name and key, and a name is only text
     const operator = await Operator.create();
     const account = await operator.account('<img src=x>');
     const own = await cluster.daemon();
-    const node = await cluster.node({ daemons: [own], cluster: 'tenants', config: operator.config() });
+    const node = await cluster.node({ daemons: [own], cluster: 'tenants', config: `${operator.config()}authorization { timeout: 45 }` });
     const nc = await connect({ servers: node.url, authenticator: credsAuthenticator(Buffer.from((await account.user('ann')).creds)) });
     t.after(() => nc.close());
     nc.subscribe('orders');
