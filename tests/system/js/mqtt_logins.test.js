@@ -93,7 +93,7 @@ it('the log explains a client that begins TLS at a port without TLS', async (t) 
 });
 
 it('the log explains a WebSocket client at the MQTT port', async (t) => {
-    const node = await start(t, '');
+    const node = await start(t, 'authorization { timeout: 45 }');
     await assert.rejects(fetch(`http://127.0.0.1:${node.mqttPort}/mqtt`));
     await until(() => /mqtt.bad_packet .*the port of the websocket block/.test(node.log));
 });
