@@ -2,7 +2,10 @@
  *
  * Line 1 is the request: "POST /nodes/a/drain" or "/nodes?limit=1". Line 2 is the Last-Event-ID. The rest is what a
  * registered server sends. Responses must be JSON, Prometheus metrics, "OK" or an event stream, and must not fail. Each
- * event must have four lines, whatever names it contains. */
+ * event must have four lines, whatever names it contains.
+ *
+ * "#" and one more byte at the start of line 1 stand for a route of the daemon's table. The target tries all routes
+ * before it mutates anything, so a new route needs no seed, and cannot fail only in rare runs. */
 #include "lib/base/log.h"
 #include "lookupd/api/api.h"
 #include "tests/unit/lookupd/fixture.h"
@@ -13,7 +16,16 @@
 
 #define INPUT_MAX 65536
 
+int LLVMFuzzerInitialize(int *argc, char ***argv);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const char *const own_accounts[] = {"$G", "one"};
+static const struct api_caller callers[] = {
+    {LOGIN_NONE, ROLE_NONE, "", true, NULL, 0},
+    {LOGIN_RIGHT, ROLE_VIEWER, "one account", true, own_accounts, 1},
+    {LOGIN_RIGHT, ROLE_VIEWER, "two accounts", true, own_accounts, 2},
+    {LOGIN_RIGHT, ROLE_OPERATOR, "operator", true, NULL, 0},
+};
 
 static struct bytes take_line(struct bytes *rest)
 {
@@ -39,6 +51,20 @@ static enum http_method take_method(struct bytes *question)
     return HTTP_GET;
 }
 
+/* Writes the path of route number <index>, if there is one. Its names are those of a node or a service. */
+static bool put_route(struct buffer *out, size_t index, enum http_method *method)
+{
+    const char *path = api_route(index, method);
+
+    for (const char *at = path; at != NULL && *at != '\0'; at++) {
+        if (*at == '*')
+            buffer_put_str(out, strstr(path, "service") != NULL ? "adder" : "a");
+        else
+            buffer_put(out, bytes_of(at, 1));
+    }
+    return path != NULL;
+}
+
 /* Every line must be a comment or a sample. */
 static void check_metrics(struct bytes text)
 {
@@ -58,9 +84,8 @@ static void check_answer(const struct api_reply *reply)
     json_t *value;
 
     assert(!reply->body.has_failed);
-    assert(reply->status == 200 || reply->status == 400 || reply->status == 404 ||
-           reply->status == 405 || reply->status == 501 || reply->status == 503 ||
-           reply->status == 504);
+    assert(reply->status == 200 || (reply->status >= 400 && reply->status != 500));
+    assert((reply->authenticate != NULL) == (reply->status == 401));
     assert((reply->allow != NULL) == (reply->status == 405));
     if (strcmp(type, "application/json") == 0) {
         value = json_loadb(body.data, body.len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
@@ -125,11 +150,11 @@ static void answer_later(const struct api_facts *facts, const struct http_reques
     api_later_free(later);
 }
 
-static void send_request(struct bytes question, struct bytes heard)
+static void send_request(const struct api_caller *caller, enum http_method method,
+                         struct bytes question, struct bytes heard)
 {
     struct api_facts facts = {.http_port = 1, .has_blocked = true};
-    const struct api_caller caller = {.login = LOGIN_RIGHT, .role = ROLE_OPERATOR, .name = "a"};
-    struct http_request request = {.method = take_method(&question)};
+    struct http_request request = {.method = method};
     struct api_reply reply = {.status = 0};
     const char *query = question.len == 0 ? NULL : memchr(question.data, '?', question.len);
 
@@ -141,12 +166,39 @@ static void send_request(struct bytes question, struct bytes heard)
         request.headers[request.header_count++] =
             (struct http_header){bytes_of_str("Last-Event-ID"), heard};
     buffer_init(&reply.body, API_ANSWER_MAX);
-    api_answer(&fixture.registry, &facts, &caller, &request, &reply);
+    api_answer(&fixture.registry, &facts, caller, &request, &reply);
     if (reply.later != NULL)
         answer_later(&facts, &request, &reply);
     if (!reply.is_relayed)
         check_answer(&reply);
     buffer_fini(&reply.body);
+}
+
+static void send_requests(struct bytes question, struct bytes heard)
+{
+    enum http_method method = take_method(&question);
+    struct buffer target;
+
+    buffer_init(&target, 2 * INPUT_MAX);
+    if (question.len >= 2 && question.data[0] == '#' &&
+        put_route(&target, (uint8_t)(question.data[1] - '0'), &method)) {
+        question = bytes_after(question, 2);
+    }
+    buffer_put(&target, question);
+    for (size_t i = 0; i < sizeof callers / sizeof callers[0]; i++)
+        send_request(&callers[i], method, buffer_bytes(&target), heard);
+    buffer_fini(&target);
+}
+
+int LLVMFuzzerInitialize(int *argc, char ***argv)
+{
+    enum http_method method;
+
+    (void)argc;
+    (void)argv;
+    for (size_t i = 0; api_route(i, &method) != NULL; i++)
+        LLVMFuzzerTestOneInput((const uint8_t[]){'#', (uint8_t)('0' + i)}, 2);
+    return 0;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -161,7 +213,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fixture_open();
     register_servers(rest);
     fixture.registry.directory.is_known = true; /* otherwise all answers about services are 503 */
-    send_request(question, heard);
+    send_requests(question, heard);
     check_events();
     fixture_check();
     fixture_close();
