@@ -8,6 +8,7 @@
 #include "lib/net/tls/context.h"
 #include "lib/process/files.h"
 #include "lookupd/registry/gate/balance.h"
+#include "lookupd/registry/gate/sentinel.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -213,12 +214,16 @@ static void on_due(struct ev_loop *loop, ev_timer *timer, int events)
     update_time(server);
     registry_tick(&server->registry);
     balance_tick(&server->registry, &server->balance_due_ns);
+    sentinels_tick(server->gates.sentinels);
 }
 
 static uint64_t next_due(const struct server *server)
 {
     uint64_t due_ns = registry_next_due(&server->registry);
+    uint64_t switch_ns = sentinels_next_due(server->gates.sentinels);
 
+    if (switch_ns < due_ns)
+        due_ns = switch_ns;
     return server->balance_due_ns < due_ns ? server->balance_due_ns : due_ns;
 }
 

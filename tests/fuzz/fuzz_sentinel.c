@@ -90,8 +90,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             held[count++] = (char)data[at];
         if (count > 0 && (is_for_node || at % pieces[data[0] & 3] == 0 || at == size - 1))
             count = send_input(held, count);
-        if (is_for_node)
+        if (is_for_node) {
             set_drained(index, !member_of(nodes[index])->is_drained);
+            fixture.registry.now_ns += at % 3 * SENTINEL_SWITCH_NS / 2;
+            sentinels_tick(group);
+            assert(sentinels_next_due(group) > fixture.registry.now_ns);
+        }
     }
     sentinel_free(client);
     sentinels_free(group);

@@ -74,21 +74,60 @@ static void publish_state(struct sentinel *s, const char *channel, const char *a
     publish(s, channel, text);
 }
 
-/* Sends a client whose node is down to another, if there is one. +sdown comes with each +switch-master, even if the
+static void wait_for_switch(const struct sentinel *s)
+{
+    if (s->switch_due_ns < s->group->due_ns)
+        s->group->due_ns = s->switch_due_ns;
+}
+
+/* Sends a client whose node is down to another, if there is one. +sdown precedes each +switch-master, even if the
  * client has had it before: node-redis asks again only after the former. */
 static void move_client(struct sentinel *s, bool is_news)
 {
     const struct sentinel_answer old = s->answer;
     bool has_node = choose_node(s, &s->answer) != NULL;
     bool is_back = has_node && strcmp(old.address, s->answer.address) == 0;
-    char text[sizeof old.name + 2 * sizeof old.address];
 
     if (old.address[0] == '\0' || (!has_node && !is_news))
         return;
     publish_state(s, is_back ? "-sdown" : "+sdown", old.address);
-    snprintf(text, sizeof text, "%s %s %s", s->answer.name, old.address, s->answer.address);
     if (has_node && !is_back)
-        publish(s, "+switch-master", text);
+        memcpy(s->moved_from, old.address, sizeof s->moved_from);
+    if (has_node && s->moved_from[0] != '\0') {
+        s->switch_due_ns = s->group->registry->now_ns + SENTINEL_SWITCH_NS;
+        wait_for_switch(s);
+    }
+}
+
+static void publish_switch(struct sentinel *s)
+{
+    char text[sizeof s->answer.name + 2 * sizeof s->moved_from];
+
+    snprintf(text, sizeof text, "%s %s %s", s->answer.name, s->moved_from, s->answer.address);
+    s->moved_from[0] = '\0';
+    publish(s, "+switch-master", text);
+    s->group->wake(s->owner);
+}
+
+void sentinels_tick(struct sentinels *group)
+{
+    if (group == NULL || group->registry->now_ns < group->due_ns)
+        return;
+    group->due_ns = UINT64_MAX;
+    for (struct sentinel *s = group->first; s != NULL; s = s->next) {
+        /* If the new node has left as well, move_client() sets another time. */
+        if (s->moved_from[0] == '\0' || s->answer.is_down || s->is_closing)
+            continue;
+        if (group->registry->now_ns < s->switch_due_ns)
+            wait_for_switch(s);
+        else
+            publish_switch(s);
+    }
+}
+
+uint64_t sentinels_next_due(const struct sentinels *group)
+{
+    return group == NULL ? UINT64_MAX : group->due_ns;
 }
 
 /* <node> had <address>, and takes no more clients there. */
@@ -156,6 +195,7 @@ static void recall_answer(struct sentinel *s)
     bool has_asked = last->client == s->answer.client;
 
     s->answer = (struct sentinel_answer){.client = s->answer.client, .is_down = true};
+    s->moved_from[0] = '\0';
     memcpy(s->answer.address, group->left, sizeof group->left);
     if (has_asked)
         memcpy(s->answer.name, last->name, sizeof last->name);
@@ -478,6 +518,7 @@ struct sentinels *sentinels_new(struct registry *registry, void (*wake)(void *ow
         return NULL;
     group->registry = registry;
     group->wake = wake;
+    group->due_ns = UINT64_MAX;
     registry->member_listener = on_member_changed;
     registry->member_listener_arg = group;
     return group;

@@ -2,7 +2,8 @@
  *
  *     client: SENTINEL get-master-addr-by-name NAME      the best node for the client's address (choice.h)
  *     client: SUBSCRIBE +switch-master                   often on another connection, or at another daemon
- *     daemon: +sdown, +switch-master                     when the client's node takes no more clients
+ *     daemon: +sdown                                     when the client's node takes no more clients
+ *     daemon: +switch-master                             SENTINEL_SWITCH_NS after there is another node
  *
  * A node that joins moves nobody, but later answers may name it. So a client can be at any node that ranks at least as
  * high as the one that was best when it subscribed. It gets the events when one of those leaves.
@@ -23,6 +24,10 @@
 #define SENTINEL_CHANNEL_MAX 48               /* bytes of each */
 #define SENTINEL_ANSWERS 1024                 /* client addresses whose last answer is kept */
 #define SENTINEL_LEFT_NS (30 * 1000000000ULL) /* new subscribers hear of a node that has left */
+
+/* ioredis gives up for good if +switch-master arrives while it asks a Sentinel, and it asks as soon as its node dies.
+ * After this time it has moved, and has closed its old subscription. */
+#define SENTINEL_SWITCH_NS (2 * 1000000000ULL)
 
 /* Where a client has been sent. */
 struct sentinel_answer {
@@ -46,7 +51,9 @@ struct sentinel {
     bool has_spoken; /* a whole command has arrived */
     bool is_closing; /* ignores all input: write <out>, then close */
     struct buffer out;
-    struct sentinel_answer answer; /* valid while it has subscriptions */
+    struct sentinel_answer answer;              /* valid while it has subscriptions */
+    char moved_from[MEMBER_REDIS_ADDRESS_SIZE]; /* for the next +switch-master; "": none is owed */
+    uint64_t switch_due_ns;
     size_t subscription_count;
     struct sentinel_subscription {
         bool is_pattern;
@@ -62,6 +69,7 @@ struct sentinels {
     uint64_t last_id;
     char left[MEMBER_REDIS_ADDRESS_SIZE]; /* of the last node that has left */
     uint64_t left_until_ns;
+    uint64_t due_ns; /* of the earliest +switch-master */
     /* For clients that ask on one connection, and subscribe on another. One address may displace another. */
     struct sentinel_answer answers[SENTINEL_ANSWERS];
 };
@@ -70,6 +78,11 @@ struct sentinels {
  * may have new output without input. It must free no sentinel. NULL: out of memory. */
 struct sentinels *sentinels_new(struct registry *registry, void (*wake)(void *owner));
 void sentinels_free(struct sentinels *group); /* after its sentinels; ignores NULL */
+
+/* Sends the events that are due at the registry's time. Call it at sentinels_next_due(), which is UINT64_MAX if no
+ * event waits. Both accept NULL. */
+void sentinels_tick(struct sentinels *group);
+uint64_t sentinels_next_due(const struct sentinels *group);
 
 /* Starts a conversation with a client at <ip>. The client speaks first. NULL: out of memory. */
 struct sentinel *sentinel_new(struct sentinels *group, const char *ip, void *owner);

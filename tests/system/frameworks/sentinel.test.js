@@ -2,12 +2,18 @@
 // Clients in their Sentinel mode know only two lookup daemons. They find a node, and move when it dies.
 
 const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const { once } = require('node:events');
+const { Redis } = require('ioredis');
 const resp = require('../resp.js');
 const { pause, until, withCluster } = require('../lookupd/cluster.js');
 const { spawnChild } = require('./backplane.js');
 
 const node = [process.execPath, 'applications/sentinel.js'];
-const LIBRARIES = { ioredis: node, ioredis6: node, redis: node, 'redis-py': ['/usr/bin/python3', 'applications/sentinel.py'] };
+const LIBRARIES = {
+    ioredis: node, ioredis6: node, 'ioredis+detector': node, 'ioredis6+detector': node, redis: node,
+    'redis-py': ['/usr/bin/python3', 'applications/sentinel.py'],
+};
 
 it('clients move when their node is killed or stops, also after a daemon is killed', withCluster(async (cluster, t) => {
     const daemons = [await cluster.daemon({ hasSentinel: true }), await cluster.daemon({ hasSentinel: true })];
@@ -51,4 +57,35 @@ it('clients move when their node is killed or stops, also after a daemon is kill
     await daemons[0].kill();
     await (await findTheirNode()).kill();
     await untilAllAnswer('without the first daemon');
+}));
+
+// Starts a daemon, two nodes, and an ioredis that listens to the daemon's events.
+async function startDetector(cluster, t) {
+    const daemon = await cluster.daemon({ hasSentinel: true });
+    const nodes = [await cluster.node({ hasRedis: true }), await cluster.node({ hasRedis: true })];
+    await until(async () => (await daemon.readyNodes()).length === 2);
+    const sentinels = [{ host: '127.0.0.1', port: daemon.sentinelPort }];
+    const client = new Redis({ name: 'mymaster', sentinels, failoverDetector: true }).on('error', () => {});
+    t.after(() => client.disconnect());
+    await Promise.all([once(client, 'ready'), once(client, 'failoverSubscribed')]);
+    return { daemon, client, own: nodes.find(({ redisPort }) => redisPort === client.stream.remotePort) };
+}
+
+it('ioredis leaves a drained node that hangs', withCluster(async (cluster, t) => {
+    const { daemon, client, own } = await startDetector(cluster, t);
+    own.signal('SIGSTOP');
+    assert.equal((await daemon.post(`/nodes/${own.name}/drain`)).status, 200);
+    await until(() => client.status === 'ready' && client.stream.remotePort !== own.redisPort);
+}));
+
+// ioredis gives up for good if +switch-master arrives between its question to a Sentinel and the answer.
+it('ioredis moves if it asks a daemon that has not yet seen its node die', withCluster(async (cluster, t) => {
+    const { daemon, client, own } = await startDetector(cluster, t);
+    const asks = new Promise((resolve) => client.once('connecting', resolve));
+    daemon.signal('SIGSTOP');
+    await own.kill();
+    await asks;
+    const outcome = new Promise((resolve) => ['ready', 'end'].forEach((name) => client.once(name, () => resolve(name))));
+    daemon.signal('SIGCONT');
+    assert.equal(await outcome, 'ready');
 }));
