@@ -37,13 +37,14 @@ struct stored_value {
     uint32_t payload_len; /* 0: a deletion */
     uint32_t header_len;
     uint16_t subject_len;
-    uint16_t spare;        /* bytes after the payload */
-    unsigned rule : 9;     /* index; not valid while the store is reviewed */
-    bool is_live : 1;      /* it has arrived as a message */
-    bool is_merged : 1;    /* see struct last_value */
-    bool is_retained : 1;  /* its rule is that for retained values */
-    unsigned defences : 3; /* see LAST_VALUE_DEFENDED */
-    char text[];           /* subject, payload */
+    uint16_t spare;           /* bytes after the payload */
+    unsigned rule : 9;        /* index; not valid while the store is reviewed */
+    bool is_live : 1;         /* it has arrived as a message */
+    bool is_merged : 1;       /* see struct last_value */
+    bool is_retained : 1;     /* its rule is that for retained values */
+    bool is_since_reload : 1; /* created after a reload that has changed the patterns */
+    unsigned defences : 3;    /* see LAST_VALUE_DEFENDED */
+    char text[];              /* subject, payload */
 };
 
 /* A place in the order of subjects. */

@@ -17,6 +17,9 @@ static_assert(LAST_VALUE_RULES_MAX <= RULE_MASK, "an entry has nine bits for its
 /* Two nodes may both be sure of their values, if a server has dropped a message. Then they stop after this many. */
 #define DEFENCES_MAX 4
 
+/* The age of a value omits the time that it, or its message, has spent between nodes. */
+#define AGE_ERROR_MAX_NS (INT64_C(10) * 1000 * 1000 * 1000)
+
 /* For each entry: its slot in the table, and what malloc() adds. */
 #define OVERHEAD_BYTES 40
 
@@ -402,6 +405,7 @@ struct change {
     struct value_version version;
     uint64_t put_number;
     bool is_merged;
+    bool is_since_reload;
     int rule;
 };
 
@@ -516,6 +520,7 @@ static bool apply_change(struct last_value_store *store, const struct change *c)
     v->defences = 0;
     v->rule = (unsigned)c->rule & RULE_MASK;
     v->is_retained = is_retained;
+    v->is_since_reload = c->is_since_reload;
     v->header_len = payload_len == 0 ? 0 : c->value->header_len;
     if (payload_len > 0)
         memcpy(v->text + v->subject_len, c->value->payload.data, payload_len);
@@ -545,6 +550,12 @@ static struct stored_value *rival_of(const struct last_value_store *store, const
                : NULL;
 }
 
+/* Whether the subject may have had messages before a reload that the store has forgotten, or has never seen. */
+static bool is_since_reload(const struct last_value_store *store, const struct stored_value *rival)
+{
+    return rival != NULL ? rival->is_since_reload : store->reloaded_number != 0;
+}
+
 static bool put(struct last_value_store *store, struct change *c, struct last_value_change *change)
 {
     const struct stored_value *rival = rival_of(store, c, change->wall_ns);
@@ -558,6 +569,7 @@ static bool put(struct last_value_store *store, struct change *c, struct last_va
         (rival != NULL && !value_version_is_higher(change->version, rival->version)))
         return true;
     c->version = change->version;
+    c->is_since_reload = is_since_reload(store, rival);
     return apply_change(store, c) || last_value_is_deletion(c->value);
 }
 
@@ -647,8 +659,9 @@ static enum last_value_merge merge(struct last_value_store *store, const struct 
     is_news = is_news && !is_guessed;
     change->number = c.key.change = ++store->all->number;
     c.put_number = is_news ? c.key.change : c.old == NULL ? 0 : c.old->put_number;
-    if (rival == NULL && !needs_holder &&
-        (store->has_new_patterns || c.key.time_ns <= store->reloaded_ns))
+    c.is_since_reload = is_since_reload(store, rival);
+    if (c.is_since_reload && !needs_holder &&
+        (store->has_new_patterns || c.key.time_ns <= store->reloaded_ns + AGE_ERROR_MAX_NS))
         change->number |= LAST_VALUE_BEFORE_RELOAD;
     if (c.old != NULL && c.key.time_ns < c.old->key.time_ns)
         c.key.time_ns = c.old->key.time_ns;

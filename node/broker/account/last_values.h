@@ -119,7 +119,7 @@ bool last_values_overlap(const struct account *account, struct bytes pattern);
 /* False if no retained value matches <pattern> now. Takes no lock if the account retains nothing. */
 bool last_values_may_retain(const struct account *account, struct bytes pattern);
 
-/* Set in the number of a value that is older than a reload that has changed the patterns. Subscriptions from before
+/* Set in the number of a value that may be older than a reload that has changed the patterns. Subscriptions from before
  * that reload may have received its message, so it is only for those whose number is at least
  * last_values_reloaded(). */
 #define LAST_VALUE_BEFORE_RELOAD (UINT64_C(1) << 63)

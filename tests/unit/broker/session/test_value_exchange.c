@@ -671,6 +671,47 @@ Test(value_exchange, reload_that_adds_the_option_repeats_no_message)
     cr_expect_eq(count_of(heard(later), "MSG p.a "), 1);
 }
 
+/* Returns a node that offers its values, after a reload has added the option. *old has subscribed before. */
+static struct fake_route *offer_after_reload(struct client **old)
+{
+    struct fake_route *b;
+
+    begin(1, "");
+    *old = subscriber(0, "SUB p.* 1\r\n");
+    b = new_node("b");
+    configure(PRICES);
+    settle();
+    fake_route_say(b, "LVSYNC $G OFFER\r\n");
+    settle();
+    return b;
+}
+
+Test(value_exchange, value_from_before_a_reload_is_no_news_also_if_it_beats_an_older_one)
+{
+    struct client *old;
+    struct fake_route *b = offer_after_reload(&old);
+
+    fake_route_sayf(b, "LVAL $G p.a %llu 8 %lld 0 1\r\n1\r\n", in(-2 * SECOND), 2 * SECOND);
+    fake_route_sayf(b, "LVAL $G p.a %llu 8 %lld 0 1\r\n2\r\n", in(-SECOND), SECOND);
+    cr_expect_str_eq(value_of("p.a"), "2");
+    cr_expect_eq(count_of(heard(old), "MSG"), 0);
+}
+
+Test(value_exchange, value_is_news_only_if_its_way_cannot_hide_that_it_is_older_than_a_reload)
+{
+    struct client *old;
+    struct fake_route *b = offer_after_reload(&old);
+
+    pass(1);
+    fake_route_sayf(b, "LVAL $G p.a %llu 8 0 0 1\r\n1\r\n", in(-2 * SECOND));
+    cr_expect_str_eq(value_of("p.a"), "1");
+    cr_expect_eq(count_of(heard(old), "MSG"), 0);
+    pass(10);
+    fake_route_say(offering_node("c"), lval("p.a", in(0), DEAD, "2"));
+    cr_expect_str_eq(value_of("p.a"), "2");
+    cr_expect_eq(count_of(heard(old), "MSG p.a "), 1);
+}
+
 Test(value_exchange, importing_account_gets_a_value_that_wins)
 {
     struct fake_route *b;
