@@ -9,6 +9,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
 import { promisify } from "node:util";
+import mqtt from "../../system/mqtt.js";
+import resp from "../../system/resp.js";
 import { pause, until as waitUntil } from "../../system/support.js";
 import { tryUpgrades, updateHub } from "./hub-update.js";
 import { chart, here } from "./render.js";
@@ -95,7 +97,7 @@ async function info(host, port = 4222) {
 it("installs where only restricted pods are allowed", { timeout: 400_000 }, () => {
   kubectl("create", "namespace", "natter");
   kubectl("label", "namespace", "natter", "pod-security.kubernetes.io/enforce=restricted");
-  deploy("shop", "toolbox=true", "drainSeconds=10");
+  deploy("shop", "toolbox=true", "drainSeconds=10", "redis.enabled=true", "redis.sentinel=true", "mqtt.enabled=true");
   assert.equal(nodes("shop").length, 3);
 });
 
@@ -107,6 +109,27 @@ it("has a toolbox that knows the nodes", { timeout: 60_000 }, async () => {
   const natter = (...args) => kubectl("exec", "deployment/shop-natter-toolbox", "--", "/natter", ...args);
   await until(() => nodes("shop").every((pod) => natter("nodes").includes(pod.replace("pod/", ""))));
   natter("pub", "orders.paid", "7");
+});
+
+it("brings the message of a device to a Redis client that has asked the Sentinels", { timeout: 200_000 }, async (test) => {
+  const open = async (host, port, Class) => {
+    const client = await until(() => resp.connect(port, { host }, Class));
+    test.after(() => client.close());
+    return client;
+  };
+  const sentinel = await open("shop-natter-gate.natter", 26379);
+  const [host, port] = await until(() => sentinel.call("SENTINEL", "get-master-addr-by-name", "shop"));
+  assert.ok(pods("node").some(({ address }) => address === host), host);
+  const subscriber = await open(host, Number(port));
+  await subscriber.call("SUBSCRIBE", "sensor.7");
+
+  const device = await open("shop-natter.natter", 1883, mqtt.Client);
+  assert.equal((await device.login()).code, 0);
+  await device.publish("sensor/7", "21");
+  assert.deepEqual(await subscriber.next(), ["message", "sensor.7", "21"]);
+  const publisher = await open("shop-natter.natter", 6379);
+  await publisher.call("PUBLISH", "sensor.7", "22");
+  assert.deepEqual(await subscriber.next(), ["message", "sensor.7", "22"]);
 });
 
 it("lets the operator drain a node, as its notes say", { timeout: 60_000 }, async (test) => {
