@@ -405,14 +405,12 @@ static void start_dialler(struct leaf_dial *dial)
     dialler_start(&dial->dialler, &request);
 }
 
-/* Whether the token of the local account is on its way. A connection would fail without it. */
+/* A connection would fail while the local account is being loaded. */
 static bool awaits_account(const struct leaf_dial *dial)
 {
     const struct loaded_accounts *all = dial->leaf_io->home->shard.broker->loaded_accounts;
-    const struct loaded_account *entry =
-        all == NULL ? NULL : loaded_accounts_find(all, dial->remote->account);
 
-    return entry != NULL && entry->is_fetching && entry->claims == NULL;
+    return all != NULL && loaded_accounts_is_loading(all, dial->remote->account);
 }
 
 static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)

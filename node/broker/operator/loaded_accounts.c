@@ -34,6 +34,16 @@ struct loaded_account *loaded_accounts_find(const struct loaded_accounts *all, c
     return table_find(&all->by_key, bytes_hash(bytes_of_str(key)), has_key, key);
 }
 
+bool loaded_accounts_is_loading(const struct loaded_accounts *all, const char *key)
+{
+    const struct loaded_account *entry = loaded_accounts_find(all, key);
+
+    if (entry == NULL || entry->claims == NULL)
+        return entry != NULL && entry->is_fetching;
+    return (entry->is_changed || entry->awaited > 0) &&
+           (entry->account == NULL || entry->account->claims == NULL);
+}
+
 static void drop_claims(struct loaded_account *entry)
 {
     account_claims_unref(entry->claims);

@@ -96,6 +96,9 @@ void loaded_accounts_fini(struct loaded_accounts *all);
 /* Returns the entry of an account's public key, or NULL. */
 struct loaded_account *loaded_accounts_find(const struct loaded_accounts *all, const char *key);
 
+/* Whether the account cannot be used yet, because the node still waits for its token or for those of its exporters. */
+bool loaded_accounts_is_loading(const struct loaded_accounts *all, const char *key);
+
 /* Returns the entry, and fetches the token unless it has claims or a fetch is running. The entry stays until
  * loaded_accounts_release(), and gets each later token, also if the account is unknown now. Its account may still be
  * freed; the entry then has no claims. NULL if <key> is no key of an account, or memory runs out. */

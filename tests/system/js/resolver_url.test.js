@@ -45,12 +45,19 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
         await until(() => isAccepted(t, node, shop.ann), 'the user is accepted');
     });
 
-    it('connects to a hub only when the token of the local account has arrived', async (t) => {
-        const shop = await operator.account('shop');
+    // The token of "shop" is slow. The local account is that one, or imports from it.
+    async function connectsAfterToken(t, isImported) {
+        const shop = await operator.account('shop', { exports: [{ name: 'a', subject: 'a', type: 'stream' }] });
+        const imports = [{ name: 'a', subject: 'a', type: 'stream', account: shop.public }];
+        const local = isImported ? await operator.account('importer', { imports }) : shop;
         const open = new Set();
         let isServed = false;
         let hasTimedOut = false; // on a busy machine; then the node may connect
-        const resolver = await startUrl(t, (_, response) => {
+        const resolver = await startUrl(t, (key, response) => {
+            if (key !== shop.public) {
+                response.end(local.jwt);
+                return;
+            }
             open.add(response.on('close', () => { hasTimedOut = true; open.delete(response); }));
             if (isServed) response.end(shop.jwt);
         });
@@ -60,16 +67,19 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
             t.after(() => { hub.close(); hub.callers.forEach((socket) => socket.destroy()); });
             return Object.assign(hub, { callers: [], remote: `{ url: "nats-leaf://127.0.0.1:${hub.address().port}", account: ${account.public} }` });
         };
-        const [ofSystem, ofShop] = [await startHub(operator.system), await startHub(shop)];
-        const node = await startNode(t, resolver, `leafnodes { remotes: [${ofShop.remote}, ${ofSystem.remote}] }`);
+        const [ofSystem, ofLocal] = [await startHub(operator.system), await startHub(local)];
+        const node = await startNode(t, resolver, `leafnodes { remotes: [${ofLocal.remote}, ${ofSystem.remote}] }`);
 
         await until(() => ofSystem.callers.length > 0 && open.size > 0, 'the other account connects');
         await node.page('varz');
-        if (!hasTimedOut) assert.equal(ofShop.callers.length, 0);
+        if (!hasTimedOut) assert.equal(ofLocal.callers.length, 0);
         isServed = true;
         open.forEach((response) => response.end(shop.jwt));
-        await until(() => ofShop.callers.length > 0, 'the account connects');
-    });
+        await until(() => ofLocal.callers.length > 0, 'the account connects');
+    }
+
+    it('connects to a hub only when the token of the local account has arrived', (t) => connectsAfterToken(t, false));
+    it('connects to a hub only when the tokens of its exporters have arrived', (t) => connectsAfterToken(t, true));
 
     it('refuses the users of many unknown accounts while a URL is silent, and can stop meanwhile', async (t) => {
         let requests = 0;
