@@ -97,7 +97,7 @@ itAlone('a retained message is stored, replaced and deleted, and only new subscr
     await publisher.sync();
     await publish(node, 'a', 'r=0', 'r/b=1', 'r/b=2', 'r/full=1');
     assert.deepEqual(await retained(node, 'r/#'), ['r/a=1', 'r/b=2', 'r=0']);
-    assert.match(node.log, /last_value\.refused.*max_retained/);
+    await until(() => /last_value\.refused.*max_retained/.test(node.log));
     await publish(node, 'a', 'r/a=');
     assert.deepEqual(await retained(node, 'r/#'), ['r/b=2', 'r=0']);
     await until(() => nc.heard.includes('r.a='), 'the deletion arrives as an empty message without headers');

@@ -53,7 +53,7 @@ describe('readiness', { concurrency: true }, () => {
         await until(() => refused.log.includes('cluster.alone gets_clients=no accepted_by=0 refused_by=1'));
 
         assert.deepEqual((await daemon.readyNodes()).map(({ name }) => name), ['old']);
-        assert.match(refused.log, /lookupd\.joined/);
+        await until(() => refused.log.includes('lookupd.joined'));
         assert.doesNotMatch(refused.log, /cluster\.(joined|left)/);
     }));
 });
