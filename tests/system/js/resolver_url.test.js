@@ -53,8 +53,10 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
         const open = new Set();
         let isServed = false;
         let hasTimedOut = false; // on a busy machine; then the node may connect
+        let waitEnd = Infinity; // the same, because it waits only half a second for exporters
         const resolver = await startUrl(t, (key, response) => {
             if (key !== shop.public) {
+                waitEnd = Math.min(waitEnd, performance.now() + 400);
                 response.end(local.jwt);
                 return;
             }
@@ -72,7 +74,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
 
         await until(() => ofSystem.callers.length > 0 && open.size > 0, 'the other account connects');
         await node.page('varz');
-        if (!hasTimedOut) assert.equal(ofLocal.callers.length, 0);
+        if (!hasTimedOut && performance.now() < waitEnd) assert.equal(ofLocal.callers.length, 0);
         isServed = true;
         open.forEach((response) => response.end(shop.jwt));
         await until(() => ofLocal.callers.length > 0, 'the account connects');
