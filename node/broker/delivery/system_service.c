@@ -78,8 +78,7 @@ static bool pass_to_resolver(struct shard *shard, const struct source *from, con
 {
     return from->peer != NULL && from->kind != SOURCE_RESPONSE &&
            !begins_with(e->reply, SERVICE_REPLY_PREFIX) &&
-           (!tracing_note_node(shard) ||
-            shard->broker->system_hooks.receive_claims(shard, from->peer, e));
+           (!tracing_note_node(shard) || shard->broker->system_hooks.receive_claims(shard, e));
 }
 
 /* The node is no member of the queue group in its own plans. It answers its clients if there is no other. */

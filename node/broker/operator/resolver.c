@@ -10,7 +10,6 @@
 #include "node/broker/delivery/system_service.h"
 #include "node/broker/operator/resolver_job.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/system_account/system_event.h"
 
@@ -662,7 +661,7 @@ static bool fits_pattern(const char *pattern, struct bytes subject, struct bytes
 }
 
 /* Any shard. */
-static bool receive(struct shard *shard, struct peer *from, const struct event *message)
+static bool receive(struct shard *shard, const struct event *message)
 {
     struct account_resolver *r = shard->broker->system_hooks.resolver;
     struct bytes in = bytes_after(message->payload, message->header_len);
@@ -682,7 +681,6 @@ static bool receive(struct shard *shard, struct peer *from, const struct event *
         kind = in.len > 0 ? JOB_MERGE : JOB_SYNC_END;
         key = bytes_take_until(&in, '|');
         room -= room / 5;
-        keepalive_excuse(from); /* a nats-server reads nothing until it has sent all */
     }
     if (r->backlog_bytes < room)
         job = new_job(r, kind, key, in, message->reply);

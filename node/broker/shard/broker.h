@@ -46,7 +46,7 @@ struct system_hooks {
     char *(*describe_client)(const struct client *client);
     struct account_resolver *resolver; /* NULL outside operator mode */
     /* Any shard: takes a message to the resolver. False: it has no such subject. */
-    bool (*receive_claims)(struct shard *shard, struct peer *from, const struct event *message);
+    bool (*receive_claims)(struct shard *shard, const struct event *message);
 };
 
 /* URLs for clients, as "host:port". */

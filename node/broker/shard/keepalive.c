@@ -85,11 +85,13 @@ static bool needs_confirmation(const struct peer *p)
     return p->type != PEER_CLIENT && p->pongs_due == 0 && p->out_msgs != p->confirmed_msgs;
 }
 
-/* A lane that waits for its route answers no PINGs, however long a slow line takes. So it sends its own. */
-static bool waits_for_other_link(const struct peer *p)
+/* A link answers no PINGs while it works through a backlog of messages, and a lane while it waits for its route. Both
+ * can take any time, so they send their own PINGs. */
+static bool may_answer_late(const struct peer *p, uint64_t now_ns)
 {
-    return p->type == PEER_ROUTE && p->is_suspended && p->resume_due_ns == 0 &&
-           p->admit_due_ns == 0 && !p->is_in_handshake;
+    return p->type != PEER_CLIENT && p->admit_due_ns == 0 && !p->is_in_handshake &&
+           ((p->type == PEER_ROUTE && p->is_suspended) ||
+            (p->in_msgs > 0 && now_ns < p->heard_ns + ping_interval_ns(p) / 2));
 }
 
 /* Whether a PING is due. Not while the peer is sending, and not while it could not answer. */
@@ -121,7 +123,7 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
         bool is_quiet = now_ns - p->heard_ns >= ping_interval_ns(p);
 
         p->ping_due_ns = (is_quiet ? now_ns : p->heard_ns) + ping_interval_ns(p);
-        if (needs_confirmation(p) || waits_for_other_link(p))
+        if (needs_confirmation(p) || may_answer_late(p, now_ns))
             keepalive_ping(p); /* not one of <pings_out>: it must not close a silent peer earlier */
         return;
     }
@@ -193,7 +195,9 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
     if (p->blocked_ns != 0 && now_ns >= next_socket_check_ns(p)) {
         check_socket_progress(p);
-        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule)
+        /* A server that still speaks has a backlog. TCP shows its progress only after megabytes. */
+        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule ||
+            (p->type != PEER_CLIENT && p->heard_ns > p->blocked_ns))
             p->blocked_ns = now_ns;
         else if (now_ns >= next_socket_check_ns(p))
             return STATUS_SLOW_DEADLINE;
@@ -382,11 +386,6 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
     p->pings_out = 0;
     if (p->watch == WATCH_ASKED || p->watch == WATCH_SILENT)
         enter_watch_stage(p, WATCH_RESTING, now_ns); /* its timer is due earlier than that ends */
-}
-
-void keepalive_excuse(struct peer *p)
-{
-    p->write_progress_ns = p->shard->now_ns;
 }
 
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)

@@ -6,7 +6,8 @@
  * is noticed within seconds. The rules are in docs/reference/protocol.md.
  *
  * A peer is alive as long as it sends or accepts anything: its PONG may be queued behind other data in either
- * direction.
+ * direction. A link that brings messages gets a PING in each interval, so that the sender of a backlog hears this node.
+ * write_deadline does not close a link while the other side speaks.
  *
  * If a timer fires late, the process itself was stopped or starved, and could not read from anyone. Then all
  * deadlines start again. Before closing any connection, the node reads its socket once more.
@@ -68,9 +69,6 @@ void keepalive_expect(struct peer *p, uint64_t due_ns);
 
 /* Call this after writing to the socket: <n> bytes were written, and <is_blocked> if it accepts no more. */
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns);
-
-/* Call this when the peer has sent something that explains why it reads nothing. Its write_deadline begins again. */
-void keepalive_excuse(struct peer *p);
 
 /* Call this when a client in WATCH_IDLE was sent a message as a member of a queue group. If it sends nothing for half
  * of queue_member_timeout, it gets a PING, which counts neither towards ping_max nor for the round trip time. If it

@@ -720,7 +720,8 @@ Test(route_session, suspended_node_does_not_close_its_routes)
     cr_expect_eq(fake_route_status(b), STATUS_STALE);
 }
 
-Test(route_session, route_that_reads_nothing_is_closed_after_the_write_deadline)
+/* The other node may be working through a backlog. */
+Test(route_session, route_that_reads_nothing_is_closed_only_when_it_is_silent_too)
 {
     struct fake_route *b = fake_route_dials_in("b");
     struct client *a = join(0);
@@ -728,11 +729,13 @@ Test(route_session, route_that_reads_nothing_is_closed_after_the_write_deadline)
     fake_route_say(b, "RS+ $G foo\r\n");
     say_large(a, "foo", 'x', 100000);
     fake_route_takes(b, 10);
-    for (int i = 0; i < 11; i++) {
-        fake_route_say(b, "PONG\r\n");
+    for (int i = 0; i < 60; i++) {
+        fake_route_say(b, "PING\r\n");
         pass(1);
     }
-    cr_expect_eq(fake_route_status(b), STATUS_SLOW_DEADLINE);
+    cr_expect_eq(fake_route_status(b), STATUS_OK);
+    pass(11);
+    cr_expect_eq(fake_route_status(b), STATUS_STALE);
 }
 
 Test(route_session, too_long_line_that_announces_an_absurd_size_closes_the_route)
