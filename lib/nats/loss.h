@@ -65,9 +65,6 @@
     X(LOSS_JETSTREAM_DOMAIN, "jetstream_domain",                                                   \
       "it is for JetStream and names no domain, so it may not cross a leaf connection",            \
       "Let the client name the domain of the streams, or set default_js_domain.")                  \
-    X(LOSS_ACCOUNT_THROTTLED, "account_throttled",                                                 \
-      "it comes from another node, and its account needs too much time here",                      \
-      "Give the subjects of the account fewer subscribers and wildcards.")                         \
     X(LOSS_SYSTEM_BUSY, "system_busy", "too many requests wait in the system account",             \
       "Send fewer monitoring requests at once.")                                                   \
     X(LOSS_OUT_OF_MEMORY, "out_of_memory", "the node has run out of memory",                       \

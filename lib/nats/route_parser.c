@@ -143,6 +143,8 @@ static enum status read_interest(const struct line_operation *operation,
     if (count == 0)
         return STATUS_BAD_ARGUMENTS;
     event->account = words[0];
+    if (has_weight && count == 3 && line_read_size(words[2], &event->weight))
+        count--; /* natter nodes give the size of a crowd: "account subject weight" */
     return read_pattern(words + 1, count - 1, has_weight, event);
 }
 

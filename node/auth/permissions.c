@@ -203,6 +203,14 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
            (!p->is_personal || !is_inbox(subject) || is_inbox(pattern));
 }
 
+bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue)
+{
+    bool may_be_special = is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>';
+
+    return p == NULL || (!(p->is_personal && may_be_special) &&
+                         check_denied(&p->subscribe_deny, pattern, queue) == SUBSCRIBE_ALLOWED);
+}
+
 static bool is_same_list(const struct permission_list *a, const struct permission_list *b)
 {
     bool is_same = a->count == b->count;

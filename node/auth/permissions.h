@@ -85,6 +85,9 @@ bool permissions_may_receive(const struct permissions *p, struct bytes subject, 
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
                              struct bytes subject, struct bytes queue);
 
+/* Whether that is certain for every subject that <pattern> matches. <pattern> must not be empty; <p> may be NULL. */
+bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue);
+
 /* Whether messages arrive without their reply subjects. <p> may be NULL. */
 static inline bool permissions_hide_replies(const struct permissions *p)
 {

@@ -291,7 +291,7 @@ static enum status update_interest(struct server_session *session, const struct 
 
 static enum status on_interest(struct server_session *session, const struct route_event *e)
 {
-    return update_interest(session, e, e->weight > 0 ? e->weight : 1);
+    return update_interest(session, e, e->message.queue.len > 0 ? e->weight : 1);
 }
 
 static enum status on_no_interest(struct server_session *session, const struct route_event *e)

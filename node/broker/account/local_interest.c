@@ -33,11 +33,13 @@ static struct interest_change name_of(const struct local_interest_entry *e)
                                     .origin = bytes_of(queue + e->queue_len, e->origin_len)};
 }
 
-/* The weight to announce. Without a queue group, the number of subscriptions does not matter. */
+/* The weight to announce. Without a queue group, only the rough size of a crowd matters. */
 static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
 {
     if (count > 0 && count <= e->silent)
         return INTEREST_WEIGHT_SILENT;
+    if (e->queue_len == 0 && count >= INTEREST_CROWD_MIN)
+        return UINT32_C(1) << (31 - __builtin_clz(count));
     return e->queue_len == 0 || count == 0 ? count > 0 : count - e->silent;
 }
 
@@ -73,7 +75,7 @@ void interest_change_write(struct buffer *text, const struct interest_change *ch
         buffer_put_str(text, " ");
         buffer_put(text, change->queue);
     }
-    if (change->queue.len > 0 && change->weight > 0) {
+    if (change->weight >= (change->queue.len > 0 ? 1 : INTEREST_CROWD_MIN)) {
         buffer_put_str(text, " ");
         buffer_put_u64(text, change->weight == INTEREST_WEIGHT_SILENT ? 0 : change->weight);
     }

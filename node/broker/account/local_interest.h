@@ -31,6 +31,10 @@ struct local_interest_entry;
  * "0" to each other. Older ones and lookup daemons read that as 1, and nats-servers are told 1. */
 #define INTEREST_WEIGHT_SILENT UINT32_MAX
 
+/* So many subscriptions to one pattern are a crowd. Plain interest then has their number as its weight, rounded down to
+ * a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_crowds(). */
+#define INTEREST_CROWD_MIN 256
+
 /* A subject with its queue group. */
 struct interest_change {
     struct bytes pattern;

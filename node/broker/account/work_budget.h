@@ -6,11 +6,11 @@
  *
  *     client_session_input()       suspends the client
  *     link_session_input()         suspends a leaf connection like a client
- *     delivery_publish_routed()    drops messages that need more heavy work, since other accounts need the route, and
- *                                  asks the other node to throttle the account, too
+ *     delivery_publish_routed()    delivers, since other accounts need the route, and asks the other node to
+ *                                  throttle the account, too
  *
  * An account has a second budget, <link_budget>, for requests that another server has imported into it from an unknown
- * account. Its pauses stop only these requests on routes, and the leaf connections that send such requests.
+ * account. Its pauses stop only the leaf connections that send such requests.
  *
  * Threads   any */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_WORK_BUDGET_H

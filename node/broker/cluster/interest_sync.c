@@ -73,14 +73,16 @@ static struct interest_change total_of(const struct interest_change *change)
     return total;
 }
 
-/* The same change for nats-servers, which would send nothing to a group with the weight 0. */
-static struct interest_change without_silence(const struct interest_change *change)
+/* The same change for nats-servers, which know neither silent groups nor the weight of plain interest. */
+static struct interest_change for_nats_servers(const struct interest_change *change)
 {
     struct interest_change plain = *change;
     uint32_t *weights[] = {&plain.weight, &plain.told, &plain.total, &plain.total_told};
 
-    for (size_t i = 0; i < sizeof weights / sizeof weights[0]; i++)
-        *weights[i] = *weights[i] == INTEREST_WEIGHT_SILENT ? 1 : *weights[i];
+    for (size_t i = 0; i < sizeof weights / sizeof weights[0]; i++) {
+        if (change->queue.len == 0 || *weights[i] == INTEREST_WEIGHT_SILENT)
+            *weights[i] = *weights[i] > 0;
+    }
     return plain;
 }
 
@@ -103,11 +105,11 @@ static void write_interest(struct interest_lines *lines, const struct cluster *c
                            const struct account *account, const struct interest_change *change)
 {
     enum receivers receivers = receivers_of(cluster, account, change);
+    struct interest_change plain = for_nats_servers(change);
 
     if (receivers == ALL_NODES &&
-        (change->weight == INTEREST_WEIGHT_SILENT || change->told == INTEREST_WEIGHT_SILENT)) {
-        struct interest_change plain = without_silence(change);
-
+        (plain.weight != change->weight || plain.told != change->told ||
+         plain.total != change->total || plain.total_told != change->total_told)) {
         write_for(lines, NATS_SERVERS, account, &plain);
         receivers = NATTER_NODES;
     }
@@ -252,7 +254,7 @@ static void note_change(struct cluster *cluster, const struct account *account,
         if (r->interest_form != INTEREST_AS_CHANGES || !is_receiver(r, receivers, ANY_ORIGINS))
             continue;
         if (!route_is_natter(r))
-            known = without_silence(&known);
+            known = for_nats_servers(&known);
         if (!route_queue_note_interest(&r->queue, account, &known))
             r->interest_form = INTEREST_LOST;
     }

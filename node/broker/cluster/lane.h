@@ -51,7 +51,6 @@ struct lanes_shared {
 
     /* for the exchange of last values */
     _Atomic bool has_dropped;
-    _Atomic uint64_t missed_accounts; /* see route_queue_account_bit() */
 
     _Atomic uint64_t work[SHARDS_MAX]; /* lane_work() that a shard has sent since the last tick */
     _Atomic uint64_t counts[LANE_COUNTS]; /* of all lanes, closed ones included */

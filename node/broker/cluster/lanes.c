@@ -368,14 +368,6 @@ static void follow_load(struct lanes *lanes, unsigned sender)
 /* Tells the exchange of last values about the messages that lanes have dropped. */
 static void pass_on_drops(struct route *route)
 {
-    struct broker *broker = route->peer.shard->broker;
-    uint64_t missed = atomic_exchange(&route->lanes->shared.missed_accounts, 0);
-
-    for (struct account *a = broker->accounts.first; a != NULL && missed != 0;
-         a = accounts_next_local(a)) {
-        if ((missed & route_queue_account_bit(a)) != 0 && route->link.values.link != NULL)
-            broker->value_exchanges.missed(&route->link, a, bytes_of("", 0));
-    }
     if (atomic_exchange(&route->lanes->shared.has_dropped, false)) {
         route->link.values.has_dropped = true;
         keepalive_ping(&route->peer); /* the exchange looks at that after a write */
@@ -694,7 +686,7 @@ static bool delays_others(const struct lanes *lanes)
     for (unsigned i = 0; i < SHARDS_MAX; i++)
         pending += pending_on(lane_at(lanes, LANE_OUT, i));
     return pending > LANES_BEHIND_BYTES && !cluster->ends_lanes &&
-           atomic_load(&cluster->home->broker->shared_until_ns) != 0;
+           broker_is_shared(cluster->home->broker);
 }
 
 static void send_barrier(struct lanes *lanes, uint64_t senders, bool is_forced)

@@ -532,64 +532,32 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
     return d->batch.count < d->current.limit || flush_full_batch(d);
 }
 
-/* Asks the other node to throttle the account, too: once each time. Otherwise it would go on sending messages that are
- * dropped here. Its clients are not the cause if its links pay. */
-static void ask_to_throttle(struct route *route, struct account *account, uint64_t throttled_ns)
+/* A shorter pause is not worth a line to the other node. */
+#define ASKED_PAUSE_MIN_NS (10 * CLOCK_NS_A_MS)
+
+/* A route cannot wait for one account. So if the payer of its message is throttled, asks the other node to throttle the
+ * account's clients, and again after half of that pause. These clients are not the cause if its links pay. */
+static void ask_to_throttle(struct route *route)
 {
     struct shard *shard = route->peer.shard;
-    struct work_budget *budget = &account->work_budget;
+    struct account *payer = shard->step.payer;
     char line[ACCOUNT_NAME_MAX + 32];
+    struct work_budget *budget;
+    uint64_t pause_ns;
 
-    if (account == shard->step.link_payer ||
+    if (payer == NULL || payer == shard->step.link_payer)
+        return;
+    budget = &payer->work_budget;
+    pause_ns = work_budget_throttled_ns(budget, step_now_ns(shard));
+    if (pause_ns < ASKED_PAUSE_MIN_NS || !route_is_natter(route) ||
         (budget->asked_node == route->link.id && shard->now_ns < budget->asked_until_ns))
         return;
     budget->asked_node = route->link.id;
-    budget->asked_until_ns = shard->now_ns + throttled_ns;
+    budget->asked_until_ns = shard->now_ns + pause_ns / 2;
     delivery_flush(shard);
-    if (route_is_natter(route)) {
-        peer_send(&route->peer,
-                  bytes_of(line, (size_t)snprintf(line, sizeof line, "A- %s %u\r\n", account->name,
-                                                  (unsigned)(throttled_ns / CLOCK_NS_A_MS))));
-    }
-}
-
-/* So many heavy messages in one input show that they have piled up. The pause then lasts until they are gone. Otherwise
- * the messages of other accounts behind them would wait for heavy work again and again. */
-#define VAIN_SEARCHES_MAX 12
-#define PILED_UP_PAUSE_NS (30 * CLOCK_NS_A_MS)
-
-/* A shorter pause costs no message. */
-#define DROPPING_PAUSE_NS (10 * CLOCK_NS_A_MS)
-
-/* Whether a message from another node has to be dropped: its publisher's account is still throttled, and the message
- * would cause more heavy work, or there have been too many of them in this input to find out. May deliver the current
- * batch. */
-static bool is_too_much_work(const struct source *from, struct bytes subject)
-{
-    struct route *route = route_of(from->peer);
-    struct shard *shard = route->peer.shard;
-    struct account *payer = shard->step.payer;
-    uint64_t throttled_ns =
-        payer == NULL ? 0
-                      : work_budget_throttled_ns(step_budget_of(shard, payer), step_now_ns(shard));
-
-    if (throttled_ns < DROPPING_PAUSE_NS)
-        return false;
-    if (throttled_ns >= WORK_FAR_BEHIND_NS)
-        ask_to_throttle(route, payer, throttled_ns);
-    if (shard->delivery->vain_searches < VAIN_SEARCHES_MAX) {
-        delivery_flush(shard);
-        if (plan_find_cheap(shard, from->account, subject, from->left_accounts) != NULL)
-            return false;
-        if (++shard->delivery->vain_searches == VAIN_SEARCHES_MAX)
-            work_budget_extend(step_budget_of(shard, payer),
-                               step_now_ns(shard) + PILED_UP_PAUSE_NS);
-    }
-    ask_to_throttle(route, payer, throttled_ns);
-    lost_count_one(&route->peer, LOSS_ACCOUNT_THROTTLED, from->account, subject);
-    if (route->link.values.link != NULL)
-        shard->broker->value_exchanges.missed(&route->link, from->account, subject);
-    return true;
+    peer_send(&route->peer,
+              bytes_of(line, (size_t)snprintf(line, sizeof line, "A- %s %u\r\n", payer->name,
+                                              (unsigned)(pause_ns / CLOCK_NS_A_MS))));
 }
 
 /* Begins a batch with a message from another node. False if there is nothing left to do for the message. Not inlined,
@@ -599,8 +567,9 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
 {
     struct shard *shard = from->peer->shard;
 
-    if ((from->peer->type == PEER_ROUTE && is_too_much_work(from, m->subject)) ||
-        !begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : holder))
+    if (from->peer->type == PEER_ROUTE)
+        ask_to_throttle(route_of(from->peer));
+    if (!begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : holder))
         return false;
     if (shard->delivery->current.plan->crosses_accounts && source_rule_of(from)->plain != 0) {
         struct source rest = *from;

@@ -106,7 +106,6 @@ struct delivery {
     struct batch batch; /* the messages */
     struct delivery_results results;
     struct delivery_scratch scratch;
-    uint32_t vain_searches; /* in this input: see is_too_much_work() */
 
     /* the state of other modules */
     struct plan_cache plans;

@@ -32,10 +32,8 @@
 #define GROW(items, cap, count)                                                                    \
     ((count) <= PLAN_ITEMS_MAX && array_grow(&(items), &(cap), (count), sizeof *(items)))
 
-/* For plan_find_cheap(). */
-#define CHEAP_VISITS_MAX 40
-#define CHEAP_MATCHES_MAX 100
-#define CHEAP_FILTER_STEPS_MAX 10000
+/* plan_fits() gives up after so many nodes of the wildcard tree. */
+#define FIT_VISITS_MAX 40
 
 #define PREFETCH_MATCHES 32
 
@@ -49,7 +47,6 @@ struct builder {
     struct plan_cache *cache;
     struct plan *plan;
     enum queue_affinity affinity;
-    bool is_cheap;                        /* see plan_find_cheap() */
     bool has_work_queues;                 /* among the matches */
     bool goes_to_routes;                  /* messages may go to other nodes */
     bool depends_on_subject;              /* other subjects may need another plan */
@@ -91,8 +88,6 @@ static struct plan_match *add_match(const struct builder *builder, struct subscr
     struct plan_cache *cache = builder->cache;
     struct plan_match *match;
 
-    if (builder->is_cheap && cache->match_count == CHEAP_MATCHES_MAX)
-        return NULL;
     if (!GROW(cache->matches, cache->match_cap, cache->match_count + 1))
         return NULL;
     match = &cache->matches[cache->match_count++];
@@ -185,8 +180,7 @@ static inline void note_waiting(struct builder *builder, struct plan_match *matc
         find_rule(builder, match);
 }
 
-/* Whether a client's permissions and its filter let it receive the subject, which it knows by <name>. A cheap plan is
- * given up after the first filter that takes long, so the others need not run. */
+/* Whether a client's permissions and its filter let it receive the subject, which it knows by <name>. */
 static inline bool is_for_client(struct builder *builder, const struct subscription *sub,
                                  struct bytes name)
 {
@@ -195,8 +189,7 @@ static inline bool is_for_client(struct builder *builder, const struct subscript
     if (sub->peer->kind->format == NULL)
         return true;
     builder->depends_on_subject = true;
-    return !(builder->is_cheap && builder->filter_steps > CHEAP_FILTER_STEPS_MAX) &&
-           plan_filter(builder->plan, builder->shard, sub, name, &builder->filter_steps);
+    return plan_filter(builder->plan, builder->shard, sub, name, &builder->filter_steps);
 }
 
 /* Adds a client in another account that imports the subject as a stream. */
@@ -227,7 +220,8 @@ static bool is_for_one_subject(const struct builder *builder, const struct subsc
     if (bytes_equal(subscription_pattern(sub), subject))
         return true;
     if (sub->peer->type == PEER_CLIENT)
-        return client_of(sub->peer)->login.permissions != NULL;
+        return !permissions_deliver_all(client_of(sub->peer)->login.permissions,
+                                        subscription_pattern(sub), subscription_queue(sub));
     if (sub->peer->type == PEER_ROUTE)
         return route_permissions_concern(builder->shard, route_of(sub->peer));
     return sub->stream_import != NULL || subject.data[0] == '$' ||
@@ -708,7 +702,7 @@ static void plan_clear(struct plan *p)
     p->member_count = p->candidate_count = p->text_len = 0;
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
-    p->copies = p->subscriber_count = 0;
+    p->copies = p->crowd = p->subscriber_count = 0;
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = p->has_importers = false;
     p->is_stored = p->is_only_retained = p->is_kept = p->may_wait = p->is_held_back = false;
@@ -721,8 +715,7 @@ static bool collect_matches(struct builder *builder, struct account *account)
 {
     struct plan_cache *cache = builder->cache;
     struct bytes subject = plan_subject(builder->plan);
-    uint32_t visited_max = builder->is_cheap ? CHEAP_VISITS_MAX : INTEREST_VISITS_MAX;
-    uint32_t visited = visited_max;
+    uint32_t visited = INTEREST_VISITS_MAX;
     bool is_complete =
         interest_match(&account->interest, subject, collect_match, builder, &visited);
 
@@ -735,9 +728,7 @@ static bool collect_matches(struct builder *builder, struct account *account)
     cache->visits = 1 + visited + cache->match_count +
                     builder->listed_bytes / LEAF_RULES_BYTES_A_VISIT +
                     builder->filter_steps / FILTER_STEPS_A_VISIT;
-    if (builder->is_cheap && builder->filter_steps > CHEAP_FILTER_STEPS_MAX)
-        return false;
-    if (is_complete || visited <= visited_max || builder->is_cheap)
+    if (is_complete || visited <= INTEREST_VISITS_MAX)
         return is_complete;
     plan_clear(builder->plan);
     builder->plan->depends_on_left_accounts = true;
@@ -765,13 +756,12 @@ static void add_system_service(struct builder *builder, const struct account *ac
 }
 
 /* Fills in the plan. The account must be locked for reading. */
-static bool plan_build(struct plan *p, struct shard *shard, struct account *account, bool is_cheap)
+static bool plan_build(struct plan *p, struct shard *shard, struct account *account)
 {
     struct plan_cache *cache = &shard->delivery->plans;
     struct builder builder = {.shard = shard,
                               .cache = cache,
                               .plan = p,
-                              .is_cheap = is_cheap,
                               .affinity = (enum queue_affinity)shard->options->queue_affinity,
                               .goes_to_routes =
                                   route_permissions_export(shard, account, plan_subject(p))};
@@ -806,6 +796,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         return false;
     plan_limit_batches(p, cache->match_count);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly;
+    if (p->link_count > 0)
+        plan_note_crowds(p, shard, cache);
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
 }
 
@@ -850,7 +842,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
 {
     struct plan_cache *cache = &shard->delivery->plans;
     struct interest_patterns patterns;
-    uint32_t visited = CHEAP_VISITS_MAX;
+    uint32_t visited = FIT_VISITS_MAX;
     bool fits;
 
     if (!p->is_general || shard->delivery->batch.count >= p->mixed_max ||
@@ -863,7 +855,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
         return false;
     account_read(account);
     if (!cache->has_patterns) {
-        uint32_t visited_before = CHEAP_VISITS_MAX;
+        uint32_t visited_before = FIT_VISITS_MAX;
 
         cache->has_patterns = interest_find_patterns(&account->interest, plan_subject(p),
                                                      &cache->patterns, &visited_before);
@@ -910,29 +902,27 @@ static struct plan *find_slot(struct plan_cache *cache, const struct account *ac
     return &pair[1 - last];
 }
 
-/* Builds the plan in the slot <p>, whose subject is set. False when out of memory, or if it is not cheap. Not
- * inlined, to keep find_plan() small. */
+/* Builds the plan in the slot <p>, whose subject is set. False when out of memory. Not inlined, to keep
+ * plan_find() small. */
 __attribute__((noinline)) static bool build_for_payer(struct plan *p, struct shard *shard,
-                                                      struct account *account, bool is_outdated,
-                                                      bool is_cheap)
+                                                      struct account *account, bool is_outdated)
 {
     struct account *payer = shard->step.payer;
     bool is_built;
 
-    if (is_outdated && !is_cheap &&
-        atomic_load(&account->import_change_count) != p->import_change_count)
+    if (is_outdated && atomic_load(&account->import_change_count) != p->import_change_count)
         step_set_payer(shard, plan_payer_of_rebuild(p, shard, account));
     account_make_local(account);
     account_read(account);
-    is_built = plan_build(p, shard, account, is_cheap);
+    is_built = plan_build(p, shard, account);
     account_read_end(account);
     step_count(shard, shard->delivery->plans.visits);
     step_set_payer(shard, payer);
     return is_built;
 }
 
-static struct plan *find_plan(struct shard *shard, struct account *account, struct bytes subject,
-                              struct bytes left_accounts, bool is_cheap)
+struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
+                       struct bytes left_accounts)
 {
     struct plan_cache *cache = &shard->delivery->plans;
     uint32_t hash = bytes_hash(subject);
@@ -953,7 +943,7 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
     bytes_before = plan_bytes(p);
     is_built = (is_found && bytes_equal(plan_left_accounts(p), left_accounts)) ||
                plan_set_subject(p, account, subject, left_accounts, hash);
-    is_built = is_built && build_for_payer(p, shard, account, is_found, is_cheap);
+    is_built = is_built && build_for_payer(p, shard, account, is_found);
     cache->bytes += plan_bytes(p) - bytes_before;
     if (cache->bytes > PLAN_CACHE_BYTES_MAX)
         plan_free_all_except(cache, p);
@@ -963,18 +953,4 @@ static struct plan *find_plan(struct shard *shard, struct account *account, stru
         return NULL;
     }
     return p;
-}
-
-struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
-                       struct bytes left_accounts)
-{
-    return find_plan(shard, account, subject, left_accounts, false);
-}
-
-struct plan *plan_find_cheap(struct shard *shard, struct account *account, struct bytes subject,
-                             struct bytes left_accounts)
-{
-    struct plan *p = find_plan(shard, account, subject, left_accounts, true);
-
-    return p == NULL || p->copies > 0 ? NULL : p;
 }

@@ -138,6 +138,7 @@ struct plan {
     uint64_t plain_shards; /* bit set of other shards with plain subscriptions */
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
+    uint32_t crowd;        /* subscribers behind each link: see plan_note_crowds() */
     uint16_t batch_max;    /* messages */
     uint16_t mixed_max;    /* the same for a batch with several subjects, if <is_general> */
     uint16_t batch_visits; /* to count for each batch (step.h); 0: it has few receivers */
@@ -231,10 +232,6 @@ void plan_cache_clear(struct plan_cache *cache);
 struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
                        struct bytes left_accounts);
 
-/* The same, but NULL if the message would be heavy work (step.h): to find its receivers, or to deliver it. */
-struct plan *plan_find_cheap(struct shard *shard, struct account *account, struct bytes subject,
-                             struct bytes left_accounts);
-
 /* Returns a plan without receivers, for messages whose links another shard has chosen. It searches no interest and
  * takes no lock. Valid until the next call. NULL when out of memory. */
 struct plan *plan_for_links(struct shard *shard, struct account *account, struct bytes subject);
@@ -251,6 +248,13 @@ void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
 #define PLAN_COPIES_MIN 1000 /* fewer deliveries are never heavy work */
 void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
 void plan_limit_batches(struct plan *p, uint32_t match_count);
+
+/* A node delivers all that a route brings, while the messages of other accounts wait behind it. So a publisher must not
+ * get far ahead of a crowd (INTEREST_CROWD_MIN) on another node. It pays in advance: for each plain subscriber with
+ * each message, and for each member of a queue group with each subject. The price is below the real work, and an
+ * account that has the node to itself pays nothing. The first function ends the build of a plan with links. */
+void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cache *cache);
+void plan_charge_crowd(struct shard *shard, uint64_t receivers);
 
 /* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

@@ -4,13 +4,17 @@
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/output/batch.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
 #define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
 #define COPIES_SEEN_BITS 65536
+#define CROWD_NS_A_RECEIVER UINT64_C(10)
+#define CROWD_BATCH_MAX 32768 /* deliveries that are paid at once */
 
 /* If clients receive very many copies of each message, one message is much work. A client is recognized by one bit, so
  * the number of clients is an estimate. */
@@ -64,6 +68,31 @@ void plan_limit_batches(struct plan *p, uint32_t match_count)
         p->batch_max = PLAN_BATCH_MIN;
     else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
         p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
+}
+
+void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cache *cache)
+{
+    uint64_t subscribers = 0;
+    uint64_t members = 0;
+
+    for (uint32_t i = 0; i < cache->match_count; i++) {
+        const struct subscription *sub = cache->matches[i].sub;
+
+        if (cache->matches[i].place == TO_NODES && subscription_weight(sub) >= INTEREST_CROWD_MIN)
+            *(subscription_is_plain(sub) ? &subscribers : &members) += sub->weight;
+    }
+    p->crowd = (uint32_t)(subscribers / p->link_count);
+    if ((uint64_t)p->crowd * p->batch_max > CROWD_BATCH_MAX)
+        p->batch_max = (uint16_t)(1 + CROWD_BATCH_MAX / p->crowd);
+    p->is_general &= members == 0;
+    plan_charge_crowd(shard, members / p->link_count);
+}
+
+void plan_charge_crowd(struct shard *shard, uint64_t receivers)
+{
+    if (receivers > 0 && (shard->delivery->current.rule.plain & TO_NODES) != 0 &&
+        shard->step.payer != NULL && broker_is_shared(shard->broker))
+        step_charge(shard, shard->step.payer, receivers * CROWD_NS_A_RECEIVER);
 }
 
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

@@ -174,8 +174,8 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
         if (is_watched && st == STATUS_OK && !begin_event(p, &event))
             return given_len - waiting_len;
         st = st == STATUS_OK ? handle_event(link, &event, holder) : handle_error(link, st, &in);
-        /* The messages of a route never wait, since they are those of all accounts. */
-        if (st == STATUS_OK && event.kind == ROUTE_MESSAGE && link->account == NULL)
+        if (st == STATUS_OK && event.kind == ROUTE_MESSAGE && link->account == NULL &&
+            !p->shard->step.is_over)
             continue;
         /* TLS begins now. Anybody on the way can have added text behind INFO, which is not encrypted. */
         if (st == STATUS_OK && p->is_in_handshake && in.len > 0)

@@ -263,8 +263,7 @@ static enum status on_route_error(struct route *route, const struct route_event 
     return route->link.is_registered ? STATUS_OK : STATUS_PEER_ERROR;
 }
 
-/* The account is throttled on the other node. Its clients here wait as long, instead of sending messages that would be
- * dropped there. */
+/* The account is throttled on the other node. Its clients here wait as long, so that less work piles up there. */
 static enum status on_route_throttle(struct route *route, const struct route_event *e)
 {
     struct shard *shard = route->peer.shard;

@@ -33,7 +33,6 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     step_end(shard);
     shard->step.sender = p;
     shard->step.blocks_others = p->type == PEER_ROUTE;
-    shard->delivery->vain_searches = 0;
     shard->is_bulk = in.len >= TURN_BULK_BYTES || p->is_in_burst;
     traffic_begin_input(p, now_ns);
     taken = p->kind->input(p, in, holder);

@@ -153,7 +153,7 @@ static void plan_ask(struct value_exchange *x)
     wake(x);
 }
 
-/* Each further drop delays ASK, so an overloaded account or leaf node gets no additional work. */
+/* Each further drop delays ASK, so an overloaded leaf node gets no additional work. */
 static void plan_ask_again(struct value_exchange *x)
 {
     bool is_planned = x->again_ns != 0;
@@ -166,15 +166,10 @@ static void plan_ask_again(struct value_exchange *x)
 void value_exchange_missed(struct link *link, const struct account *account, struct bytes subject)
 {
     const struct link_values *values = &link->values;
-    const struct lane *lane = lane_of(&link->peer);
     struct value_exchange *x = find_exchange(link, account);
 
-    if (subject.len > 0 &&
-        (values->run_count == 0 || values->run_subject != value_subject_digest(subject)))
-        return;
-    if (lane != NULL && lane->shared != NULL)
-        atomic_fetch_or(&lane->shared->missed_accounts, route_queue_account_bit(account));
-    else if (x != NULL && x->option != 0)
+    if (x != NULL && x->option != 0 && values->run_count > 0 &&
+        values->run_subject == value_subject_digest(subject))
         plan_ask_again(x);
 }
 
@@ -869,8 +864,6 @@ void value_exchange_open(struct link *link, const char *server_id)
 
     all->step.act = on_step;
     all->account_changed = follow_account;
-    if (all->missed == NULL) /* lanes read it on other shards */
-        all->missed = value_exchange_missed;
     values->link = link;
     values->author = value_author(server_id);
     values->opened_ns = link->peer.shard->now_ns;

@@ -40,9 +40,8 @@ void value_exchange_options_changed(struct link *link, bool has_new_permissions)
 /* Call it after each write, before route_queue_refill(). It may append values to the outbox. */
 void value_exchange_written(struct link *link);
 
-/* Call it when this node has dropped a message from the link for lack of time or because of a rate limit. If the
- * message had a version, the node asks for the account's values when it has dropped none for a second. An empty
- * <subject> stands for a message with a version that a lane of this route has dropped. */
+/* Call it when this node has dropped a message from the link because of a rate limit. If the message had a version,
+ * the node asks for the account's values when it has dropped none for a second. */
 void value_exchange_missed(struct link *link, const struct account *account, struct bytes subject);
 
 /* A presence_changed_fn, whose argument is the home shard. */

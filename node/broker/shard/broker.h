@@ -168,6 +168,12 @@ static inline void broker_unlock(struct broker *broker)
     account_lock_write_end(&broker->lock);
 }
 
+/* Whether a second account has ever been active on the node. Until then nobody needs protection. Any thread. */
+static inline bool broker_is_shared(const struct broker *broker)
+{
+    return atomic_load(&broker->shared_until_ns) != 0;
+}
+
 /* Whether clients should use other nodes. Any thread. */
 static inline bool broker_is_leaving(const struct broker *broker)
 {

@@ -55,8 +55,7 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
     if (p->type == PEER_CLIENT && report->is_link &&
         (report->account == NULL || report->account == p->kind->account_of(p)))
         max = PACE_TICKS_MAX;
-    else if (p->kind->parallel_count != NULL &&
-             atomic_load(&p->shard->broker->shared_until_ns) == 0)
+    else if (p->kind->parallel_count != NULL && !broker_is_shared(p->shard->broker))
         max = p->kind->parallel_count(p);
     return report->ticks < max ? report->ticks : max;
 }

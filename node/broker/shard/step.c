@@ -104,7 +104,7 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX)
         ordinary_ns = 0;
     ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
-    if (spent_ns <= ordinary_ns ||
+    if (spent_ns <= ordinary_ns || !broker_is_shared(shard->broker) ||
         (!step->blocks_others && shard->now_ns >= atomic_load(&shard->broker->shared_until_ns)))
         return;
     absent_ns = take_sample(shard, now_ns);

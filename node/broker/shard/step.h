@@ -16,8 +16,8 @@
  * The *payer* is the account whose client has sent the input, or has published the message. The time between two
  * readings of the clock is *heavy* if it is much longer than its messages and operations ordinarily take. The payer is
  * charged for heavy time (account/work_budget.h), except for the part in which the thread did not run. An account that
- * is alone on the node is not charged for its own clients' input. Work without a payer, such as the interest of a link,
- * only has to wait for its next step.
+ * is alone on the node is not charged. Work without a payer, such as the interest of a link, only has to wait for its
+ * next step.
  *
  * Threads   The shard's.
  * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or

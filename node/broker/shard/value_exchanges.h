@@ -28,8 +28,6 @@ struct value_exchanges {
     uint64_t begun_number; /* last_values_number() when the current fence began */
     uint64_t ended_number; /* the same for the last one that has ended */
 
-    /* value_exchange_missed(), for modules that cannot include it. It is set when the first link has opened. */
-    void (*missed)(struct link *link, const struct account *account, struct bytes subject);
     /* Set at the same time. Call it when the last_value of one account may have changed, without a reload. */
     void (*account_changed)(struct value_exchanges *all, struct account *account);
 };

@@ -280,7 +280,7 @@ static void limit_unread(struct connection *conn)
     const struct route *link = route_of(conn->peer);
 
     if (link != NULL && (link->lane != NULL || link->lanes != NULL) && !conn->limits_unread &&
-        atomic_load(&conn->worker->shard.broker->shared_until_ns) != 0)
+        broker_is_shared(conn->worker->shard.broker))
         conn->limits_unread =
             tcp_socket_limit_unread_if_full(conn->stream.fd, LANE_UNREAD_BYTES, LANE_ROUND_TRIP_US);
 }

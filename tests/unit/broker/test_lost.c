@@ -261,19 +261,6 @@ static struct expected jetstream_domain(void)
     return (struct expected){"$G", 2};
 }
 
-static struct expected account_throttled(void)
-{
-    static char lines[32 * 20000];
-    size_t len = 0;
-
-    for (int i = 0; i < 20000; i++)
-        len += (size_t)snprintf(lines + len, sizeof lines - len, "SUB > workers %d\r\n", i);
-    say(join(0), lines);
-    for (int i = 0; i < 10; i++)
-        fake_route_sayf(b, "RMSG $G new.%d | workers 0\r\n\r\n", i);
-    return (struct expected){"$G", 9};
-}
-
 static struct expected system_busy(void)
 {
     for (int i = 0; i < SYSTEM_REQUESTS_MAX + 2; i++)
@@ -359,7 +346,6 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_ROUTE_CLOSED] = route_closed,
     [LOSS_ROUTE_DENIED] = route_denied,
     [LOSS_JETSTREAM_DOMAIN] = jetstream_domain,
-    [LOSS_ACCOUNT_THROTTLED] = account_throttled,
     [LOSS_SYSTEM_BUSY] = system_busy,
     [LOSS_OUT_OF_MEMORY] = out_of_memory,
     [LOSS_SHUTDOWN] = node_stops,

@@ -1,4 +1,5 @@
 /* Batches with several subjects, across shards, routes and leaf connections. */
+#include "node/auth/permissions.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
@@ -184,6 +185,30 @@ Test(many_subjects, respect_the_permissions_of_a_client_on_another_shard)
     cr_expect_str_eq(heard(eve), each("MSG", OPEN, "7 "));
     fake_route_say(b, ROUTED);
     cr_expect_str_eq(heard(eve), each("MSG", OPEN, "7 "));
+}
+
+Test(many_subjects, need_one_plan_if_permissions_deny_none_of_them)
+{
+    struct fake_route *b = node_with("b", "");
+    struct client *eve;
+
+    configure(USERS);
+    eve = subscribed(join_as(0, "eve"), "SUB news.* 7\r\n");
+    forget_plans_built();
+    fake_route_say(b, each("RMSG $G", "news.1 news.22 news.3", ""));
+    cr_expect_str_eq(heard(eve), each("MSG", "news.1 news.22 news.3", "7 "));
+    cr_expect_eq(plans_built(0), 1);
+}
+
+Test(many_subjects, are_checked_one_by_one_if_a_person_may_match_an_inbox)
+{
+    const struct permissions person = {.is_personal = true};
+    struct bytes no_queue = bytes_of("", 0);
+
+    cr_expect(permissions_deliver_all(&person, bytes_of_str("news.>"), no_queue));
+    cr_expect_not(permissions_deliver_all(&person, bytes_of_str(">"), no_queue));
+    cr_expect_not(permissions_deliver_all(&person, bytes_of_str("*.a"), no_queue));
+    cr_expect_not(permissions_deliver_all(&person, bytes_of_str("_INBOX.a.>"), no_queue));
 }
 
 Test(many_subjects, respect_the_permissions_of_a_leaf_node)

@@ -540,6 +540,7 @@ Test(tracing, flood_of_small_traces_from_another_node_throttles_their_account)
 
     cluster_open(1);
     b = tracing_node("b");
+    fixture_share();
     fixture.work_ns_a_reading = 100 * CLOCK_NS_A_US;
     for (unsigned i = 0; i < 200; i++)
         fake_route_say(b, with_headers("HMSG $G a", ONLY));

@@ -403,50 +403,6 @@ Test(value_exchange, new_route_permissions_begin_the_exchange_again_in_both_dire
     cr_expect_eq(count_of(text, "LVSYNC $G OFFER\r\n"), 1, "%s", text);
 }
 
-/* Lets the node drop a message from <n>, because it would be more work for a throttled account. */
-static void drop_message(struct fake_route *n, const char *version, const char *subject)
-{
-    struct account *account = &fixture.broker.global;
-    uint64_t before = account->losses.by_reason[LOSS_ACCOUNT_THROTTLED];
-    struct buffer lines;
-
-    buffer_init(&lines, SIZE_MAX);
-    for (int i = 0; i < 20; i++)
-        buffer_put_str(&lines, text_of("RMSG $G crowd.%d | workers 0\r\n\r\n", i));
-    buffer_put_str(&lines, text_of("%sRMSG $G %s 1\r\n1\r\n", version, subject));
-    peer_says(&n->route->peer, buffer_bytes(&lines));
-    buffer_fini(&lines);
-    cr_assert_gt(account->losses.by_reason[LOSS_ACCOUNT_THROTTLED], before);
-}
-
-Test(value_exchange, node_asks_once_after_it_has_dropped_values_of_a_throttled_account)
-{
-    struct fake_route *b;
-    struct buffer lines;
-
-    begin(1, PRICES);
-    buffer_init(&lines, SIZE_MAX);
-    for (int i = 0; i < 20000; i++)
-        buffer_put_str(&lines, text_of("SUB *.* workers %d\r\n", i));
-    say_bytes(join(0), buffer_bytes(&lines));
-    buffer_fini(&lines);
-    b = met_node("b");
-    drop_message(b, "", "news.a");
-    pass(1.1);
-    settle();
-    cr_expect_eq(count_of(fake_route_heard(b), "ASK"), 0, "it was no value");
-    for (int i = 0; i < 3; i++) {
-        drop_message(b, lver("p.a", in(0), DEAD, 1), "p.a");
-        pass(0.6);
-        settle();
-    }
-    cr_expect_str_eq(value_of("p.a"), "");
-    cr_expect_eq(count_of(fake_route_heard(b), "ASK"), 0, "it waits until the drops have ended");
-    pass(0.6);
-    settle();
-    cr_expect_eq(count_of(fake_route_heard(b), "LVSYNC $G ASK\r\n"), 1);
-}
-
 /* --- existing subscriptions ------------------------------------------------------------------- */
 
 Test(value_exchange, value_from_the_home_shard_does_not_follow_a_later_message)

@@ -339,6 +339,7 @@ static struct fake_route *b;
 static void begin_route(void)
 {
     cluster_open(1);
+    fixture_share();
     b = fake_route_dials_in("b");
     subscriber = join(0);
 }
@@ -346,7 +347,7 @@ static void begin_route(void)
 TestSuite(work_budget_of_routes, .init = begin_route, .fini = fixture_close);
 
 /* A route carries the messages of all accounts, so it does not wait for one of them. */
-Test(work_budget_of_routes, messages_that_cause_more_heavy_work_are_dropped)
+Test(work_budget_of_routes, heavy_messages_of_a_throttled_account_are_delivered)
 {
     struct client *stranger = join(0);
 
@@ -356,18 +357,85 @@ Test(work_budget_of_routes, messages_that_cause_more_heavy_work_are_dropped)
     say(stranger, "SUB > 1\r\n");
     for (int i = 0; i < 10; i++)
         fake_route_sayf(b, "RMSG $G new.%d | workers 0\r\n\r\nRMSG OTHER new 0\r\n\r\n", i);
-    cr_expect_eq(received(), 1, "after that, the account is throttled");
-    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_ACCOUNT_THROTTLED], 9);
-    for (int i = 0; i < 10; i++)
-        fake_route_say(b, "RMSG $G new.0 | workers 0\r\n\r\n");
-    cr_expect_eq(received(), 10, "these are no work: the receivers are known");
+    cr_expect_gt(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns), 0);
+    cr_expect_eq(received(), 10);
     cr_expect_eq(strlen(heard(stranger)), 10 * strlen("MSG new 1 0\r\n\r\n"));
-    pass(1);
-    fake_route_say(b, "RMSG $G new.11 | workers 0\r\n\r\n");
-    cr_expect_eq(received(), 1);
 }
 
-/* Otherwise the other node would go on sending messages that are dropped here. */
+Test(work_budget_of_routes, others_are_served_between_the_heavy_messages_of_a_route)
+{
+    struct bytes two =
+        bytes_of_str("RMSG $G new.1 | workers 0\r\n\r\nRMSG $G new.2 | workers 0\r\n\r\n");
+
+    add_members();
+    cr_expect_eq(turn_input(&b->route->peer, two, NULL, fixture.now_ns), two.len / 2);
+    turn_tick(fixture.shards[0], fixture.now_ns);
+    cr_expect_not(b->route->peer.is_suspended, "it does not wait for the account's pause");
+}
+
+/* The other node's PING waits behind its own messages, so it would take this node for dead. */
+Test(work_budget_of_routes, node_pings_while_it_works_through_a_backlog)
+{
+    for (int i = 0; i < 5; i++) {
+        fake_route_heard(b);
+        for (int n = 0; n < 50; n++) {
+            fake_route_say(b, "RMSG $G a 0\r\n\r\n");
+            pass((double)b->route->peer.kind->ping_rules(&b->route->peer).interval_ns / 1e9 / 40);
+        }
+        cr_expect_not_null(strstr(fake_route_heard(b), "PING\r\n"), "interval %d", i);
+    }
+}
+
+Test(work_budget_of_routes, only_natter_nodes_learn_the_size_of_a_crowd)
+{
+    struct fake_route *c = natter_dials_in("c");
+
+    fake_route_heard(b);
+    fake_route_heard(c);
+    for (int i = 0; i < 600; i++)
+        sayf(subscriber, "SUB news %d\r\n", i);
+    for (int i = 0; i < 600; i++)
+        sayf(subscriber, "UNSUB %d\r\n", i);
+    cr_expect_str_eq(fake_route_heard(c), "RS+ $G news\r\nRS+ $G news 256\r\nRS+ $G news 512\r\n"
+                                          "RS+ $G news 256\r\nRS+ $G news\r\nRS- $G news\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "RS+ $G news\r\nRS- $G news\r\n");
+}
+
+/* Announces <interest> at the other node. Returns how many of 500 messages go there at once; all do in the end. */
+static size_t count_sent_at_once(const char *interest)
+{
+    size_t count;
+
+    fake_route_say(b, interest);
+    for (int i = 0; i < 500; i++)
+        add_line("PUB news.%d 0\r\n\r\n", i);
+    say(subscriber, lines);
+    count = count_of(fake_route_heard(b), "RMSG ");
+    pass(1);
+    cr_expect_eq(count + count_of(fake_route_heard(b), "RMSG "), 500);
+    return count;
+}
+
+Test(work_budget_of_routes, publisher_does_not_get_far_ahead_of_a_crowd_on_another_node)
+{
+    cr_expect_lt(count_sent_at_once("RS+ $G news.* 16384\r\n"), 20);
+}
+
+Test(work_budget_of_routes, publisher_does_not_get_far_ahead_of_a_huge_queue_group)
+{
+    cr_expect_lt(count_sent_at_once("RS+ $G news.* workers 20000\r\n"), 20);
+}
+
+Test(work_budget_of_routes, only_account_pays_neither_for_a_crowd_nor_for_routed_messages)
+{
+    atomic_store(&fixture.broker.shared_until_ns, 0);
+    cr_expect_eq(count_sent_at_once("RS+ $G news.* 16384\r\n"), 500);
+    lines_len = 0;
+    add_members();
+    fake_route_say(b, "RMSG $G new.1 | workers 0\r\n\r\n");
+    cr_expect_eq(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns), 0);
+}
+
 Test(work_budget_of_routes, other_node_is_asked_to_throttle_the_account)
 {
     struct fake_route *c = natter_dials_in("c");
@@ -404,19 +472,6 @@ Test(work_budget_of_routes, pause_that_another_node_asks_for_is_logged)
     fixture_keep_log();
     fake_route_say(b, "A- $G 20\r\n");
     cr_expect_not_null(strstr(fixture_log(), "work_us=0 pause_us=20000 pauses=1 of=clients"));
-}
-
-Test(work_budget_of_routes, cheap_messages_arrive_while_the_account_is_throttled)
-{
-    struct client *requester = join(0);
-
-    for (int i = 0; i < MEMBERS; i++)
-        add_line("SUB big workers %d\r\n", i);
-    say(subscriber, lines);
-    say(requester, "SUB _INBOX.1 1\r\n");
-    say(requester, "PUB big 0\r\n\r\n");
-    fake_route_say(b, "RMSG $G _INBOX.1 2\r\nhi\r\n");
-    cr_expect_str_eq(heard(requester), "MSG _INBOX.1 1 2\r\nhi\r\n");
 }
 
 /* Subscriptions of another node are work, too. Clients are served in between, and nothing is lost. */
@@ -587,32 +642,16 @@ Test(measuring, nobody_pays_for_being_preempted)
 Test(measuring, pause_begins_when_the_preempted_work_has_ended)
 {
     cluster_open(1);
+    fixture_share();
     b = fake_route_dials_in("b");
     subscriber = join(0);
     add_members();
     fixture.absent_ns_a_reading = 20 * CLOCK_NS_A_MS;
-    fake_route_say(b, "RMSG $G a | workers 0\r\n\r\nRMSG $G b | workers 0\r\n\r\n");
-    cr_expect_eq(received(), 1);
+    fake_route_say(b, "RMSG $G a | workers 0\r\n\r\n");
+    cr_expect_gt(work_budget_throttled_ns(&fixture.broker.global.work_budget,
+                                          fixture.now_ns + 35 * CLOCK_NS_A_MS),
+                 0);
     cr_expect_lt(heavy_ns_of("$G"), 20 * CLOCK_NS_A_MS);
-}
-
-Test(measuring, pause_lasts_while_heavy_messages_have_piled_up_but_a_second_at_most)
-{
-    cluster_open(1);
-    b = fake_route_dials_in("b");
-    subscriber = join(0);
-    add_members();
-    lines_len = 0;
-    for (int i = 0; i < 20; i++)
-        add_line("RMSG $G a.%d | workers 0\r\n\r\n", i + 1);
-    fake_route_say(b, "RMSG $G a.0 | workers 0\r\n\r\n");
-    for (int i = 0; i < 110; i++) {
-        fake_route_say_bytes(b, bytes_of(lines, lines_len));
-        pass(0.01);
-        if (i == 90)
-            cr_expect_eq(received(), 1);
-    }
-    cr_expect_gt(received(), 0);
 }
 
 Test(measuring, many_ordinary_messages_are_not_heavy)
@@ -662,10 +701,7 @@ Test(measuring, publisher_pays_for_its_request_in_another_account)
     fake_route_say(b, "RMSG SHOP a | _sys_.WEB workers 0\r\n\r\n");
     cr_expect_eq(received(), 1);
     cr_expect_geq(heavy_ns_of("WEB"), MEMBERS * FIXTURE_NS_A_VISIT);
-    fake_route_say(b, "RMSG SHOP b | _sys_.WEB workers 0\r\n\r\n");
-    cr_expect_eq(received(), 0, "the publisher is throttled");
-    fake_route_say(b, "RMSG SHOP c | workers 0\r\n\r\n");
-    cr_expect_eq(received(), 1, "the service is not");
+    cr_expect_eq(heavy_ns_of("SHOP"), 0);
 }
 
 Test(measuring, service_does_not_pay_for_the_subscriptions_of_a_requester)
@@ -688,12 +724,13 @@ Test(measuring, service_does_not_pay_for_the_subscriptions_of_a_requester)
 Test(measuring, service_does_not_pay_for_a_request_from_an_unknown_account)
 {
     cluster_open(1);
+    fixture_share();
     b = natter_dials_in("b");
     subscriber = join(0);
     add_members();
     fake_route_heard(b);
     fake_route_say(b, "HMSG $G a" IMPORTED "HMSG $G b" IMPORTED);
-    cr_expect_eq(received(), 1, "the route is still protected");
+    cr_expect_eq(received(), 2);
     cr_expect_eq(heavy_ns_of("$G"), 0);
     cr_expect_str_eq(fake_route_heard(b), "", "the clients of the other node go on, too");
     say(subscriber, "PING\r\n");
