@@ -179,12 +179,15 @@ bool reload_node(struct node *node)
     client_ports_name_urls(node);
     node_load_tls(node);
     key_sources_load(&node->key_sources, node->workers[0].loop, options->auth);
+    node->cluster_io.cluster.is_reloading = before != NULL;
+    stop_the_world(node, NULL, NULL); /* ends the lanes */
     node_make_accounts(node);
     pressure_choose(&node->pressure, options->max_memory_bytes, node->workers[0].loop);
     /* Deliver messages between shards first, so that clients receive them before they are closed. */
     stop_the_world(node, NULL, NULL);
     apply_options(node);
     loaded_accounts_reload(&node->loaded_accounts);
+    node->cluster_io.cluster.is_reloading = false;
     leaf_io_reload(&node->leaf_io);
     if (before != NULL)
         password_verifier_forget(&node->password_verifier);

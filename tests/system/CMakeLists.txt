@@ -226,8 +226,8 @@ foreach(name auth clients http hub_update system_account system_account_cluster 
 endforeach()
 set(js_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
     ${CMAKE_CURRENT_SOURCE_DIR}/js/run)
-foreach(name auth_callout compression http_limits idle_accounts operator_changes operator_imports operator_logins
-    operator_rules proxy_protocol mqtt_logins redis_logins resolver)
+foreach(name auth_callout compression confirmed_order http_limits idle_accounts joining operator_changes
+    operator_imports operator_logins operator_rules proxy_protocol mqtt_logins redis_logins resolver)
     natter_add_test(system/js/${name} LABELS system clients COMMAND ${js_test} ${name}.test.js)
 endforeach()
 foreach(name cluster compare delivery faults)

@@ -106,6 +106,7 @@ struct cluster {
     size_t interest_lines_max;   /* ROUTE_INTEREST_LINES_MAX; tests use less */
     struct lanes *lanes;         /* see lanes.h */
     _Atomic uint32_t lane_count; /* open lanes; any shard */
+    bool is_reloading;           /* lanes end meanwhile: see lanes_carry() */
     bool ends_lanes;             /* see lanes_leave() */
 
     /* that wait for other nodes: see session/subscriber_count.h */

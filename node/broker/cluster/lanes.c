@@ -164,7 +164,8 @@ struct route *lanes_find_route(const struct cluster *cluster, uint64_t cid)
 
 static bool are_allowed(const struct cluster *cluster)
 {
-    return cluster->home->options->cluster_lanes != LANES_NEVER && !cluster->ends_lanes;
+    return cluster->home->options->cluster_lanes != LANES_NEVER && !cluster->ends_lanes &&
+           !cluster->is_reloading;
 }
 
 static bool has_room(const struct lanes *lanes, enum lane_way way, unsigned sender)
@@ -318,6 +319,12 @@ void lanes_register(struct route *link)
 }
 
 /* --- load ------------------------------------------------------------------------------------- */
+
+bool lanes_carry(const struct broker *broker, const struct account *account)
+{
+    return account != &broker->system && atomic_load(&account->key_rules) == NULL &&
+           !last_values_are_kept(account);
+}
 
 static bool may_send_on_lanes(const struct route *route)
 {

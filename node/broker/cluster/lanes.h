@@ -43,6 +43,11 @@ static inline bool lanes_are_possible(const struct cluster *cluster)
     return cluster->callbacks.lanes.dial != NULL && cluster->home->shard_messages.count > 1;
 }
 
+/* Any shard: whether messages of <account> may use lanes. Lanes overtake each other, and for stored and keyed subjects
+ * the order between publishers counts. The other subjects of such an account keep to the route, too: the messages of
+ * one publisher must stay in order. A reload can change the answer, so it ends all lanes first. */
+bool lanes_carry(const struct broker *broker, const struct account *account);
+
 /* Call these when a route has been registered, and when it closes. The first one may suspend or close it. */
 void lanes_route_opened(struct route *route);
 void lanes_route_closed(struct route *route);

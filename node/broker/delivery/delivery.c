@@ -162,6 +162,7 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
 {
     struct delivery *d = shard->delivery;
 
+    from->unconfirmed_shards |= d->results.receiver_shards;
     if (d->results.receiver_shards != 0 || d->results.least_pending != SIZE_MAX)
         pace_note_input(from, d->results.receiver_shards, d->results.least_pending,
                         &d->results.fastest);

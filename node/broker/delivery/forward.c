@@ -423,7 +423,7 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
         append_to_routes(shard, targets, chain);
         return;
     }
-    if (shard->lanes.count > 0 && d->source.account != &shard->broker->system) {
+    if (shard->lanes.count > 0 && lanes_carry(shard->broker, d->source.account)) {
         rest = send_on_lanes(shard, targets, chain);
         targets = &rest;
         if (rest.count == 0)
@@ -700,7 +700,7 @@ uint32_t forward_to_named(struct shard *shard)
     for (uint32_t i = 0; i < count; i++) {
         struct peer *to = shard_find(shard, d->scratch.targets[i]);
 
-        if (to != NULL && to->type == PEER_ROUTE && d->source.account != &shard->broker->system &&
+        if (to != NULL && to->type == PEER_ROUTE && lanes_carry(shard->broker, d->source.account) &&
             !lanes_note_work(route_of(to), d->current.from_shard,
                              lane_work(all.count, d->batch.payload_bytes))) {
             d->scratch.targets[i] = 0;

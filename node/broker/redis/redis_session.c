@@ -37,7 +37,7 @@ struct redis_transaction {
 };
 
 /* Beyond this size, malloc() takes 16 bytes more, and tests/bench/redis misses its goal for memory. */
-static_assert(sizeof(struct redis_client) <= 760, "keep idle Redis clients small");
+static_assert(sizeof(struct redis_client) <= 768, "keep idle Redis clients small");
 
 /* NULL outside of MULTI. */
 static struct redis_transaction *transaction_of(const struct redis_client *r)

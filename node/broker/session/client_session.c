@@ -470,6 +470,7 @@ static enum status on_ping(struct client *c, const struct event *e, struct block
 {
     (void)e;
     (void)holder;
+    c->peer.shard->confirms = true;
     held_pongs_answer(c);
     return STATUS_OK;
 }
@@ -613,7 +614,7 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
             reject_operation(p, st);
         if (p->shard->step.is_over)
             client_session_yield(c);
-        if (p->is_suspended || p->has_delaying_limit != has_delaying_limit || p->awaited_shards > 0)
+        if (p->is_suspended || p->has_delaying_limit != has_delaying_limit || peer_is_ending(p))
             break;
     }
     return in;
@@ -643,6 +644,7 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     struct client *c = client_of(p);
     size_t taken_len = in.len - process_input(c, in, holder).len;
 
+    p->shard->confirms |= c->verbose;
     client_session_end_input(c);
     return taken_len;
 }

@@ -35,6 +35,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     shard->step.blocks_others = p->type == PEER_ROUTE;
     shard->is_bulk = in.len >= TURN_BULK_BYTES || p->is_in_burst;
     traffic_begin_input(p, now_ns);
+    shard->confirms = false;
     taken = p->kind->input(p, in, holder);
     delivery_flush(shard);
     /* If each message takes a whole step, its receivers would otherwise be written before the next one. */
@@ -42,6 +43,8 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     step_end(shard);
     shard->is_bulk = false;
     delivery_note_receivers(shard, p);
+    if (shard->confirms)
+        peer_await_deliveries(p);
     if (p->in_msgs != msgs_before)
         p->active_ns = now_ns;
     shard->stats.in_msgs += p->in_msgs - msgs_before;

@@ -256,32 +256,44 @@ void peer_close(struct peer *p, enum status why)
         lost_drop_output(p);
 }
 
-void peer_close_in_order(struct peer *p, enum status why)
+/* Asks the other <shards> for an answer, which follows all records in both directions. */
+static void send_fences(struct peer *p, uint64_t shards)
 {
-    struct shard *shard = p->shard;
-    uint64_t used_shards = atomic_load(&shard->broker->used_shards);
+    struct client_ref ref = {.cid = p->cid, .shard = p->shard->index};
 
-    if (p->is_closing || p->awaited_shards > 0)
-        return;
-    p->status = why;
-    for (unsigned to = 0; to < shard->shard_messages.count; to++) {
-        /* Waking a shard is expensive. There is nothing to wait for without interest, or from a shard without peers. */
-        if (to == shard->index || !p->kind->has_interest(p) || (used_shards >> to & 1) == 0)
-            continue;
-        if (shard_messages_send_fence(shard, to,
-                                      &(struct client_ref){.cid = p->cid, .shard = shard->index}))
+    for (shards &= ~(UINT64_C(1) << ref.shard); shards != 0; shards &= shards - 1) {
+        if (shard_messages_send_fence(p->shard, (unsigned)__builtin_ctzll(shards), &ref))
             p->awaited_shards++;
     }
+}
+
+void peer_close_in_order(struct peer *p, enum status why)
+{
+    if (peer_is_ending(p))
+        return;
+    p->status = why;
+    /* Waking a shard is expensive. There is nothing to wait for without interest, or from a shard without peers. */
+    if (p->kind->has_interest(p))
+        send_fences(p, atomic_load(&p->shard->broker->used_shards));
     if (p->awaited_shards == 0)
         peer_close(p, why);
     else
         peer_mark_dirty(p); /* so that the runtime stops reading */
 }
 
+void peer_await_deliveries(struct peer *p)
+{
+    send_fences(p, p->unconfirmed_shards);
+    p->unconfirmed_shards = 0;
+}
+
 void peer_note_fence_answer(struct peer *p)
 {
-    if (p->awaited_shards > 0 && --p->awaited_shards == 0)
+    if (p->awaited_shards == 0 || --p->awaited_shards > 0)
+        return;
+    if (peer_is_ending(p))
         peer_close(p, p->status);
+    peer_mark_dirty(p);
 }
 
 /* --- creation and removal -------------------------------------------------------------------- */

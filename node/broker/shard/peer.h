@@ -144,7 +144,7 @@ struct peer {
     bool echo;                 /* its own messages are delivered to its own subscriptions */
     bool allows_responses;     /* client with allow_responses: see permission_cache.h */
     bool headers;              /* supports headers, as negotiated */
-    uint8_t awaited_shards;    /* shards that peer_close_in_order() is waiting for */
+    uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
     uint8_t final_reads;       /* since a deadline has passed; its socket is read once more */
     uint32_t last_plan_serial; /* of the last plan that includes it */
     uint64_t out_msgs;
@@ -173,9 +173,10 @@ struct peer {
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;
-    uint64_t receiver_cid;    /* cid of a recent receiver of its messages; 0: none */
-    uint64_t receiver_shards; /* that received its last messages, one bit each */
-    uint64_t shards_behind;   /* those where all receivers are behind */
+    uint64_t receiver_cid;       /* cid of a recent receiver of its messages; 0: none */
+    uint64_t receiver_shards;    /* that received its last messages, one bit each */
+    uint64_t unconfirmed_shards; /* that received any since peer_await_deliveries() */
+    uint64_t shards_behind;      /* where all receivers of its last messages are behind */
 
     uint64_t cid;
     enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
@@ -278,9 +279,12 @@ static inline void peer_refill(struct peer *p, enum refill how)
         p->kind->refill(p, how);
 }
 
-/* Returns how many bytes of its outbox the runtime may write now. leaf_move.h and held_pongs.h hold back the rest. */
+/* Returns how many bytes of its outbox the runtime may write now. leaf_move.h, held_pongs.h and
+ * peer_await_deliveries() hold back the rest. */
 static inline size_t peer_writable(struct peer *p)
 {
+    if (p->awaited_shards > 0 && !p->is_closing)
+        return 0;
     if (!p->is_held)
         return p->outbox.pending;
     return p->kind->writable == NULL ? 0 : p->kind->writable(p, 0);
@@ -307,7 +311,12 @@ bool peer_may_read_on(enum status why);
  * then the runtime stops reading from it. */
 void peer_close_in_order(struct peer *p, enum status why);
 
-/* Call this when a shard has answered peer_close_in_order(). */
+/* Call this after an input whose answers confirm messages. The runtime neither writes to the peer nor reads from it
+ * until the other shards have delivered its messages. So no message that is published after the confirmation, on any
+ * shard, can overtake them. Does not wait if they went to no other shard, or if memory runs out. */
+void peer_await_deliveries(struct peer *p);
+
+/* Call this when a shard has answered one of these two functions. */
 void peer_note_fence_answer(struct peer *p);
 
 static inline bool peer_is_closing(const struct peer *p)
@@ -318,7 +327,7 @@ static inline bool peer_is_closing(const struct peer *p)
 /* Whether to stop reading from it: it is closing, or waits to close in order. */
 static inline bool peer_is_ending(const struct peer *p)
 {
-    return p->is_closing || p->awaited_shards > 0;
+    return p->is_closing || p->status != STATUS_OK;
 }
 
 /* Queues a copy of protocol text. Does nothing if the peer is closing. */

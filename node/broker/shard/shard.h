@@ -115,6 +115,7 @@ struct shard {
     struct peer_queue gathering; /* peers that join <unwritten> at <gathered_ns> */
     uint64_t gathered_ns;
     bool is_bulk;            /* the current input comes from a publisher that sends very much */
+    bool confirms;           /* its answers confirm messages: see peer_await_deliveries() */
     struct outbox discarded; /* see shard_discard() */
     struct closed_clients *closed_clients; /* part of struct delivery */
     struct info_broadcast info_broadcast;

@@ -73,6 +73,8 @@ static int wanted_events(const struct connection *conn)
 {
     if (conn->handshake != NULL)
         return handshake_wanted_events(conn);
+    if (conn->peer->awaited_shards > 0)
+        return 0;
     return (accepts_input(conn) ? EV_READ : 0) | (conn->peer->blocked_ns != 0 ? EV_WRITE : 0);
 }
 
@@ -416,7 +418,7 @@ bool connection_flush(struct connection *conn)
 {
     struct peer *p = conn->peer;
 
-    if (conn->was_suspended && !p->is_suspended && !peer_is_closing(p))
+    if (conn->was_suspended && !p->is_suspended && !peer_is_closing(p) && p->awaited_shards == 0)
         input_resume(conn);
     if (conn->handshake != NULL)
         handshake_flush(conn);

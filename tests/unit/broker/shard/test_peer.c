@@ -137,3 +137,33 @@ Test(peer, closing_waits_only_for_shards_that_have_had_peers)
     cr_expect(peer_is_closing(&other->peer));
     fixture.is_still = false;
 }
+
+Test(peer, confirmations_of_one_input_share_one_wait_for_the_other_shard)
+{
+    struct client *other = join(1);
+
+    say(other, "SUB a 1\r\n");
+    fixture.is_still = true;
+    say(a, "PUB a 0\r\n\r\n");
+    cr_expect_eq(a->peer.awaited_shards, 0, "a plain message waits for nothing");
+    say(a, "PING\r\nPUB a 0\r\n\r\nPING\r\n");
+    cr_expect_eq(a->peer.awaited_shards, 1);
+    cr_expect_str_eq(heard(a), "");
+    fixture_carry();
+    cr_expect_eq(count_of(heard(other), "MSG a"), 2);
+    cr_expect_eq(count_of(heard(a), "PONG"), 2);
+    say(a, "PUB nobody 0\r\n\r\nPING\r\n");
+    cr_expect_str_eq(heard(a), "PONG\r\n", "no other shard has a message of this client");
+}
+
+Test(peer, client_that_closes_during_that_wait_gets_its_confirmation)
+{
+    say(join(1), "SUB a 1\r\n");
+    fixture.is_still = true;
+    say(a, "PUB a 0\r\n\r\nPING\r\n");
+    peer_close_in_order(&a->peer, STATUS_PEER_CLOSED);
+    cr_expect_not(peer_is_closing(&a->peer));
+    fixture_carry();
+    cr_expect(peer_is_closing(&a->peer));
+    cr_expect_eq(count_of(heard(a), "PONG"), 1);
+}
