@@ -205,10 +205,16 @@ void node_sync_tick(struct cluster *cluster, uint64_t now_ns)
         return;
     cluster->node_sync.due_ns = 0;
     introducer = gossip_find_introducer(cluster, NULL);
-    if (introducer == NULL)
-        return;
     ours = known_nodes(cluster);
-    if (ours.items != NULL)
+    if (ours.items == NULL)
+        return;
+    if (introducer != NULL)
         send_digest(&ours, introducer);
+    /* The introducer may be as new as this node, and know as little. Ready nodes know the missing ones. */
+    for (struct route *r = cluster->routes; r != NULL && !cluster->admission.is_ready;
+         r = r->next) {
+        if (cluster->admission.meet_until_ns != 0 && r->is_accepted && r->info.ready_nodes > 0)
+            send_nodes(&ours, r);
+    }
     free(ours.items);
 }
