@@ -108,9 +108,29 @@ static bool listen_on_port(struct client_port *port)
                        (int)options.port, client_protocols[port->kind].label))
         return false;
     port->node->broker.ports[port->kind] = (uint16_t)listener_port(port->acceptor.listener);
-    acceptor_serve(&port->acceptor, open_on_worker, port);
     acceptor_reserve_files(&port->acceptor);
     return true;
+}
+
+/* Runs after each turn until the node is ready: see client_ports_open(). */
+static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int events)
+{
+    struct node *node = watcher->data;
+    const struct cluster *cluster = node->broker.cluster;
+    bool is_ready = cluster == NULL || cluster->admission.is_ready;
+
+    (void)events;
+    atomic_store(&node->broker.is_joining, !is_ready);
+    if (is_ready)
+        ev_prepare_stop(loop, watcher);
+    else if (!admission_is_alone(&cluster->admission))
+        return;
+    for (int kind = 0; kind < PORT_KINDS; kind++) {
+        struct client_port *port = &node->client_ports[kind];
+
+        if (port->acceptor.listener != NULL && port->acceptor.accept == NULL)
+            acceptor_serve(&port->acceptor, open_on_worker, port);
+    }
 }
 
 /* --- TLS --------------------------------------------------------------------------------------- */
@@ -224,6 +244,10 @@ bool client_ports_open(struct node *node)
             return false;
     }
     client_ports_name_urls(node);
+    ev_prepare_init(&node->joining, follow_admission);
+    ev_set_priority(&node->joining, EV_MINPRI);
+    node->joining.data = node;
+    ev_prepare_start(node->workers[0].loop, &node->joining);
     return true;
 }
 

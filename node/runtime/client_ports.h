@@ -29,7 +29,11 @@ struct client_port {
 void client_ports_init(struct node *node);
 void client_ports_fini(struct node *node); /* call client_ports_close() first */
 
-/* Listens on all configured ports. False on failure, which is logged. */
+/* Listens on all configured ports. False on failure, which is logged.
+ *
+ * The messages of a node that is still joining its cluster would reach no other node. So connections wait in the kernel
+ * until the node is ready (admission.h). If it cannot join, they are refused with STATUS_NOT_JOINED instead. Only the
+ * NATS port serves clients then, as that of nats-server does. */
 bool client_ports_open(struct node *node);
 
 /* Stops listening. A second call does nothing. */

@@ -48,6 +48,7 @@ struct node {
     struct resolver_io resolver_io;
     struct worker *workers;
     unsigned worker_count;
+    ev_prepare joining; /* see client_ports_open() */
     struct client_port client_ports[PORT_KINDS];
     struct file_watch tls_watch;
     struct interfaces_watch addresses;

@@ -24,12 +24,13 @@
 
 /* The answers of all addresses so far. */
 struct tally {
-    bool is_pending;             /* some have not answered yet */
-    uint32_t accepted;           /* nodes that accept this one */
-    uint32_t accepted_by_ready;  /* those of them that serve clients */
-    int64_t ready_nodes;         /* the highest number that these have reported; 0: none has */
-    uint64_t meet_until_ns;      /* how long to wait for routes to that many */
-    uint32_t refused;            /* nodes that refuse it */
+    bool is_pending;            /* some have not answered yet */
+    uint32_t accepted;          /* nodes that accept this one */
+    uint32_t accepted_by_ready; /* those of them that serve clients */
+    int64_t ready_nodes;        /* the highest number that these have reported; 0: none has */
+    uint64_t meet_until_ns; /* how long to wait for routes to that many, and for their interest */
+    bool lacks_interest;    /* of some of them: see admission_accept() */
+    uint32_t refused;       /* nodes that refuse it */
     uint32_t refused_by_ready;   /* those of them that serve clients */
     uint32_t refused_by_unknown; /* those of them that have not said whether they do */
     bool is_silent;              /* there may be nodes that do not answer */
@@ -161,6 +162,7 @@ static void count_route(struct tally *tally, const struct route *route)
     if (route->info.unready)
         return;
     tally->accepted_by_ready += is_first_route(route);
+    tally->lacks_interest |= route->link.pongs == 0;
     if (route->info.ready_nodes > tally->ready_nodes)
         tally->ready_nodes = route->info.ready_nodes;
     if (route->registered_ns + ADMISSION_MEET_NS > tally->meet_until_ns)
@@ -272,14 +274,15 @@ static void check_wait(struct cluster *cluster, uint64_t now_ns)
 
 static void set_deadlines(struct admission *admission, const struct tally *tally, uint64_t now_ns)
 {
-    admission->meet_until_ns = lacks_ready_nodes(tally) ? tally->meet_until_ns : 0;
+    admission->meet_until_ns =
+        lacks_ready_nodes(tally) || tally->lacks_interest ? tally->meet_until_ns : 0;
     if (count_vetoes(tally) != 1 || tally->accepted == 0 || tally->is_refused_by_lookupd)
         admission->overrule_ns = UINT64_MAX;
     else if (admission->overrule_ns == UINT64_MAX)
         admission->overrule_ns = now_ns + ADMISSION_OVERRULE_NS;
 }
 
-static bool is_alone(const struct admission *admission)
+bool admission_is_alone(const struct admission *admission)
 {
     return admission->state != ADMISSION_TRYING && admission->state != ADMISSION_ACCEPTED;
 }
@@ -292,14 +295,14 @@ static void log_state(struct admission *admission, const struct tally *tally, ui
                                           [ADMISSION_UNLISTED] = UNLISTED_REASON,
                                           [ADMISSION_UNREACHABLE] = UNREACHABLE_REASON};
 
-    if (is_alone(admission) && now_ns >= admission->log_due_ns) {
+    if (admission_is_alone(admission) && now_ns >= admission->log_due_ns) {
         log_event(LOG_WARN, "cluster.alone",
                   "gets_clients=%s accepted_by=%u refused_by=%u reason=\"%s\"",
                   admission->is_ready ? "yes" : "no", tally->accepted, tally->refused,
                   reasons[admission->state]);
         admission->logged = admission->state;
         admission->log_due_ns = now_ns + ADMISSION_LOG_NS;
-    } else if (!is_alone(admission) && admission->logged != ADMISSION_TRYING) {
+    } else if (!admission_is_alone(admission) && admission->logged != ADMISSION_TRYING) {
         log_event(LOG_INFO, "cluster.alone_over", "accepted_by=%u", tally->accepted);
         admission->logged = ADMISSION_TRYING;
     }
@@ -387,7 +390,7 @@ uint64_t admission_due_ns(const struct cluster *cluster)
         due = min_u64(due, admission->meet_until_ns);
     if (!admission->is_ready && cluster->home->now_ns < admission->overrule_ns)
         due = min_u64(due, admission->overrule_ns);
-    if (is_alone(admission))
+    if (admission_is_alone(admission))
         due = min_u64(due, admission->log_due_ns);
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
         if (r->link.is_registered && !r->is_accepted)
@@ -429,6 +432,8 @@ void admission_accept(struct route *route)
     struct dial_target *t = NULL;
 
     route->is_accepted = true;
+    if (!route->cluster->admission.is_ready && !route->is_lookupd)
+        keepalive_ping(&route->peer); /* the PONG follows all interest */
     cluster_end_outage(route->cluster, route);
     route->cluster->client_urls_are_old |=
         route->link.is_dialled && gossip_clients_need(route->cluster, route);

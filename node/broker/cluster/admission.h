@@ -14,7 +14,8 @@
  * Only answers to this node's own attempts count. Somebody who connects to it and fails to log in changes nothing.
  *
  * Ready nodes say how many ready nodes their cluster has. A new node that has routes to fewer waits for the others, for
- * up to ADMISSION_MEET_NS: it may not have been introduced yet to one that refuses it.
+ * up to ADMISSION_MEET_NS: it may not have been introduced yet to one that refuses it. It waits as long for all their
+ * interest, without which its first messages would not reach them.
  *
  * A node whose TLS does not fit refuses without INFO. It counts as ready, unless the new node has routes to all ready
  * nodes of the cluster.
@@ -101,6 +102,9 @@ void admission_hear(const struct route *route);
 /* The other side of a registered route has accepted it. INFO does not prove that: a node sends its own before it checks
  * the password. Logs that the other side has joined. */
 void admission_accept(struct route *route);
+
+/* Whether the node has tried to join, and others refuse it or do not answer. */
+bool admission_is_alone(const struct admission *admission);
 
 /* Returns a word for why the node is alone, for metrics; "" if it is not. */
 const char *admission_reason(enum admission_state state);

@@ -33,6 +33,7 @@ static enum mqtt_code code_of(enum status st, bool is_connected)
     case STATUS_TOO_MANY_CONNECTIONS:
     case STATUS_ACCOUNT_FULL:
     case STATUS_VERIFIER_FULL:
+    case STATUS_NOT_JOINED:
     case STATUS_NO_SUBSCRIPTIONS_LEFT:
         return is_connected ? MQTT_QUOTA_EXCEEDED : MQTT_UNAVAILABLE;
     case STATUS_STALE:

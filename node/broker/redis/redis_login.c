@@ -28,6 +28,8 @@ void redis_send_error(struct peer *p, enum status st)
         redis_client_of(p)->login_state |= IS_OTHER_USER;
     else if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL)
         resp_put_error(&out, "ERR max number of clients reached");
+    else if (st == STATUS_NOT_JOINED)
+        resp_put_error(&out, "LOADING the node has not joined its cluster");
     else if (st == STATUS_NOT_AUTHORIZED && client_of(p)->login.has_failed)
         resp_put_error(&out, WRONGPASS);
     if (out.len > 0) /* otherwise a client would take the text for the answer to its next command */

@@ -452,6 +452,8 @@ static enum status on_connect(struct client *c, const struct event *e, struct bl
     (void)holder;
     estimate_rtt(&c->peer);
     c->peer.active_ns = c->peer.shard->now_ns;
+    if (c->port_kind != PORT_NATS && atomic_load(&c->peer.shard->broker->is_joining))
+        st = STATUS_NOT_JOINED;
     if (st == STATUS_OK)
         st = apply_connect_options(c);
     if (st == STATUS_OK)
@@ -753,6 +755,9 @@ struct client *client_session_begin(const struct peer_setup *setup)
     }
     if (client_moves_is_returning(c))
         st = STATUS_KICKED;
+    else if (client_protocols[c->port_kind].has_own_protocol &&
+             atomic_load(&setup->shard->broker->is_joining))
+        st = STATUS_NOT_JOINED;
     else if (c->peer.kind->info_changed != NULL)
         client_send_info(c);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",

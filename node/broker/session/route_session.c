@@ -239,6 +239,8 @@ static bool delay_pong(struct link *link)
 
     if (!route_is_natter(route))
         return false;
+    if (route->info.unready) /* the PONG tells it that it has all interest: see admission.h */
+        peer_refill(&route->peer, REFILL_ALL);
     route_queue_ping(&route->queue, &route->peer);
     return true;
 }
@@ -301,6 +303,9 @@ static enum status on_route_other(struct link *link, const struct route_event *e
         return on_route_info(route, e);
     case ROUTE_ERROR:
         return on_route_error(route, e);
+    case ROUTE_PONG:
+        route->cluster->has_changed |= !route->cluster->admission.is_ready;
+        return STATUS_OK;
     case ROUTE_JOB:
     case ROUTE_WORK_QUEUE:
         return on_route_work(route, e);

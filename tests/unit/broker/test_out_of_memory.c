@@ -549,6 +549,7 @@ static void expect_cluster_works(void)
     fake_route_introduces_itself(y);
     cr_expect_eq(count_of(fake_route_heard(y), "RS+ $G after.all\r\n"), 1);
     fake_route_say(y, "RS+ $G there\r\nRMSG $G after.all 2\r\nhi\r\n");
+    fake_route_heard(y);
     say(a, "PUB there 2\r\nho\r\n");
     cr_expect_eq(count_of(heard(a), "MSG after.all 1 2\r\nhi\r\n"), 1);
     cr_expect_str_eq(fake_route_heard(y), "RMSG $G there 2\r\nho\r\n");

@@ -71,10 +71,10 @@ static struct fake_route *reached(const char *name, const char *more)
     return n;
 }
 
-/* A node that accepts the route sends its interest. */
+/* A node that accepts the route sends its interest, and answers the PING for that. */
 static void send_interest(struct fake_route *n)
 {
-    fake_route_say(n, "RS+ $SYS $SYS.REQ.SERVER.PING\r\n");
+    fake_route_say(n, "RS+ $SYS $SYS.REQ.SERVER.PING\r\nPONG\r\n");
     pass(0.001);
 }
 
@@ -447,4 +447,19 @@ Test(admission, clients_are_not_told_about_a_node_that_is_not_ready)
     b->more = "";
     fake_route_say(b, info_of(b));
     cr_expect_eq(count_of(heard(a), "10.0.0.2:4222"), 1);
+}
+
+Test(admission, node_is_ready_only_when_it_has_all_interest_of_the_others)
+{
+    struct fake_route *b;
+
+    open_with_nodes("b", NULL, NULL);
+    b = reached("b", "");
+    fake_route_heard(b);
+    fake_route_say(b, "RS+ $G first\r\n");
+    pass(0.5);
+    cr_expect_not(is_ready());
+    cr_expect_str_eq(fake_route_heard(b), "PING\r\n");
+    fake_route_say(b, "RS+ $G last\r\nPONG\r\n");
+    cr_expect(is_ready());
 }

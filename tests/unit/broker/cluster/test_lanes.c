@@ -345,7 +345,7 @@ Test(lanes, node_that_stops_ends_its_lanes_and_waits_for_those_of_others)
     cr_assert(cluster_is_flushed(&test_cluster));
 }
 
-Test(lanes, last_values_have_their_versions_on_a_lane_and_their_fences_cover_it)
+Test(lanes, account_with_last_values_keeps_to_the_route)
 {
     struct fake_route *lane = open_outgoing();
 
@@ -353,7 +353,8 @@ Test(lanes, last_values_have_their_versions_on_a_lane_and_their_fences_cover_it)
     pass(0.01);
     cr_assert_not_null(strstr(fake_route_heard(b), "LANE FENCE\r\nPING\r\n"));
     say(publisher, "PUB out 1\r\n1\r\n");
-    cr_assert_not_null(strstr(fake_route_heard(lane), " 1\r\nLVSYNC $G AT "));
+    cr_assert_not_null(strstr(fake_route_heard(b), " 1\r\nLVSYNC $G AT "));
+    cr_assert_str_eq(fake_route_heard(lane), "");
 }
 
 /* The sending node has its own connection to the hub, whose plain subscribers would get the message twice. */

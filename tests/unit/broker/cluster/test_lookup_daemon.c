@@ -443,6 +443,7 @@ Test(lookup_daemon, losing_it_does_not_affect_nodes)
     struct client *a = join(0);
 
     fake_route_say(b, "RS+ $G foo\r\n");
+    fake_route_heard(b);
     fake_route_leaves(l);
     cr_expect_eq(test_cluster.lookupd_count, 0);
     cr_expect_eq(test_cluster.registered_count, 1);

@@ -1,0 +1,48 @@
+'use strict';
+// A node that has not joined its cluster confirms no message, since that would reach no other node.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const net = require('node:net');
+const mqtt = require('../mqtt.js');
+const resp = require('../resp.js');
+const { until } = require('../support.js');
+const { dial, listen, startMember } = require('./ports.js');
+
+const post = (node) => fetch(`http://127.0.0.1:${node.websocketPort}/publish/news`, { method: 'POST', body: 'hello' });
+
+// Returns a server that passes its connections on to <port> after a while.
+async function slowWayTo(t, port) {
+    const proxy = net.createServer((near) => setTimeout(() => {
+        near.on('error', () => {}).pipe(dial(port)).on('error', () => {}).pipe(near);
+    }, 500));
+    await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    t.after(() => proxy.close());
+    return proxy;
+}
+
+it('lets its first client wait until it has all interest of the other node', async (t) => {
+    const patience = 'authorization { timeout: 45 }';
+    const old = await startMember(t, '', [], patience);
+    const subscriber = listen(dial(old.port));
+    const others = Array.from({ length: 200_000 }, (_, i) => `SUB user.${i}.orders ${i}\r\n`).join('');
+    subscriber.write(`CONNECT {"verbose":false}\r\nSUB news first\r\n${others}PING\r\n`); // the oldest is sent last
+    await subscriber.hears(/PONG/);
+
+    const node = await startMember(t, '', [(await slowWayTo(t, old.clusterPort)).address().port], patience);
+    assert.equal((await post(node)).status, 204);
+    await subscriber.hears(/MSG news first 5/);
+});
+
+it('refuses HTTP, Redis and MQTT while the cluster refuses it, and serves them afterwards', async (t) => {
+    const old = await startMember(t, '', [], 'authorization { user: a, password: right }');
+    const node = await startMember(t, '', [old.clusterPort], 'authorization { user: a, password: wrong }');
+    const response = await post(node);
+    assert.equal(response.status, 503);
+    assert.match(await response.text(), /Cluster Not Joined/);
+    assert.match(await (await resp.connect(node.redisPort)).closed(), /^-LOADING/);
+    await assert.rejects(mqtt.connect(node.mqttPort), /code 3/);
+
+    await old.kill(); // now it is the first node
+    await until(async () => (await post(node)).status === 204);
+});
