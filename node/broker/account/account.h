@@ -186,7 +186,6 @@ struct account {
     struct account_lock lock;
 
     struct work_budget work_budget;
-    struct work_budget link_budget;
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
     /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept while memory
      * is short */

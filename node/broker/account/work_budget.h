@@ -9,9 +9,6 @@
  *     delivery_publish_routed()    delivers, since other accounts need the route, and asks the other node to
  *                                  throttle the account, too
  *
- * An account has a second budget, <link_budget>, for requests that another server has imported into it from an unknown
- * account. Its pauses stop only the leaf connections that send such requests.
- *
  * Threads   any */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_WORK_BUDGET_H
 #define NATTER_NODE_BROKER_ACCOUNT_WORK_BUDGET_H

@@ -3,7 +3,6 @@
 #include "lib/base/clock.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
-#include "lib/nats/request_info.h"
 #include "node/broker/account/account.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/replay.h"
@@ -225,37 +224,22 @@ static struct account *payer_of_import(const struct shard *shard, const struct s
     return service_import_first_account(shard, from->left_accounts);
 }
 
-/* Whether a message from a link is a request from another account, which it does not name as a left account: it has
- * crossed a leaf connection or a nats-server. Anybody can write the header, so the account in it does not pay. */
-static inline bool is_imported_elsewhere(const struct source *from, const struct event *m)
-{
-    static const char name[] = "\n" REQUEST_INFO_HEADER ":";
-
-    return m->header_len > 0 && from->left_accounts.len == 0 &&
-           memmem(m->payload.data, m->header_len, name, sizeof name - 1) != NULL;
-}
-
 /* Notes that this shard is needed for an account whose client is elsewhere, and lets the publisher's account pay from
  * now on. <m>: the first message, if a link has just counted it; otherwise NULL. */
 static inline void begin_work_for(struct shard *shard, const struct source *from,
-                                  struct bytes subject, const struct event *m,
-                                  bool is_paid_by_links)
+                                  struct bytes subject, const struct event *m)
 {
     struct account *payer =
         from->left_accounts.len == 0 ? from->account : payer_of_import(shard, from, subject);
-    struct account *link_payer = is_paid_by_links ? payer : NULL;
 
     if (from->account != &shard->broker->system)
         flows_note(&shard->ready, FLOW_ACCOUNTS + from->account->index, shard->now_ns);
-    if (payer == shard->step.payer && link_payer == shard->step.link_payer)
+    if (payer == shard->step.payer)
         return;
     if (m != NULL)
         step_excuse_parsing(shard, subject.len + m->reply.len + from->queues.len + m->header_len);
     delivery_flush(shard);
-    if (payer == shard->step.payer)
-        step_read_clock(shard); /* only the budget changes */
     step_set_payer(shard, payer);
-    shard->step.link_payer = link_payer;
     shard->step.ordinary_ns += step_ordinary_ns(1, m == NULL ? 0 : m->payload.len);
 }
 
@@ -320,10 +304,9 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     return open_batch(shard, copy, subject, holder, from->kind == SOURCE_SHARD_LINKS);
 }
 
-void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject,
-                         bool is_paid_by_links)
+void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject)
 {
-    begin_work_for(shard, from, subject, NULL, is_paid_by_links);
+    begin_work_for(shard, from, subject, NULL);
 }
 
 bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,
@@ -537,7 +520,7 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
 #define ASKED_PAUSE_MIN_NS (10 * CLOCK_NS_A_MS)
 
 /* A route cannot wait for one account. So if the payer of its message is throttled, asks the other node to throttle the
- * account's clients, and again after half of that pause. These clients are not the cause if its links pay. */
+ * account's clients, and again after half of that pause. */
 static void ask_to_throttle(struct route *route)
 {
     struct shard *shard = route->peer.shard;
@@ -546,7 +529,7 @@ static void ask_to_throttle(struct route *route)
     struct work_budget *budget;
     uint64_t pause_ns;
 
-    if (payer == NULL || payer == shard->step.link_payer)
+    if (payer == NULL)
         return;
     budget = &payer->work_budget;
     pause_ns = work_budget_throttled_ns(budget, step_now_ns(shard));
@@ -688,8 +671,7 @@ static bool continues_mixed(struct delivery *d, const struct account *account,
     const struct event *m = &event->message;
 
     if (!has_subject_before_tail(m) || !has_same_source(&d->source, account, kind, event) ||
-        d->source.stored_subject.len > 0 || d->shard->step.link_payer != NULL ||
-        is_imported_elsewhere(&d->source, m))
+        d->source.stored_subject.len > 0)
         return false;
     return bytes_equal(d->current.subject, m->subject) || continue_batch(d, m);
 }
@@ -705,7 +687,6 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
     struct delivery *d = peer->shard->delivery;
     struct source from;
     const struct mappings *mappings = NULL;
-    bool is_imported;
 
     if (d->current.plan != NULL && d->current.plan->is_general &&
         continues_mixed(d, account, kind, event))
@@ -721,10 +702,7 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
         return false;
     }
     from.left_accounts = take_left_accounts(peer, &from.queues);
-    is_imported = is_imported_elsewhere(&from, m);
-    if (is_imported)
-        link_of(peer)->sends_imports = true;
-    begin_work_for(peer->shard, &from, m->subject, m, is_imported);
+    begin_work_for(peer->shard, &from, m->subject, m);
     note_reroutes(&from);
     if (peer->type == PEER_LEAF) {
         from.origin = link_of(peer)->source.cluster;
@@ -766,8 +744,7 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
     struct event event = *message;
 
     if (message->kind == EVENT_TRACED)
-        begin_work_for(from->shard, &source, message->subject, message,
-                       is_imported_elsewhere(&source, message));
+        begin_work_for(from->shard, &source, message->subject, message);
     if (message->kind != EVENT_TRACED || tracing_begin(from, account, &event))
         lost_count_one(from, reason, account, message->subject);
     if (message->kind == EVENT_TRACED)

@@ -293,8 +293,7 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes record);
 
 /* For delivery_receive(). The first function lets the publisher's account pay from now on: see step.h. The second one
  * delivers the current batch, and starts the next one. False when out of memory: the first message is lost. */
-void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject,
-                         bool is_paid_by_links);
+void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject);
 bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,
                           struct block *holder);
 

@@ -116,7 +116,7 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
             block_unref(block);
         return;
     }
-    delivery_begin_work(shard, &record->source, record->subject, record->is_paid_by_links);
+    delivery_begin_work(shard, &record->source, record->subject);
     shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
     shard->delivery->current.number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {

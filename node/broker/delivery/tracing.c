@@ -146,7 +146,7 @@ static const char *find_obstacle(struct peer *from, const struct event *e,
         leaf_rules_check(leaf_of(from), LEAF_INWARD, headers->dest) != LEAF_CROSSES)
         return "the leaf node may not publish to its destination";
     if (from->type == PEER_ROUTE && payer != NULL &&
-        work_budget_throttled_ns(step_budget_of(from->shard, payer), step_now_ns(from->shard)) >=
+        work_budget_throttled_ns(&payer->work_budget, step_now_ns(from->shard)) >=
             WORK_FAR_BEHIND_NS)
         return "the messages of its account take too much time";
     return NULL;

@@ -88,7 +88,6 @@ struct link {
     bool is_dialled;         /* by this node, which therefore trusts the address */
     bool has_connected;      /* CONNECT was accepted; or sent, to a hub */
     bool is_registered;      /* the handshake is complete, and it is not closed */
-    bool sends_imports;      /* it has sent requests from unknown accounts: see work_budget.h */
     size_t sent_payload_max; /* the other side's limit, as far as known; otherwise SIZE_MAX */
     uint64_t dropped;        /* messages, in either direction */
     uint64_t pongs;          /* PINGs that the other side has answered */

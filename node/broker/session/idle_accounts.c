@@ -32,7 +32,7 @@ static bool has_interest(const struct broker *broker, struct account *account)
 /* Whether a line for the log, an answer or an event is still to come. */
 static bool has_news(struct broker *broker, const struct account *a)
 {
-    return a->work_budget.unlogged.count + a->link_budget.unlogged.count + a->requests.count > 0 ||
+    return a->work_budget.unlogged.count + a->requests.count > 0 ||
            ((a->reported_connections | a->reported_leafnodes) != 0 &&
             has_interest(broker, &broker->system));
 }

@@ -57,7 +57,6 @@ static enum status handle_control(struct link *link, const struct route_event *e
                             e->message.subject.len + e->message.queue.len + e->message.payload.len);
     delivery_flush(p->shard);
     step_set_payer(p->shard, NULL); /* only the link waits */
-    p->shard->step.link_payer = NULL;
     step_count_operation(p->shard);
     if (e->kind == ROUTE_INTEREST || e->kind == ROUTE_NO_INTEREST) {
         uint32_t weight = e->weight > 0 ? e->weight : 1;
@@ -121,8 +120,6 @@ static bool suspend_if_step_is_over(struct link *link)
 
     if (link->account != NULL)
         wait_ns = work_budget_wait_ns(&link->account->work_budget, shard->now_ns);
-    if (link->account != NULL && link->sends_imports && wait_ns == 0)
-        wait_ns = work_budget_wait_ns(&link->account->link_budget, shard->now_ns);
     if (!link->peer.is_suspended && (wait_ns > 0 || shard->step.is_over))
         peer_suspend_until(&link->peer, shard->now_ns + wait_ns);
     return link->peer.is_suspended;

@@ -195,7 +195,7 @@ static inline void step_end(struct shard *shard)
 
     if (step->payer != NULL)
         step_read_clock(shard);
-    step->payer = step->link_payer = NULL;
+    step->payer = NULL;
     step->sender = NULL;
     step->is_over = step->is_timed = step->blocks_others = false;
 }

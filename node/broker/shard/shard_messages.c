@@ -30,8 +30,7 @@ struct record_head {
     uint8_t kind;
     uint8_t source_kind;
     uint8_t reroutes;
-    bool is_bulk : 1;
-    bool is_paid_by_links : 1;
+    bool is_bulk;
 };
 
 /* The head of a message in a record. Its text, which is its own subject and its tail, may be in <block> instead. */
@@ -82,7 +81,6 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     memcpy(&head, record.data, sizeof head);
     out->kind = head.kind;
     out->is_bulk = head.is_bulk;
-    out->is_paid_by_links = head.is_paid_by_links;
     out->pace_mark = head.pace_mark;
     out->number = head.number;
     out->stamp = head.stamp;
@@ -282,8 +280,7 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .kind = SHARD_MESSAGES_MESSAGES,
                                .source_kind = source->kind,
                                .reroutes = source->reroutes,
-                               .is_bulk = shard->is_bulk,
-                               .is_paid_by_links = shard->step.link_payer != NULL};
+                               .is_bulk = shard->is_bulk};
     char *end;
 
     if (head.version.time_ns != 0)

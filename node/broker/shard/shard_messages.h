@@ -102,10 +102,9 @@ enum shard_messages_kind {
 /* A record, as the receiving shard reads it. The strings are valid as long as the record. */
 struct shard_messages_record {
     enum shard_messages_kind kind;
-    struct source source;  /* without <peer>; other kinds than messages have only <client_ref> */
-    bool is_bulk;          /* see struct shard */
-    bool is_paid_by_links; /* see link_payer in step.h */
-    uint16_t pace_mark;    /* see pace_mark() */
+    struct source source; /* without <peer>; other kinds than messages have only <client_ref> */
+    bool is_bulk;         /* see struct shard */
+    uint16_t pace_mark;   /* see pace_mark() */
     uint64_t number;
     uint64_t stamp; /* these two: see struct shard_batch */
     uint32_t subject_max;

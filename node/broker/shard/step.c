@@ -16,10 +16,10 @@ static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
                    now_ns);
 }
 
-/* Writes the budget's line if it is due. Otherwise sets the timer; if that fails, the next line counts these pauses. */
-static void log_pauses(struct shard *shard, const struct account *account,
-                       struct work_budget *budget, uint64_t now_ns)
+/* Writes the account's line if it is due. Otherwise sets the timer; if that fails, the next line counts these pauses. */
+static void log_pauses(struct shard *shard, struct account *account, uint64_t now_ns)
 {
+    struct work_budget *budget = &account->work_budget;
     struct deadline *later = &shard->step.log_timer;
     uint64_t due_ns = atomic_load(&budget->unlogged.due_ns);
 
@@ -28,12 +28,11 @@ static void log_pauses(struct shard *shard, const struct account *account,
     if (now_ns >= due_ns &&
         atomic_compare_exchange_strong(&budget->unlogged.due_ns, &due_ns, shard->now_ns + LOG_NS)) {
         log_event(
-            LOG_INFO, "account.throttled",
-            "account=\"%s\" work_us=%llu pause_us=%llu pauses=%llu of=%s", account->name,
+            LOG_INFO, "account.throttled", "account=\"%s\" work_us=%llu pause_us=%llu pauses=%llu",
+            account->name,
             (unsigned long long)(atomic_exchange(&budget->unlogged.work_ns, 0) / CLOCK_NS_A_US),
             (unsigned long long)(atomic_exchange(&budget->unlogged.pause_ns, 0) / CLOCK_NS_A_US),
-            (unsigned long long)atomic_exchange(&budget->unlogged.count, 0),
-            budget == &account->link_budget ? "links" : "clients");
+            (unsigned long long)atomic_exchange(&budget->unlogged.count, 0));
     } else if (!timer_is_set(&later->timer)) {
         later->act = on_log_timer;
         timers_set(&shard->timers, &later->timer, shard->now_ns + LOG_NS);
@@ -43,27 +42,20 @@ static void log_pauses(struct shard *shard, const struct account *account,
 void step_flush_log(struct shard *shard, uint64_t now_ns)
 {
     for (struct account *a = shard->broker->accounts.first; a != NULL;
-         a = accounts_next_in(a, ACCOUNTS_TROUBLED)) {
-        log_pauses(shard, a, &a->work_budget, now_ns);
-        log_pauses(shard, a, &a->link_budget, now_ns);
-    }
+         a = accounts_next_in(a, ACCOUNTS_TROUBLED))
+        log_pauses(shard, a, now_ns);
 }
 
 void step_log_pause(struct shard *shard, struct account *account, uint64_t work_ns,
                     uint64_t pause_ns)
 {
-    struct work_budget *budget = step_budget_of(shard, account);
+    struct work_budget *budget = &account->work_budget;
 
     account_add_to(account, ACCOUNTS_TROUBLED);
     atomic_fetch_add(&budget->unlogged.work_ns, work_ns);
     atomic_fetch_add(&budget->unlogged.pause_ns, pause_ns);
     atomic_fetch_add(&budget->unlogged.count, 1);
-    log_pauses(shard, account, budget, shard->now_ns);
-}
-
-struct work_budget *step_budget_of(const struct shard *shard, struct account *account)
-{
-    return account == shard->step.link_payer ? &account->link_budget : &account->work_budget;
+    log_pauses(shard, account, shard->now_ns);
 }
 
 /* Reads the thread's clock. Returns for how long the thread has not run since the last call. */
@@ -81,7 +73,7 @@ static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
 {
-    struct work_budget *budget = step_budget_of(shard, account);
+    struct work_budget *budget = &account->work_budget;
     uint64_t now_ns = step_now_ns(shard);
 
     account_add_to(account, ACCOUNTS_TROUBLED);
@@ -111,7 +103,7 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     if (spent_ns <= ordinary_ns + absent_ns)
         return;
     /* Others have gained nothing from the time in which the thread did not run, so that does not count as a pause. */
-    budget = step_budget_of(shard, step->payer);
+    budget = &step->payer->work_budget;
     until_ns = atomic_load(&budget->throttled_until_ns);
     if (until_ns > step_now_ns(shard))
         work_budget_extend(budget, until_ns + absent_ns);

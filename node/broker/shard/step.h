@@ -34,7 +34,6 @@
 struct account;
 struct peer;
 struct shard;
-struct work_budget;
 
 #define STEP_NS UINT64_C(500000) /* the deadline */
 #define STEP_VISITS_A_READING 256
@@ -61,8 +60,7 @@ struct shard_step {
     bool blocks_others;  /* messages of other accounts may wait behind it, in a route or a ring */
     int64_t visits_left; /* until the next reading */
     struct account *payer;
-    struct account *link_payer; /* as the payer, it pays from its link_budget; or NULL */
-    const struct peer *sender;  /* of the input, or NULL */
+    const struct peer *sender; /* of the input, or NULL */
     uint64_t begun_ns;
     uint64_t ordinary_ns; /* for all operations so far that no other counter shows */
 
@@ -98,9 +96,6 @@ void step_read_clock(struct shard *shard);
 /* Use step_set_payer(). */
 void step_change_payer(struct shard *shard, struct account *account);
 
-/* Returns the budget that <account> pays from at the moment. */
-struct work_budget *step_budget_of(const struct shard *shard, struct account *account);
-
 /* Nobody pays for the time since the last reading, if the shard has just parsed many <bytes> of somebody else. */
 void step_excuse_parsing(struct shard *shard, size_t bytes);
 
@@ -108,7 +103,7 @@ void step_excuse_parsing(struct shard *shard, size_t bytes);
  * cannot measure, because other shards or nodes will do it. */
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns);
 
-/* Logs a pause. Each budget gets one line in LOG_WINDOW_SECONDS at most, which adds up its pauses since the last. */
+/* Logs a pause. Each account gets one line in LOG_WINDOW_SECONDS at most, which adds up its pauses since the last. */
 void step_log_pause(struct shard *shard, struct account *account, uint64_t work_ns,
                     uint64_t pause_ns);
 

@@ -471,7 +471,7 @@ Test(work_budget_of_routes, pause_that_another_node_asks_for_is_logged)
 {
     fixture_keep_log();
     fake_route_say(b, "A- $G 20\r\n");
-    cr_expect_not_null(strstr(fixture_log(), "work_us=0 pause_us=20000 pauses=1 of=clients"));
+    cr_expect_not_null(strstr(fixture_log(), "work_us=0 pause_us=20000 pauses=1"));
 }
 
 /* Subscriptions of another node are work, too. Clients are served in between, and nothing is lost. */
@@ -721,45 +721,17 @@ Test(measuring, service_does_not_pay_for_the_subscriptions_of_a_requester)
 
 #define IMPORTED " | workers 44 44\r\nNATS/1.0\r\nNats-Request-Info: {\"acc\":\"W\"}\r\n\r\n\r\n"
 
-Test(measuring, service_does_not_pay_for_a_request_from_an_unknown_account)
+/* Any client can write that header. */
+Test(measuring, header_of_an_import_does_not_spare_the_publisher)
 {
     cluster_open(1);
     fixture_share();
     b = natter_dials_in("b");
     subscriber = join(0);
     add_members();
-    fake_route_heard(b);
     fake_route_say(b, "HMSG $G a" IMPORTED "HMSG $G b" IMPORTED);
     cr_expect_eq(received(), 2);
-    cr_expect_eq(heavy_ns_of("$G"), 0);
-    cr_expect_str_eq(fake_route_heard(b), "", "the clients of the other node go on, too");
-    say(subscriber, "PING\r\n");
-    cr_expect_str_eq(heard(subscriber), "PONG\r\n");
-    fake_route_say(b, "RMSG $G c | workers 0\r\n\r\n");
-    cr_expect_eq(received(), 1);
-    cr_expect_gt(heavy_ns_of("$G"), 0);
-}
-
-Test(measuring, only_its_leaf_connection_waits_for_a_request_from_an_unknown_account)
-{
-    struct leaf *west;
-    struct leaf *east;
-
-    fixture_open(2);
-    fake_leafs_begin();
-    fixture_share();
-    west = fake_leaf_joins("west");
-    east = fake_leaf_joins("east");
-    subscriber = join(1);
-    add_members();
-    pass(1);
-    fake_leaf_say(west, "HMSG a" IMPORTED);
-    cr_expect_eq(received(), 1);
-    cr_expect_eq(heavy_ns_of("$G"), 0);
-    fake_leaf_say(west, "PING\r\n");
-    fake_leaf_say(east, "PING\r\n");
-    cr_expect(west->peer.is_suspended);
-    cr_expect_not(east->peer.is_suspended);
+    cr_expect_not_null(strstr(fake_route_heard(b), "A- $G "));
 }
 
 /* Time passes only while the route's messages are parsed. */
