@@ -45,9 +45,8 @@ struct link_assignment {
     uint16_t message;
 };
 
-/* Maximum length of all queue group names in one message to another node. Further groups are named in a
- * second copy. A node with plain subscriptions would deliver that copy twice, so there the further groups
- * lose the message. */
+/* Maximum length of all queue group names in one message to another node. Further groups get further copies: see
+ * send_with_queues(). */
 #define DELIVERY_QUEUES_MAX ((size_t)32 << 10)
 
 /* The messages of the current batch share these, besides their source. */

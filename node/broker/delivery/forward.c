@@ -554,7 +554,8 @@ static void send_for_queue_only(struct shard *shard, struct route_targets *targe
 }
 
 /* Sends the messages in <span> to one node. If not all group names fit, sends further copies for
- * the others, unless the node has plain subscriptions: those would receive the messages twice. */
+ * the others. Plain subscriptions must not receive these, so each repeats the name of one group (queue_reroute.h). Only
+ * natter nodes understand that. */
 static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set queues,
                              const struct selection *span)
 {
@@ -578,6 +579,16 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
         if (targets.queues.len > 0 || is_plain)
             send_to_routes(shard, &targets, span);
     } while (queues.count > 0 && targets.queues.len > 0 && !is_plain);
+    for (; queues.count > 0 && link->is_natter_node; queues.assignments++, queues.count--) {
+        struct link_assignment twice[] = {*queues.assignments, *queues.assignments};
+        struct queue_set marked = {.assignments = twice, .count = 2};
+
+        cid = link->cid;
+        targets.queues = write_queue_names(d, &marked, false);
+        if (marked.count > 0)
+            break;
+        send_to_routes(shard, &targets, span);
+    }
     if (queues.count > 0)
         delivery_lose(shard, LOSS_TOO_MANY_QUEUE_GROUPS, (uint64_t)span->count * queues.count,
                       NULL);

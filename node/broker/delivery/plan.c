@@ -618,6 +618,8 @@ static bool add_queue_link(struct plan *p, struct plan_queue *q, const struct pl
     at = take_link(p, match, 0);
     if (at == UINT32_MAX)
         return false;
+    p->links[at].is_natter_node =
+        match->place == TO_NODES && route_is_natter(route_of(match->sub->peer));
     *sum += weight;
     return add_remote(p, q,
                       &(struct plan_remote){.at = at,

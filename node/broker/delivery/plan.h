@@ -120,8 +120,9 @@ struct plan_link {
     uint64_t origin;
     struct plan_name
         name; /* a leaf connection is listed once for each name that its account has for the subject */
-    uint8_t place; /* TO_NODES, TO_LEAF_NODES or TO_HUBS: see source.h */
-    uint8_t shard; /* that owns the link */
+    uint8_t place;       /* TO_NODES, TO_LEAF_NODES or TO_HUBS: see source.h */
+    uint8_t shard;       /* that owns the link */
+    bool is_natter_node; /* only set if it has members of a queue group */
 };
 
 struct plan {

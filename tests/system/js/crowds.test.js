@@ -87,3 +87,15 @@ for (const [name, protocol] of Object.entries(protocols))
 
 // Devices need a plan for each subject, so their account is throttled.
 it('delivers it beside another account, too', (t) => reachesAll(t, protocols.MQTT, { hasOtherAccount: true }));
+
+it('delivers to more queue groups than one line can name, and once to a plain subscriber', async (t) => {
+    const far = await startMember(t, USERS);
+    const reader = await logIn(t, far, 'reader');
+    const sids = Array.from({ length: 3000 }, (_, i) => String(i));
+    reader.write(`${sids.map((sid) => `SUB news.a ${sid.padStart(36, 'g')} ${sid}\r\n`).join('')}SUB news.* plain\r\nPING\r\n`);
+    await reader.hears(/PONG[^]*PONG/);
+    const backend = await logIn(t, await startMember(t, USERS, [far.clusterPort]), 'backend');
+    backend.write('PUB news.a 0\r\n\r\nPUB news.end 0\r\n\r\n');
+    await reader.hears(/news\.end/);
+    assert.deepEqual(reader.text.match(/(?<=MSG news\.a )\w+/g).sort(), [...sids, 'plain'].sort());
+});
