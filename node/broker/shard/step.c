@@ -16,7 +16,7 @@ static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
                    now_ns);
 }
 
-/* Writes the account's line if it is due. Otherwise sets the timer; if that fails, the next line counts these pauses. */
+/* Writes the account's line if it is due, or sets the timer. If that fails, the next line counts these pauses. */
 static void log_pauses(struct shard *shard, struct account *account, uint64_t now_ns)
 {
     struct work_budget *budget = &account->work_budget;

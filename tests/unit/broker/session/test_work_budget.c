@@ -92,10 +92,10 @@ Test(work_budget, log_counts_each_pause_of_each_account_in_few_lines)
     }
     step_charge(fixture.shards[0], other, 2 * CLOCK_NS_A_MS);
     cr_expect_eq(count_of(fixture_log(), "account.throttled"), 2);
-    cr_expect_not_null(strstr(fixture_log(), "\"OTHER\" work_us=2000 pause_us=8000 pauses=1 "));
+    cr_expect_not_null(strstr(fixture_log(), "\"OTHER\" work_us=2000 pause_us=8000 pauses=1\n"));
     pass(30);
     cr_expect_eq(count_of(fixture_log(), "account.throttled"), 3);
-    cr_expect_not_null(strstr(fixture_log(), "\"$G\" work_us=98000 pause_us=392000 pauses=49 "));
+    cr_expect_not_null(strstr(fixture_log(), "\"$G\" work_us=98000 pause_us=392000 pauses=49\n"));
 }
 
 Test(work_budget, whole_account_rests_and_others_do_not)
