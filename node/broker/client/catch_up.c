@@ -25,7 +25,7 @@ struct small_id {
 
 /* The history of one account, and how far a reader has come in it. */
 struct place {
-    struct account *account;
+    struct account *account; /* held: a reload may end the import */
     uint64_t cursor;
 };
 
@@ -298,6 +298,12 @@ static void excuse_all(struct reader *r)
     save_id(r, &r->had, &had);
 }
 
+static void leave_places(struct reader *r)
+{
+    while (r->account_count > 0)
+        account_release(r->places[--r->account_count].account);
+}
+
 static bool has_too_many_subscriptions(const struct client *c)
 {
     return table_count(&c->subs) + table_count(&c->stream_imports) > CATCH_UP_SUBSCRIPTIONS_MAX;
@@ -331,7 +337,7 @@ void catch_up_refill(struct client *c)
         return;
     wait_ns = work_budget_throttled_ns(&c->account->work_budget, c->peer.shard->now_ns);
     if (r->account_count > 0 && has_too_many_subscriptions(c)) {
-        r->account_count = 0;
+        leave_places(r);
         r->has_gap = true;
     }
     load_id(&r->reached, &id);
@@ -398,6 +404,7 @@ static void add_account(struct reader *r, struct account *account, const struct 
         places[0] = r->sole;
         r->places = places;
     }
+    account_hold(account);
     r->places[r->account_count++] = (struct place){.account = account};
 }
 
@@ -474,6 +481,7 @@ void catch_up_end(struct client *c, const struct bytes *sid)
     if (r == NULL || (sid != NULL && !bytes_equal(*sid, bytes_of(r->sid, r->sid_len))))
         return;
     timers_cancel(r->timers, &r->deadline.timer);
+    leave_places(r);
     free(r->reached.bytes);
     free(r->had.bytes);
     if (r->places != &r->sole)

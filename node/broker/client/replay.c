@@ -5,6 +5,7 @@
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "node/auth/permissions.h"
+#include "node/broker/account/accounts.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
@@ -133,6 +134,7 @@ static bool add_replay(struct client *c, const struct replay *model, struct byte
         return false;
     }
     *r = *model;
+    account_hold(r->account);
     r->pattern_len = (uint32_t)pattern.len;
     r->reply_len = (uint32_t)reply.len;
     memcpy(mempcpy(r->text, pattern.data, pattern.len), reply.data, reply.len);
@@ -151,6 +153,7 @@ static void remove_replay(struct replays *all, struct replay *r)
     all->bytes -= bytes_of_replay(r);
     if (r->cursor != NULL)
         last_values_close(r->cursor);
+    account_release(r->account);
     free(r);
 }
 

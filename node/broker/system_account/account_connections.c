@@ -218,7 +218,9 @@ static void on_report_due(struct deadline *deadline, uint64_t now_ns)
     if (report->next == NULL)
         begin_report(system, now_ns);
     do {
-        events = report_account(system, report->next);
+        /* It may have been freed since the last step. */
+        events =
+            account_is_in(report->next, ACCOUNTS_ALL) ? report_account(system, report->next) : 0;
         report->next = accounts_next_local(report->next);
     } while (report->next != NULL &&
              !step_is_over(system->home, events > 0 ? STEP_VISITS_A_READING : 1));

@@ -248,3 +248,44 @@ Test(idle_accounts, thousands_come_and_go_and_walks_skip_the_vacant_ones)
     cr_expect_not(survives("a0.7"));
     cr_expect_eq(accounts->sizes[ACCOUNTS_ALL], 3);
 }
+
+#define IMPORTER(imports) "WEB { users: [ {user: bob, password: x} ] " imports " }"
+
+/* Returns a client that has sent <lines> and read nothing, after a reload has removed the account that it imports. */
+static struct client *outlive_exporter(const char *last_value, const char *lines)
+{
+    struct client *c;
+
+    configure(text_of("accounts { SHOP { users: [ {user: ann, password: x} ], last_value: [ %s ]\n"
+                      "exports: [ {stream: \"c.>\"} ] }\n%s }",
+                      last_value,
+                      IMPORTER(", imports: [ {stream: {account: SHOP, subject: \"c.>\"}} ]")));
+    c = join_as(0, "ann");
+    for (int i = 0; i < 100; i++)
+        say_large(c, text_of("c.%d", i), 'x', 10000);
+    leave(c);
+    c = join_as(1, "bob");
+    say(c, lines);
+    configure("accounts { " IMPORTER("") " }");
+    return c;
+}
+
+Test(idle_accounts, reader_of_kept_messages_holds_the_account_that_it_has_imported)
+{
+    struct client *c = outlive_exporter("{subject: \"c.>\", keep: 3}",
+                                        "SUB $SYS.CATCH_UP 0\r\nSUB c.1 1\r\nPING\r\n");
+
+    cr_expect(survives("SHOP"));
+    pass(6); /* it gets a new id */
+    leave(c);
+    cr_expect_not(survives("SHOP"));
+}
+
+Test(idle_accounts, slow_reader_of_last_values_holds_it_too)
+{
+    struct client *c = outlive_exporter("\"c.>\"", "SUB c.* 1\r\n");
+
+    cr_expect(survives("SHOP"));
+    heard(c);
+    cr_expect_not(survives("SHOP"));
+}
