@@ -31,6 +31,7 @@ if(NATTER_SANITIZE)
     target_compile_options(natter_flags INTERFACE
         -fsanitize=${NATTER_SANITIZE} -fno-sanitize-recover=all)
     target_link_options(natter_flags INTERFACE -fsanitize=${NATTER_SANITIZE})
+    target_compile_definitions(natter_flags INTERFACE NATTER_POISONS) # see lib/base/poison.h
     # Hundreds of programs, each with a sanitizer's runtime in it: with lld they are linked four times as fast.
     find_program(NATTER_LLD ld.lld)
     if(NATTER_LLD AND CMAKE_C_COMPILER_ID STREQUAL "Clang")

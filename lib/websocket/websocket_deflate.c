@@ -1,5 +1,7 @@
 #include "lib/websocket/websocket_deflate.h"
 
+#include "lib/base/poison.h"
+
 #include <pthread.h>
 #include <stdlib.h>
 #define ZLIB_CONST
@@ -254,8 +256,10 @@ struct websocket_inflater *websocket_inflater_take(void)
     struct websocket_inflater *inflater = thread.spare;
 
     thread.spare = NULL;
-    if (inflater != NULL)
+    if (inflater != NULL) {
+        UNPOISON(inflater, sizeof *inflater);
         return inflater;
+    }
     inflater = calloc(1, sizeof *inflater);
     if (inflater != NULL && inflateInit2(&inflater->zlib, -MAX_WBITS) == Z_OK)
         return inflater;
@@ -266,10 +270,12 @@ struct websocket_inflater *websocket_inflater_take(void)
 void websocket_inflater_return(struct websocket_inflater *inflater)
 {
     if (inflater == NULL || thread.spare != NULL || websocket_inflater_has_more(inflater) ||
-        !free_at_thread_end())
+        !free_at_thread_end()) {
         free_inflater(inflater);
-    else
-        thread.spare = inflater;
+        return;
+    }
+    thread.spare = inflater;
+    POISON(&inflater->frames, sizeof *inflater - sizeof inflater->zlib);
 }
 
 bool websocket_inflater_has_more(const struct websocket_inflater *inflater)

@@ -1,5 +1,6 @@
 #include "node/broker/account/accounts.h"
 
+#include "lib/base/poison.h"
 #include "node/auth/auth.h"
 #include "node/auth/imports.h"
 
@@ -15,6 +16,9 @@ struct further_page {
     struct account_page page; /* first */
     struct account accounts[ACCOUNTS_A_PAGE];
 };
+
+/* The members of a vacant account that nobody may use. Cursors and caches still read its index and its sets. */
+#define VACANT_BYTES (offsetof(struct account, holds) - offsetof(struct account, interest))
 
 void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks)
 {
@@ -38,6 +42,7 @@ void accounts_fini(struct accounts *accounts)
     for (uint32_t i = 0; i < accounts->count; i++) {
         struct account *account = accounts_at(accounts, i);
 
+        UNPOISON(&account->interest, VACANT_BYTES);
         free_stores(account);
         if (account->is_owned)
             account_fini(account);
@@ -174,6 +179,7 @@ static void leave_vacant(struct accounts *accounts, struct account *account)
     account->is_owned = true;
     account->next_in_bucket = accounts->vacant;
     accounts->vacant = account;
+    POISON(&account->interest, VACANT_BYTES);
 }
 
 /* Returns NULL when out of memory. */
@@ -210,6 +216,19 @@ static bool add_vacant(struct accounts *accounts)
     return true;
 }
 
+/* NULL when out of memory. */
+static struct account *take_vacant(struct accounts *accounts, struct bytes name)
+{
+    struct account *account = accounts->vacant;
+
+    UNPOISON(&account->interest, VACANT_BYTES);
+    if (!account_set_name(account, name))
+        return NULL;
+    accounts->vacant = account->next_in_bucket;
+    publish_account(accounts, account);
+    return account;
+}
+
 struct account *accounts_take(struct accounts *accounts, struct bytes name)
 {
     struct account *account = accounts_find(accounts, name);
@@ -217,12 +236,8 @@ struct account *accounts_take(struct accounts *accounts, struct bytes name)
     if (account == NULL && account_name_is_good(name)) {
         account_lock_write(&accounts->lock);
         account = accounts_find(accounts, name); /* another shard may have created it */
-        if (account == NULL && (accounts->vacant != NULL || add_vacant(accounts)) &&
-            account_set_name(accounts->vacant, name)) {
-            account = accounts->vacant;
-            accounts->vacant = account->next_in_bucket;
-            publish_account(accounts, account);
-        }
+        if (account == NULL && (accounts->vacant != NULL || add_vacant(accounts)))
+            account = take_vacant(accounts, name);
         account_lock_write_end(&accounts->lock);
     }
     if (account != NULL)
@@ -416,6 +431,6 @@ void accounts_check(const struct accounts *accounts)
     assert(listed == 0);
     assert(count == atomic_load(&accounts->sizes[ACCOUNTS_ALL]));
     for (struct account *a = accounts->vacant; a != NULL; a = a->next_in_bucket, count++)
-        assert(a->sets == 0 && a->holds == 0 && a->connections == 0 && a->name == NULL);
+        assert(a->sets == 0 && a->holds == 0 && a->name == NULL);
     assert(count == atomic_load(&accounts->count));
 }

@@ -1,5 +1,7 @@
 #include "node/broker/output/block.h"
 
+#include "lib/base/poison.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -57,6 +59,7 @@ struct block *block_take(struct block_pool *pool)
     }
     pool->spare = b->next_free;
     pool->spare_count--;
+    UNPOISON(b, sizeof *b + BLOCK_BYTES);
     pool->bytes_in_use += b->capacity;
     b->refs = 1;
     return b;
@@ -100,4 +103,6 @@ void block_recycle(struct block *b)
     b->next_free = pool->spare;
     pool->spare = b;
     pool->spare_count++;
+    POISON(b, offsetof(struct block, next_free));
+    POISON(b->data, BLOCK_BYTES);
 }

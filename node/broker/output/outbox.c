@@ -1,5 +1,7 @@
 #include "node/broker/output/outbox.h"
 
+#include "lib/base/poison.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -47,6 +49,7 @@ static void slice_drop(struct slice_pool *pool, struct slice *s)
     block_unref(s->block);
     s->next = pool->spare;
     pool->spare = s;
+    POISON(s, sizeof *s);
 }
 
 void writer_init(struct writer *w, struct block_pool *pool)
@@ -99,6 +102,7 @@ bool outbox_append(struct outbox *o, struct slice_pool *slices, struct block *bl
     if (slices->spare == NULL && !slice_pool_grow(slices))
         return false;
     s = slices->spare;
+    UNPOISON(s, sizeof *s);
     slices->spare = s->next;
     block_ref(block);
     *s = (struct slice){.block = block, .data = data, .len = len};

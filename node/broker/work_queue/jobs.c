@@ -1,5 +1,6 @@
 /* The jobs that wait, and their losses: see queue.h. */
 #include "lib/base/list.h"
+#include "lib/base/poison.h"
 #include "lib/nats/headers.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/shard/lost.h"
@@ -42,6 +43,7 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
     if (job != NULL) {
         all->spare = job->newer;
         all->spare_count--;
+        UNPOISON(job, SMALL_JOB_BYTES);
     } else if ((job = malloc(bytes)) != NULL) {
         all->bytes += bytes;
     } else {
@@ -67,6 +69,7 @@ void job_free(struct work_queue *q, struct job *job)
         job->newer = all->spare;
         all->spare = job;
         all->spare_count++;
+        POISON(&job->worker, SMALL_JOB_BYTES - offsetof(struct job, worker));
     } else {
         all->bytes -= bytes_of_job(job);
         free(job);
