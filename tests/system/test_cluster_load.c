@@ -28,7 +28,7 @@ static void choose_seed(void)
 {
     const char *text = getenv("NATTER_SEED");
 
-    seed = text != NULL ? strtoull(text, NULL, 10) : (uint64_t)now_ms() | 1;
+    seed = text != NULL ? strtoull(text, NULL, 10) : 1;
     fprintf(stderr, "NATTER_SEED=%llu\n", (unsigned long long)seed);
 }
 

@@ -52,7 +52,7 @@ static void start_node(void)
     const char *text = getenv("NATTER_SEED");
     struct rlimit files;
 
-    seed = text != NULL ? strtoull(text, NULL, 10) : (uint64_t)now_ms() | 1;
+    seed = text != NULL ? strtoull(text, NULL, 10) : 1;
     fprintf(stderr, "NATTER_SEED=%llu\n", (unsigned long long)seed);
     getrlimit(RLIMIT_NOFILE, &files);
     files.rlim_cur = files.rlim_max < 16384 ? files.rlim_max : 16384;

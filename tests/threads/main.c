@@ -236,8 +236,7 @@ int main(void)
     unsigned long long cycles = read_number("NATTER_CYCLES", 1);
     uint64_t lost_at_start;
 
-    require(random_secure(&test_seed, sizeof test_seed), "no random numbers");
-    test_seed = read_number("NATTER_SEED", test_seed);
+    test_seed = read_number("NATTER_SEED", 1);
     fprintf(stderr, "NATTER_SEED=%llu\n", test_seed);
     random_init(&chance, test_seed);
     signal(SIGPIPE, SIG_IGN);

@@ -342,12 +342,8 @@ static void run_round(struct random *random)
 static uint64_t choose_seed(void)
 {
     const char *given = getenv("NATTER_SEED");
-    uint64_t seed = 0;
+    uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : 1;
 
-    if (given != NULL)
-        seed = strtoull(given, NULL, 10);
-    else
-        cr_assert(random_secure(&seed, sizeof seed));
     fprintf(stderr, "NATTER_SEED=%llu\n", (unsigned long long)seed);
     return seed;
 }

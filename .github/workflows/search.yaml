@@ -1,0 +1,33 @@
+# Looks for new faults each night. This workflow has never run on GitHub; only actionlint has checked it.
+name: search
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  search:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    container:
+      image: debian:bookworm
+      options: --privileged --init # the tests make namespaces
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v4
+        with:
+          path: build/fuzz/corpus
+          key: corpus-${{ github.run_id }}
+          restore-keys: corpus-
+      - run: tests/search --seconds 300
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: findings
+          path: build/search
