@@ -137,13 +137,19 @@ static bool set_login(CURL *curl, const struct daemon_login *login)
            set_text_option(curl, CURLOPT_PASSWORD, login->password);
 }
 
+bool daemon_trust(CURL *curl, const char *ca_file)
+{
+    if (ca_file != NULL)
+        return set_text_option(curl, CURLOPT_CAINFO, ca_file);
+    return set_text_option(curl, CURLOPT_CAINFO, system_file_ca_certificates()) &&
+           set_text_option(curl, CURLOPT_CAPATH, system_file_ca_folders());
+}
+
 bool daemon_prepare(const struct daemon *d, CURL *curl, const char *path)
 {
     const struct daemon_login login = choose_login(d);
     bool has_login = login.user != NULL || login.token != NULL;
     const struct daemon_url *at = &d->urls.items[d->at];
-    const char *ca_file =
-        d->common->tls_ca != NULL ? d->common->tls_ca : system_file_ca_certificates();
     char *url = NULL;
     bool is_ready;
 
@@ -156,7 +162,7 @@ bool daemon_prepare(const struct daemon *d, CURL *curl, const char *path)
                curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L) == CURLE_OK &&
                curl_easy_setopt(curl, CURLOPT_USERAGENT, user_agent) == CURLE_OK &&
                curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK && set_login(curl, &login) &&
-               set_text_option(curl, CURLOPT_CAINFO, ca_file) &&
+               daemon_trust(curl, d->common->tls_ca) &&
                set_text_option(curl, CURLOPT_SSLCERT, d->common->tls_cert) &&
                set_text_option(curl, CURLOPT_SSLKEY, d->common->tls_key) &&
                curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)d->timeout_ms) == CURLE_OK &&

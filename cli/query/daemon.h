@@ -114,4 +114,7 @@ enum command_status daemon_give_up(const struct daemon *d, const struct daemon_f
 enum command_status daemon_report_http_error(const struct daemon *d, const struct daemon_request *q,
                                              long http_status, struct bytes body);
 
+/* Lets a request to any server trust the CAs in <ca_file>; NULL: those of the system. False when out of memory. */
+bool daemon_trust(CURL *curl, const char *ca_file);
+
 #endif

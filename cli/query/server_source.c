@@ -4,7 +4,6 @@
 #include "cli/client/server_url.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
-#include "lib/base/system_file.h"
 #include "lib/json/read.h"
 #include "lib/nats/nkey.h"
 
@@ -70,8 +69,7 @@ static json_t *fetch(const struct server_source *s, const char *url, struct daem
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)s->options->timeout_ms);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, append_body);
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, &body);
-    curl_easy_setopt(curl, CURLOPT_CAINFO,
-                     common->tls_ca != NULL ? common->tls_ca : system_file_ca_certificates());
+    daemon_trust(curl, common->tls_ca);
     code = curl_easy_perform(curl);
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &http_status);
     if (code != CURLE_OK)

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -130,10 +131,20 @@ const char *system_file_ca_certificates(void)
         "/etc/ssl/ca-bundle.pem",                            /* SUSE */
         "/etc/ssl/cert.pem",
     };
+    const char *chosen = getenv("SSL_CERT_FILE");
 
+    if (chosen != NULL && chosen[0] != '\0')
+        return chosen;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         if (access(paths[i], F_OK) == 0)
             return paths[i];
     }
     return paths[0];
+}
+
+const char *system_file_ca_folders(void)
+{
+    const char *folders = getenv("SSL_CERT_DIR");
+
+    return folders != NULL && folders[0] != '\0' ? folders : NULL;
 }

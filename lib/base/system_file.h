@@ -32,9 +32,12 @@ bool system_file_is_special(const char *path);
 /* Removes <path> if it is a regular file. */
 void system_file_remove(const char *path);
 
-/* The path of the system's CA certificates (PEM), which differs between distributions. If the system has none, returns
- * Debian's path, so that the caller's error can name a file. */
+/* The path of the system's CA certificates (PEM): $SSL_CERT_FILE, or that of the distribution. If the system has none,
+ * returns Debian's path, so that the caller's error can name a file. */
 const char *system_file_ca_certificates(void);
+
+/* Folders with further CA certificates, separated by colons: $SSL_CERT_DIR. NULL if that is empty or not set. */
+const char *system_file_ca_folders(void);
 
 /* The folders of the kernel's files. */
 struct system_folders {

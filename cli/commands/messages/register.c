@@ -4,8 +4,8 @@
 #include "cli/base/supervisor.h"
 #include "cli/commands/messages/micro_service.h"
 #include "cli/commands/messages/shell_command.h"
+#include "cli/query/daemon.h"
 #include "lib/base/clock.h"
-#include "lib/base/system_file.h"
 #include "lib/base/utf8.h"
 
 #include <arpa/inet.h>
@@ -80,8 +80,7 @@ static void check_network(const struct register_options *o, char failure[OUTPUT_
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)o->check_timeout_ms);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_body);
-    if (system_file_ca_certificates() != NULL)
-        curl_easy_setopt(curl, CURLOPT_CAINFO, system_file_ca_certificates());
+    daemon_trust(curl, NULL);
     code = curl_easy_perform(curl);
     curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &http_status);
     curl_easy_cleanup(curl);

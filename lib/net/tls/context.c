@@ -15,6 +15,8 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <glob.h>
+#include <limits.h>
 #include <mbedtls/error.h>
 #include <mbedtls/oid.h>
 #include <mbedtls/ssl_ticket.h>
@@ -262,6 +264,27 @@ static bool verifies_peer(const struct tls_context *context, const struct tls_se
     return context->side == TLS_SERVER ? settings->verify : !settings->insecure;
 }
 
+/* Adds the certificates in system_file_ca_folders(), and ignores other files, as Go does. False if there are none. */
+static bool read_root_folders(mbedtls_x509_crt *roots)
+{
+    const char *folders = system_file_ca_folders();
+    struct bytes rest = bytes_of_str(folders == NULL ? "" : folders);
+
+    while (rest.len > 0) {
+        struct bytes folder = bytes_take_until(&rest, ':');
+        char pattern[PATH_MAX];
+        glob_t files;
+
+        snprintf(pattern, sizeof pattern, "%.*s/*", (int)folder.len, folder.data);
+        if (folder.len == 0 || glob(pattern, 0, NULL, &files) != 0)
+            continue;
+        for (size_t i = 0; i < files.gl_pathc; i++)
+            (void)tls_trust_read_file(roots, files.gl_pathv[i]);
+        globfree(&files);
+    }
+    return roots->raw.len > 0;
+}
+
 /* Reads the CA certificates. Those of the system are too many to send their names to each client. */
 static bool read_roots(struct tls_context *context, const struct tls_settings *settings,
                        struct net_error *error)
@@ -271,7 +294,9 @@ static bool read_roots(struct tls_context *context, const struct tls_settings *s
 
     if (!verifies_peer(context, settings) && is_system)
         return true;
-    if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error))
+    if (is_system && read_root_folders(&context->roots))
+        (void)tls_trust_read_file(&context->roots, file); /* the system need not have one */
+    else if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error))
         return false;
     if (verifies_peer(context, settings) &&
         tls_trust_set_roots(&context->trust, &context->roots) > 0 && !is_system) {
