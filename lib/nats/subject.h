@@ -66,4 +66,16 @@ bool subject_overlap(struct bytes a, struct bytes b);
  * text if there are none. It is written to <out>, which has room for both patterns together. */
 struct bytes subject_intersect(struct bytes a, struct bytes b, char *out);
 
+/* nats-servers with gateways put "_GR_.<cluster>.<server>." before a new reply subject, so that the response finds its
+ * way before the interest is known. Returns the subject without such a prefix. */
+#define GATEWAY_REPLY_PREFIX "_GR_."
+static inline struct bytes subject_without_gateway(struct bytes subject)
+{
+    size_t len = sizeof GATEWAY_REPLY_PREFIX "123456.123456." - 1;
+
+    if (subject.len > len && bytes_start_with(subject, bytes_of_str(GATEWAY_REPLY_PREFIX)))
+        return bytes_after(subject, len);
+    return subject;
+}
+
 #endif

@@ -40,6 +40,7 @@ const struct permission_entry *permissions_find_publish_denial(const struct perm
 
 bool permissions_may_publish(const struct permissions *p, struct bytes subject)
 {
+    subject = subject_without_gateway(subject);
     if (permissions_find_publish_denial(p, subject) != NULL)
         return false;
     if (p->answers_only)
@@ -192,7 +193,7 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
 
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
 {
-    return permissions_find_receive_denial(p, subject, queue) == NULL &&
+    return permissions_find_receive_denial(p, subject_without_gateway(subject), queue) == NULL &&
            (!p->is_personal || !is_special(subject) || is_allowed_for_person(p, subject, queue));
 }
 
@@ -205,10 +206,11 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
 
 bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue)
 {
-    bool may_be_special = is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>';
-
-    return p == NULL || (!(p->is_personal && may_be_special) &&
-                         check_denied(&p->subscribe_deny, pattern, queue) == SUBSCRIBE_ALLOWED);
+    if (p == NULL)
+        return true;
+    if (is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>')
+        return !p->is_personal && p->subscribe_deny.count == 0;
+    return check_denied(&p->subscribe_deny, pattern, queue) == SUBSCRIBE_ALLOWED;
 }
 
 static bool is_same_list(const struct permission_list *a, const struct permission_list *b)

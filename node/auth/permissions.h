@@ -7,6 +7,8 @@
  * A subscription is allowed if one entry covers every subject that it matches. If only some of these subjects
  * are denied, the subscription is accepted, and the denied messages are not delivered to it.
  *
+ * A message whose subject has the prefix of a gateway is judged without it: see subject_without_gateway().
+ *
  * A person with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
  *   - An empty "allow" list allows nothing.
  *   - Subjects that begin with '$' or '_' need an entry that begins so, too. A wildcard does not stand for their start.

@@ -39,7 +39,7 @@ target_link_libraries(test_mixed_monitoring PRIVATE natter_tls_keys)
 target_link_libraries(test_mixed_leafnodes PRIVATE natter_tls_keys)
 
 foreach(name auth_callout system_account trace jetstream jetstream_accounts jetstream_leafnodes jetstream_restarts work_queues
-        operator_jetstream operator_leafnodes)
+        hubs operator_jetstream operator_leafnodes)
     natter_interop_run(${name} SHARDS 2 LABELS clients COMMAND ${CMAKE_COMMAND} -E env
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
         ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_${name}.test.js)

@@ -177,7 +177,6 @@ struct leaf_search {
     const struct stream_import *imported; /* by which <found> receives the message, or NULL */
     uint64_t looked_at;                   /* subscriptions */
     int rank;                             /* of <found> */
-    bool has_client; /* a client here belongs to the group, but cannot receive the message */
 };
 
 /* How well the message goes there; 0: it must not. natter delivers it only to the queue group, so it may go to a hub
@@ -213,14 +212,11 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
     struct leaf_search *search = arg;
     const struct subscription *sub = subscription_of(entry);
     struct leaf *leaf = leaf_of(sub->peer);
-    bool is_client = leaf == NULL && route_of(sub->peer) == NULL;
     int rank;
 
     search->looked_at++;
     if (!bytes_equal(subscription_queue(sub), search->queue))
         return true;
-    search->has_client |=
-        is_client && (sub->peer->shard != search->delivery->shard || !sub->peer->is_closing);
     rank = leaf == NULL ? 0 : rank_of(search, sub);
     if (rank > search->rank) {
         search->found =
@@ -231,9 +227,9 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
     return true;
 }
 
-/* Looks for a leaf node or hub with members of the group. A message returns to where it came from only if this node has
- * told the other side that it has no members any more, so this ends. If the connection imports the message, <out> gets
- * its subject there. */
+/* Looks for a leaf node or hub with members of the group. A client here may have just joined the group, or may not
+ * receive the message; rank_of() and the limit of crossings end its way. If the connection imports the message, <out>
+ * gets its subject there. */
 static struct forward_target choose_leaf(struct shard *shard, struct bytes queue,
                                          char out[TRANSFORM_RESULT_MAX])
 {
@@ -250,7 +246,7 @@ static struct forward_target choose_leaf(struct shard *shard, struct bytes queue
         search.found.subject = stream_import_subject(search.imported, d->current.subject, out);
     account_read_end(account);
     step_count(shard, visited + search.looked_at);
-    return search.has_client ? (struct forward_target){0} : search.found;
+    return search.found;
 }
 
 static bool has_cid(struct leaf *leaf, void *cid)

@@ -237,14 +237,12 @@ static bool write_request(struct shard *shard, const struct source *from, const 
 }
 
 /* Sends the request to the exporting account. A hub has sent it to each node of this cluster, so each serves only its
- * own clients and leaf nodes. The system account is different: only some servers answer there. The request
- * keeps only the origin of a hub: see delivery_would_return(). */
+ * own clients and leaf nodes. The request keeps only the origin of a hub: see delivery_would_return(). */
 static uint32_t send_request(struct shard *shard, const struct source *from, const struct event *e,
                              const struct service_target *target)
 {
     char left_accounts[LEFT_ACCOUNTS_MAX];
-    bool stays_here =
-        (source_rule_of(from)->plain & TO_NODES) == 0 && target->account != &shard->broker->system;
+    bool stays_here = (source_rule_of(from)->plain & TO_NODES) == 0;
     struct source there = {.peer = from->peer,
                            .account = target->account,
                            .kind = stays_here ? SOURCE_HUB_RENAMED : SOURCE_CLIENT,

@@ -3,14 +3,11 @@
 #include "lib/base/array.h"
 #include "lib/base/buffer.h"
 #include "lib/nats/jetstream.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/leafnode/leaf.h"
 
 #include <stdlib.h>
-
-/* nats-servers with gateways put "_GR_.<cluster>.<server>." before a reply subject. */
-#define GATEWAY_REPLY_PREFIX "_GR_."
-#define GATEWAY_REPLY_LEN (sizeof "_GR_.123456.123456." - 1)
 
 /* --- the lists -------------------------------------------------------------------------------- */
 
@@ -158,15 +155,10 @@ static bool is_answer(struct bytes subject)
 static bool is_permitted(const struct leaf_rules *rules, enum leaf_direction direction,
                          struct bytes subject)
 {
-    if (direction == LEAF_INWARD && is_answer(subject))
-        return true;
-    if (subject.len > GATEWAY_REPLY_LEN &&
-        bytes_start_with(subject, bytes_of_str(GATEWAY_REPLY_PREFIX)))
-        subject = bytes_after(subject, GATEWAY_REPLY_LEN);
     if (direction == LEAF_INWARD)
-        return permissions_may_publish(&rules->permissions, subject);
-    return permissions_may_subscribe(&rules->permissions, subject, bytes_of("", 0)) ==
-           SUBSCRIBE_ALLOWED;
+        return is_answer(subject) || permissions_may_publish(&rules->permissions, subject);
+    return permissions_may_subscribe(&rules->permissions, subject_without_gateway(subject),
+                                     bytes_of("", 0)) == SUBSCRIBE_ALLOWED;
 }
 
 enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,

@@ -129,6 +129,8 @@ static bool is_reserved_subject(struct bytes subject)
 /* As in nats-server, only the system account may use the subjects of JetStream's elections. */
 static bool is_reserved_for(const struct client *c, struct bytes subject)
 {
+    if (atomic_load(&c->account->leafnodes) > 0) /* see on_message() in leaf_session.c */
+        subject = subject_without_gateway(subject);
     return is_reserved_subject(subject) ||
            (bytes_start_with(subject, bytes_of_str(JETSTREAM_RAFT_PREFIX)) &&
             c->account != &c->peer.shard->broker->system);

@@ -9,6 +9,8 @@
 #include "lib/nats/user_key.h"
 #include "lib/nats/version.h"
 #include "node/broker/account/last_values.h"
+#include "node/broker/account/subscription.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
@@ -592,12 +594,40 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     return leaf_set_interest(leaf, &change);
 }
 
+/* A subscription to ">" is hardly that of a requester. */
+static bool is_no_inbox_of(struct interest_entry *entry, void *peer)
+{
+    return subscription_of(entry)->peer != peer ||
+           subscription_pattern(subscription_of(entry)).len == 1;
+}
+
+static bool has_interest_in(struct leaf *leaf, struct bytes subject)
+{
+    bool has_none;
+
+    account_read(leaf->account);
+    has_none = interest_match(&leaf->account->interest, subject, is_no_inbox_of, leaf, NULL);
+    account_read_end(leaf->account);
+    return !has_none;
+}
+
 static enum status on_message(struct link *link, const struct route_event *e, struct block *holder)
 {
     struct leaf *leaf = (struct leaf *)link;
     enum leaf_crossing crossing = leaf_rules_check(leaf, LEAF_INWARD, e->message.subject);
     enum source_kind kind = leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF;
+    struct bytes reply = subject_without_gateway(e->message.reply);
+    struct route_event plain;
 
+    /* A request can overtake the interest in its reply. Only then does the response need the gateway's prefix.
+     * Clients parse replies such as $JS.ACK, so these never keep it. */
+    if (reply.len < e->message.reply.len &&
+        (reply.data[0] == '$' || has_interest_in(leaf, reply))) {
+        plain = *e;
+        plain.message.reply = reply;
+        plain.message.tail.len = 0;
+        e = &plain;
+    }
     leaf->peer.shard->stats.leaf_in_msgs++;
     leaf->peer.shard->stats.leaf_in_bytes += e->message.payload.len;
     if (leaf->move != NULL && !leaf_move_admits(leaf, e, &kind))
@@ -742,9 +772,11 @@ static const char *leaf_session_name(const struct peer *p)
 static struct ping_rules leaf_session_ping_rules(const struct peer *p)
 {
     const struct options *options = p->shard->options;
+    enum port_kind port = ((const struct leaf *)p)->by_websocket ? PORT_WEBSOCKET : PORT_NATS;
 
-    return (struct ping_rules){.interval_ns = (uint64_t)options->ping_interval_ns,
-                               .unanswered_max = options->ping_max};
+    return (struct ping_rules){
+        .interval_ns = (uint64_t)client_protocols[port].options(options).ping_interval_ns,
+        .unanswered_max = options->ping_max};
 }
 
 static void report_end(struct leaf *leaf)

@@ -136,7 +136,8 @@ static const struct option options_table[] = {
     {"websocket.ping_interval", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_DURATION,
      FIELD(websocket_ping_interval_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_WARNED,
      .default_label = "the value of ping_interval", .is_reloadable = true,
-     .help = "Send a PING to WebSocket clients that have been silent for this long. Many proxies "
+     .help = "Send a PING to WebSocket clients and leaf nodes that are silent for this long. Many "
+             "proxies "
              "close silent connections after a minute"},
     TLS_OPTIONS("websocket.tls.", SECTION_WEBSOCKET, websocket_tls, TLS_NO_FLAG),
 

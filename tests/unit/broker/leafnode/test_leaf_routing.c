@@ -398,3 +398,61 @@ Test(leaf_routing, leaf_nodes_learn_nothing_of_further_nodes_in_a_large_cluster)
         cr_expect_eq(count_of(fake_leaf_heard(west), "INFO "), i + 1 < LEAF_URLS_MAX, "%zu", i);
     }
 }
+
+#define GATEWAY "_GR_.abcdef.ghijkl."
+
+Test(leaf_routing, reply_keeps_the_prefix_of_a_gateway_only_until_its_interest_is_known)
+{
+    struct client *service;
+    struct client *spy;
+    struct leaf *hub;
+
+    configure(
+        "authorization { users: [ {user: ali, password: x, permissions: {publish: \"_INBOX.>\"}}\n"
+        "{user: eve, password: x, permissions: {subscribe: {deny: \"_INBOX.>\"}}} ] }");
+    hub = fake_hub_accepts("");
+    service = join_as(0, "ali");
+    spy = join_as(0, "eve");
+    say(service, "SUB echo 1\r\n");
+    say(spy, "SUB _GR_.> 1\r\n");
+    fake_leaf_say(hub, "LS+ _GR_.>\r\nLS+ _INBOX.old\r\nLMSG echo " GATEWAY "_INBOX.old 0\r\n\r\n"
+                       "LMSG echo " GATEWAY "_INBOX.new 0\r\n\r\n");
+    cr_expect_str_eq(heard(service),
+                     "MSG echo 1 _INBOX.old 0\r\n\r\nMSG echo 1 " GATEWAY "_INBOX.new 0\r\n\r\n");
+    fake_leaf_heard(hub);
+    say(service, "PUB " GATEWAY "_INBOX.new 0\r\n\r\nPUB " GATEWAY "secret 0\r\n\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LMSG " GATEWAY "_INBOX.new 0\r\n\r\n");
+    cr_expect_eq(count_of(heard(service), "Permissions Violation"), 1);
+    cr_expect_str_eq(heard(spy), "");
+}
+
+Test(leaf_routing_shards, queue_message_reaches_the_hub_while_members_here_come_and_go)
+{
+    struct leaf *hub = fake_hub_accepts("");
+    struct client *publisher = join(0);
+    struct client *member = join(1);
+
+    fake_leaf_say(hub, "LS+ jobs q 1\r\n");
+    say(member, "SUB jobs q 1\r\n");
+    fixture.is_still = true;
+    say(publisher, "PUB jobs 0\r\n\r\n");
+    say(member, "UNSUB 1\r\n");
+    fixture_carry_within_turn(0, 1);
+    say(member, "SUB jobs q 2\r\n");
+    fixture_carry();
+    cr_expect_eq(count_of(fake_leaf_heard(hub), "LMSG jobs ") + count_of(heard(member), "MSG"), 1);
+}
+
+Test(leaf_routing, leaf_node_at_the_websocket_port_has_the_ping_interval_of_that_port)
+{
+    struct leaf *leaf;
+
+    fixture.options.websocket_ping_interval_ns = 20 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.port_kind = PORT_WEBSOCKET;
+    leaf = fake_leaf_joins("west");
+    pass(3);
+    fake_leaf_say(leaf, "PONG\r\n");
+    fake_leaf_heard(leaf);
+    pass(21);
+    cr_expect_not_null(strstr(fake_leaf_heard(leaf), "PING\r\n"));
+}
