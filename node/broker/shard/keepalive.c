@@ -1,6 +1,7 @@
 #include "node/broker/shard/keepalive.h"
 
 #include "lib/base/clock.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
@@ -190,14 +191,21 @@ void keepalive_watch(struct peer *p)
     keepalive_set_timer(p);
 }
 
+/* A node with a backlog still speaks, but TCP shows its progress only after megabytes. A nats-server reads nothing
+ * while it sends all tokens to a resolver. Leaf connections of other accounts are not trusted that far. */
+static bool is_busy_server(const struct peer *p)
+{
+    return p->heard_ns > p->blocked_ns &&
+           (p->type == PEER_ROUTE ||
+            (p->type == PEER_LEAF && p->kind->account_of(p) == &p->shard->broker->system));
+}
+
 /* Returns why the connection must close now, or STATUS_OK. */
 static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
     if (p->blocked_ns != 0 && now_ns >= next_socket_check_ns(p)) {
         check_socket_progress(p);
-        /* A server that still speaks has a backlog. TCP shows its progress only after megabytes. */
-        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule ||
-            (p->type != PEER_CLIENT && p->heard_ns > p->blocked_ns))
+        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p))
             p->blocked_ns = now_ns;
         else if (now_ns >= next_socket_check_ns(p))
             return STATUS_SLOW_DEADLINE;

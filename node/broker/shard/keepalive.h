@@ -7,7 +7,7 @@
  *
  * A peer is alive as long as it sends or accepts anything: its PONG may be queued behind other data in either
  * direction. A link that brings messages gets a PING in each interval, so that the sender of a backlog hears this node.
- * write_deadline does not close a link while the other side speaks.
+ * write_deadline does not close a route while the other side speaks.
  *
  * If a timer fires late, the process itself was stopped or starved, and could not read from anyone. Then all
  * deadlines start again. Before closing any connection, the node reads its socket once more.

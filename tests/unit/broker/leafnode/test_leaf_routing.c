@@ -456,3 +456,17 @@ Test(leaf_routing, leaf_node_at_the_websocket_port_has_the_ping_interval_of_that
     pass(21);
     cr_expect_not_null(strstr(fake_leaf_heard(leaf), "PING\r\n"));
 }
+
+Test(leaf_routing, leaf_node_that_speaks_but_never_reads_is_closed_after_the_write_deadline)
+{
+    struct leaf *leaf = fake_leaf_joins("west");
+
+    fake_leaf_say(leaf, "LS+ a\r\n");
+    say_large(join(0), "a", 'x', 100000);
+    peer_takes(&leaf->peer, 10);
+    for (int i = 0; i < 11; i++) {
+        fake_leaf_say(leaf, "PING\r\n");
+        pass(1);
+    }
+    cr_expect_eq(leaf->peer.status, STATUS_SLOW_DEADLINE);
+}
