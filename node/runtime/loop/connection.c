@@ -372,6 +372,13 @@ ssize_t connection_write_front(struct connection *conn, const struct outbox *out
     return n;
 }
 
+/* The socket of a server that has stopped may still hold its messages. The end of the input then closes the link. */
+static bool may_have_backlog(const struct peer *p)
+{
+    return p->type != PEER_CLIENT && !p->is_closing && p->in_msgs > 0 &&
+           p->shard->now_ns < p->heard_ns + CLOCK_NS_A_SECOND;
+}
+
 /* Writes until the outbox is empty or the socket is full. After CONNECTION_WRITE_NS, the rest waits for the account's
  * next turn. */
 static void write_messages(struct connection *conn)
@@ -388,6 +395,10 @@ static void write_messages(struct connection *conn)
     while (!is_full && (writable = peer_writable(p)) > 0) {
         ssize_t n = connection_write_front(conn, &p->outbox, writable, &is_full);
 
+        if (n < 0 && may_have_backlog(p)) {
+            keepalive_written(p, 0, true, begun_ns);
+            return;
+        }
         if (n < 0) {
             if (conn->handshake == NULL && accepts_input(conn))
                 input_read_last(conn);

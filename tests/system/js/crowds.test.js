@@ -99,3 +99,17 @@ it('delivers to more queue groups than one line can name, and once to a plain su
     await reader.hears(/news\.end/);
     assert.deepEqual(reader.text.match(/(?<=MSG news\.a )\w+/g).sort(), [...sids, 'plain'].sort());
 });
+
+it('delivers the backlog of a route although the sending node has gone', async (t) => {
+    const far = await startMember(t, USERS);
+    const reader = await logIn(t, far, 'reader');
+    reader.write(`${Array.from({ length: 20_000 }, (_, sid) => `SUB news.* group ${sid}\r\n`).join('')}PING\r\n`);
+    await reader.hears(/PONG[^]*PONG/);
+    const near = await startMember(t, USERS, [far.clusterPort]);
+    const backend = await logIn(t, near, 'backend');
+    backend.write(Array.from({ length: 500 }, (_, n) => `PUB news.${n} 0\r\n\r\n`).join(''));
+    await until(async () => (await near.page('routez')).routes.some((route) => route.out_msgs >= 500 && route.pending_size === 0));
+    await near.kill();
+    let sid = 0; // new interest makes the node write to the dead route
+    await until(() => reader.write(`SUB news.x.${++sid} x${sid}\r\n`) && /news\.499 /.test(reader.text), 'the last arrives');
+});
