@@ -39,8 +39,6 @@ static bool write_files(const struct server *server)
          gates_port(&server->gates, GATES_PLAIN)},
         {"websocket", has_tls && !options->websocket_no_tls ? "wss" : "ws", options->websocket_host,
          gates_port(&server->gates, GATES_WEBSOCKET)},
-        {"sentinel", has_tls && !options->gate_no_tls ? "rediss" : "redis", options->gate_host,
-         gates_port(&server->gates, GATES_SENTINEL)},
         {"monitoring", has_tls && !options->http_no_tls ? "https" : "http", options->http_host,
          web_port(&server->web)},
         {"dns", "dns", options->dns_host, dns_port_number(server->dns)}};

@@ -46,18 +46,17 @@ static void put_pair(struct buffer *out, const char *key, const char *value)
     resp_put_str(out, value);
 }
 
-void redis_put_hello(struct buffer *out, bool is_resp3, uint64_t id, bool is_sentinel)
+void redis_put_hello(struct buffer *out, bool is_resp3, uint64_t id)
 {
-    resp_put_map(out, is_resp3, is_sentinel ? 6 : 7);
+    resp_put_map(out, is_resp3, 7);
     put_pair(out, "server", "redis");
     put_pair(out, "version", REDIS_VERSION);
     resp_put_str(out, "proto");
     resp_put_integer(out, is_resp3 ? 3 : 2);
     resp_put_str(out, "id");
     resp_put_integer(out, id);
-    put_pair(out, "mode", is_sentinel ? "sentinel" : "standalone");
-    if (!is_sentinel)
-        put_pair(out, "role", "master");
+    put_pair(out, "mode", "standalone");
+    put_pair(out, "role", "master");
     resp_put_str(out, "modules");
     resp_put_array(out, 0);
 }

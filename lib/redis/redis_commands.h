@@ -1,4 +1,4 @@
-/* redis_commands: the parts of commands and the errors that nodes and lookup daemons both have.
+/* redis_commands: the parts of commands and the errors that need no state.
  *
  * The functions append to <out> what Redis 7 answers. A <name> is that of a command in lower case; for a subcommand
  * it is "client|setname".
@@ -24,7 +24,7 @@ bool redis_read_hello(struct resp_command *command, bool is_resp3, struct redis_
                       struct buffer *out);
 
 /* Answers HELLO. */
-void redis_put_hello(struct buffer *out, bool is_resp3, uint64_t id, bool is_sentinel);
+void redis_put_hello(struct buffer *out, bool is_resp3, uint64_t id);
 
 /* Checks a name for a client. Returns false after an error. */
 bool redis_check_name(struct bytes name, struct buffer *out);

@@ -1,9 +1,6 @@
 #include "lookupd/server/gates.h"
 
-#include "lib/base/log.h"
-#include "lib/net/tcp_socket.h"
 #include "lookupd/registry/gate/gate.h"
-#include "lookupd/registry/gate/sentinel.h"
 #include "lookupd/server/gate_frames.h"
 
 #include <stdlib.h>
@@ -12,10 +9,6 @@
 /* Bytes; enough for an INFO with the URLs of the best nodes. */
 #define OUTPUT_MAX ((size_t)256 << 10)
 #define WRITE_SECONDS 2.0
-/* Nodes dial a daemon at least once a second. Before all have registered, a Sentinel's answers would differ from those
- * of the other daemons, so its clients wait. */
-#define SENTINELS_START_SECONDS 2.0
-#define SENTINEL_KEEP_ALIVE_NS (120 * 1000000000ULL) /* RESP has no PING from the server */
 
 /* The connection of one client. */
 struct gates_client {
@@ -27,7 +20,6 @@ struct gates_client {
     union {
         struct gate gate;          /* for GATES_PLAIN */
         struct gate_frames frames; /* for GATES_WEBSOCKET */
-        struct sentinel *sentinel; /* for GATES_SENTINEL */
     };
     bool is_listed;
 };
@@ -57,7 +49,7 @@ static void unlist_client(struct gates_client *client)
     client->is_listed = false;
 }
 
-/* --- what differs between the kinds of clients ------------------------------------------------ */
+/* --- what differs between plain and WebSocket clients ----------------------------------------- */
 
 static bool open_gate(struct gates_client *client, const struct gates_listener *listener,
                       const char *ip)
@@ -72,10 +64,6 @@ static bool open_gate(struct gates_client *client, const struct gates_listener *
 
     if (client->kind == GATES_PLAIN)
         return gate_open(&client->gate, registry, ip, &port);
-    if (client->kind == GATES_SENTINEL) {
-        client->sentinel = sentinel_new(client->gates->sentinels, ip, client);
-        return client->sentinel != NULL;
-    }
     policy.is_encrypted = port.has_tls;
     return gate_frames_open(&client->frames, registry, ip, port.number, &policy);
 }
@@ -84,8 +72,6 @@ static size_t pass_input(struct gates_client *client, struct bytes in)
 {
     if (client->kind == GATES_PLAIN)
         return gate_input(&client->gate, in);
-    if (client->kind == GATES_SENTINEL)
-        return sentinel_input(client->sentinel, in);
     gate_frames_input(&client->frames, in);
     return in.len;
 }
@@ -94,7 +80,7 @@ static void expire_gate(struct gates_client *client)
 {
     if (client->kind == GATES_PLAIN)
         gate_expire(&client->gate);
-    else if (client->kind == GATES_WEBSOCKET)
+    else
         gate_frames_expire(&client->frames);
 }
 
@@ -102,32 +88,21 @@ static void close_gate(struct gates_client *client)
 {
     if (client->kind == GATES_PLAIN)
         gate_fini(&client->gate);
-    else if (client->kind == GATES_SENTINEL)
-        sentinel_free(client->sentinel);
     else
         gate_frames_fini(&client->frames);
 }
 
-static void send_buffer(struct channel *channel, struct buffer *out, bool is_closing)
+static void send_output(struct gates_client *client)
 {
+    bool is_plain = client->kind == GATES_PLAIN;
+    struct buffer *out = is_plain ? &client->gate.out : &client->frames.out;
+
     if (out->len > 0) {
-        channel_write(channel, buffer_bytes(out));
+        channel_write(client->channel, buffer_bytes(out));
         buffer_take(out, out->len);
     }
-    if (is_closing)
-        channel_close(channel);
-}
-
-static void send_output(void *arg)
-{
-    struct gates_client *client = arg;
-
-    if (client->kind == GATES_PLAIN)
-        send_buffer(client->channel, &client->gate.out, client->gate.is_closing);
-    else if (client->kind == GATES_SENTINEL)
-        send_buffer(client->channel, &client->sentinel->out, client->sentinel->is_closing);
-    else
-        send_buffer(client->channel, &client->frames.out, client->frames.is_closing);
+    if (is_plain ? client->gate.is_closing : client->frames.is_closing)
+        channel_close(client->channel);
 }
 
 /* --- connections ------------------------------------------------------------------------------ */
@@ -143,10 +118,6 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 
 static void on_expired(void *arg, struct channel *channel)
 {
-    const struct gates_client *client = arg;
-
-    if (client->kind == GATES_SENTINEL && client->sentinel->has_spoken)
-        return;
     expire_gate(arg);
     send_output(arg);
     channel_close(channel);
@@ -204,10 +175,6 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
         client_free(client);
         return;
     }
-    if (client->kind == GATES_SENTINEL) {
-        channel_set_output_max(client->channel, SENTINEL_OUT_MAX);
-        tcp_socket_keep_alive(accepted->fd, SENTINEL_KEEP_ALIVE_NS, 2);
-    }
     drop_oldest_if_full(gates);
     list_client(client);
     send_output(client); /* INFO is sent before TLS starts */
@@ -216,15 +183,6 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
 }
 
 /* --- ports ------------------------------------------------------------------------------------ */
-
-static void on_sentinels_start(struct ev_loop *loop, ev_timer *timer, int events)
-{
-    struct gates_listener *listener = timer->data;
-
-    (void)loop;
-    (void)events;
-    acceptor_serve(&listener->acceptor, accept_client, listener);
-}
 
 void gates_init(struct gates *gates, struct ev_loop *loop, struct registry *registry)
 {
@@ -240,25 +198,16 @@ void gates_init(struct gates *gates, struct ev_loop *loop, struct registry *regi
 bool gates_listen(struct gates *gates, enum gates_kind kind, const char *host, int port)
 {
     static const char *const port_names[] = {
-        [GATES_PLAIN] = "clients", [GATES_WEBSOCKET] = "websocket", [GATES_SENTINEL] = "sentinel"};
+        [GATES_PLAIN] = "clients", [GATES_WEBSOCKET] = "websocket"};
     struct gates_listener *listener = &gates->listeners[kind];
 
     listener->gates = gates;
     listener->kind = kind;
     if (!acceptor_open(&listener->acceptor, gates->channels.loop, host, port, port_names[kind]))
         return false;
+    acceptor_serve(&listener->acceptor, accept_client, listener);
     acceptor_reserve_files(&listener->acceptor);
-    if (kind != GATES_SENTINEL) {
-        acceptor_serve(&listener->acceptor, accept_client, listener);
-        return true;
-    }
-    ev_timer_init(&gates->sentinels_start, on_sentinels_start, SENTINELS_START_SECONDS, 0.);
-    gates->sentinels_start.data = listener;
-    ev_timer_start(gates->channels.loop, &gates->sentinels_start);
-    gates->sentinels = sentinels_new(gates->registry, send_output);
-    if (gates->sentinels == NULL)
-        log_event(LOG_ERROR, "lookupd.failed", "reason=\"out of memory\"");
-    return gates->sentinels != NULL;
+    return true;
 }
 
 unsigned gates_port(const struct gates *gates, enum gates_kind kind)
@@ -285,8 +234,6 @@ void gates_close(struct gates *gates)
         next = client->newer;
         client_free(client);
     }
-    ev_timer_stop(gates->channels.loop, &gates->sentinels_start);
-    sentinels_free(gates->sentinels);
     channels_fini(&gates->channels);
     gates->registry = NULL;
 }

@@ -3,12 +3,11 @@
  * There is one port for plain NATS and one for WebSocket. Each connection is a channel with a
  * gate (lookupd/registry/gate/gate.h) behind it. For WebSocket, gate_frames.h stands in between.
  * Connections are short: INFO, CONNECT, an answer, and the end.
- * A third port is for Redis clients (lookupd/registry/gate/sentinel.h). They may stay.
  *
  * Ownership  Owns its ports, channels and gates, and references to the TLS contexts.
  * Threads    The loop's thread, which is also the registry's.
- * Limits     GATES_MAX connections on all ports together; beyond that the oldest is closed.
- *            Each is closed after gate.timeout, except a Redis client that has sent a command. */
+ * Limits     GATES_MAX connections on both ports together; beyond that the oldest is closed.
+ *            Each is closed after gate.timeout. */
 #ifndef NATTER_LOOKUPD_SERVER_GATES_H
 #define NATTER_LOOKUPD_SERVER_GATES_H
 
@@ -20,11 +19,10 @@
 #define GATES_MAX 10000
 
 struct gates_client;
-struct sentinels;
 
-enum gates_kind { GATES_PLAIN, GATES_WEBSOCKET, GATES_SENTINEL, GATES_KINDS };
+enum gates_kind { GATES_PLAIN, GATES_WEBSOCKET, GATES_KINDS };
 
-/* One of the ports. */
+/* One of the two ports. */
 struct gates_listener {
     struct gates *gates;
     struct acceptor acceptor;
@@ -39,8 +37,6 @@ struct gates {
     struct gates_client *oldest;
     struct gates_client *newest;
     uint32_t count;
-    struct sentinels *sentinels; /* NULL without their port */
-    ev_timer sentinels_start;
     /* Web pages that may connect by WebSocket. The text belongs to the options. */
     struct origin_policy origins;
 };

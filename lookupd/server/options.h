@@ -48,8 +48,7 @@ struct options {
 
     /* gate for clients */
     char *gate_host;
-    int64_t gate_port;          /* 0: closed; -1: any free port */
-    int64_t gate_sentinel_port; /* the same */
+    int64_t gate_port; /* 0: closed; -1: any free port */
     int64_t gate_timeout_ns;
     bool gate_no_tls;
     char *gate_advertise; /* empty: none */

@@ -8,7 +8,6 @@
 #include "lib/net/tls/context.h"
 #include "lib/process/files.h"
 #include "lookupd/registry/gate/balance.h"
-#include "lookupd/registry/gate/sentinel.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -128,7 +127,6 @@ static bool load_tls(struct server *server)
     is_loaded = tls_context_load(&server->tls, TLS_SERVER, &options->tls, "clients") && is_loaded;
     routes_encrypt(&server->routes, server->cluster_tls, options->cluster_allow_non_tls);
     gates_encrypt(&server->gates, GATES_PLAIN, options->gate_no_tls ? NULL : server->tls);
-    gates_encrypt(&server->gates, GATES_SENTINEL, options->gate_no_tls ? NULL : server->tls);
     gates_encrypt(&server->gates, GATES_WEBSOCKET, options->websocket_no_tls ? NULL : server->tls);
     web_encrypt(&server->web, options->http_no_tls ? NULL : server->tls);
     web_set_node_tls(&server->web, options->tls.ca_file, nodes_use_tls(options));
@@ -214,16 +212,12 @@ static void on_due(struct ev_loop *loop, ev_timer *timer, int events)
     update_time(server);
     registry_tick(&server->registry);
     balance_tick(&server->registry, &server->balance_due_ns);
-    sentinels_tick(server->gates.sentinels);
 }
 
 static uint64_t next_due(const struct server *server)
 {
     uint64_t due_ns = registry_next_due(&server->registry);
-    uint64_t switch_ns = sentinels_next_due(server->gates.sentinels);
 
-    if (switch_ns < due_ns)
-        due_ns = switch_ns;
     return server->balance_due_ns < due_ns ? server->balance_due_ns : due_ns;
 }
 
@@ -280,9 +274,6 @@ static bool open_gates(struct server *server)
     apply_origins(server);
     return (options->gate_port == 0 ||
             gates_listen(gates, GATES_PLAIN, options->gate_host, (int)options->gate_port)) &&
-           (options->gate_sentinel_port == 0 ||
-            gates_listen(gates, GATES_SENTINEL, options->gate_host,
-                         (int)options->gate_sentinel_port)) &&
            (options->websocket_port == 0 ||
             gates_listen(gates, GATES_WEBSOCKET, options->websocket_host,
                          (int)options->websocket_port));

@@ -152,12 +152,6 @@ static const struct option options_table[] = {
      .default_number = 4162, .min = -1, .max = 65535,
      .help = "Listen for clients on this port, and send each to the best node. -1 picks a free "
              "port, 0 closes it"},
-    {"gate.sentinel_port", NULL, "sentinel_port", "<port>", SECTION_GATE, OPTION_INTEGER,
-     FIELD(gate_sentinel_port), .min = -1, .max = 65535, .default_label = "disabled",
-     .help = "Answer Redis clients [like a "
-             "Sentinel](../guides/lookup-daemons.md#send-redis-clients-to-nodes) on this port; "
-             "26379 is usual. "
-             "It has the host, TLS and timeout of the gate. -1 picks a free port, 0 disables it"},
     {"gate.timeout", NULL, NULL, NULL, SECTION_GATE, OPTION_DURATION, FIELD(gate_timeout_ns),
      .default_number = 2 * SECONDS, .min = MILLISECONDS, .max = DAYS, .zero_is_default = true,
      .seconds = SECONDS_ACCEPTED, .is_reloadable = true,

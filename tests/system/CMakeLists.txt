@@ -254,7 +254,7 @@ set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natte
     NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
     ${CMAKE_CURRENT_SOURCE_DIR}/lookupd/run)
 foreach(name membership readiness gate websocket api access tls tls_trust non_tls operate relay incidents discovery
-    operator sentinel)
+    operator)
     natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
 endforeach()
 natter_add_test(system/lookupd/redis_port LABELS system clients lookupd COMMAND ${lookupd_test} redis_port.test.js)
@@ -270,7 +270,7 @@ natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within
 natter_add_test(system/lookupd/origin LABELS system clients lookupd slow COMMAND ${lookupd_test} origin.test.js)
 
 # Libraries and frameworks for Redis and MQTT.
-foreach(name applications mqtt sentinel socket_io tools)
+foreach(name applications mqtt socket_io tools)
     natter_add_test(system/frameworks/${name} LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2
         NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
         ${CMAKE_CURRENT_SOURCE_DIR}/frameworks/run ${name}.test.js)

@@ -138,7 +138,7 @@ BEGIN {
     registry = layer("lookupd/registry/catalog", nats)
     registry = layer("lookupd/registry/services", registry)
     registry = layer("lookupd/registry/members", registry)
-    registry = layer("lookupd/registry/gate", registry " lib/redis")
+    registry = layer("lookupd/registry/gate", registry)
     api = layer("lookupd/api", registry " " net) # lib/net: HTTP requests as plain data
     layer("lookupd/api/discovery", api)
     access = layer("lookupd/access", api " lib/login")

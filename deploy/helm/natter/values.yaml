@@ -115,9 +115,6 @@ websocket:
 redis:
   # Let Redis clients publish and subscribe on port 6379 of the nodes. With `tls.clients`, the port requires TLS.
   enabled: false
-  # The lookup daemons answer as Sentinels on port 26379 of the gate. They name the addresses of pods, so this is only
-  # for clients inside the Kubernetes cluster that are set up for Sentinels. Other clients use the Service of the nodes.
-  sentinel: false
 
 ## MQTT devices
 

@@ -1,6 +1,5 @@
 #include "lookupd/registry/gate/choice.h"
 
-#include "lib/base/rendezvous.h"
 #include "lookupd/registry/gate/client_url.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -92,8 +91,6 @@ static bool is_eligible(const struct registry *registry, const struct choice_req
     if (like != NULL ? !member_may_meet(like, member)
                      : !bytes_equal_str(wish->cluster, member_cluster(member)))
         return false;
-    if (wish->redis)
-        return choice_is_open(registry, member) && member->redis_address[0] != '\0';
     return choice_is_open(registry, member) && is_reachable(member, wish->websocket) &&
            (!wish->http || member->info.ws_http);
 }
@@ -113,30 +110,6 @@ static size_t insert_candidate(struct candidate best[CHOICE_MAX], size_t count, 
     return count;
 }
 
-struct choice_request choice_request_for(const struct registry *registry, const char *ip,
-                                         size_t count)
-{
-    const char *zone = zones_find(&registry->options->zones, ip);
-    const char *cluster = registry->options->cluster;
-
-    return (struct choice_request){.zone = bytes_of_str(zone == NULL ? "" : zone),
-                                   .cluster = bytes_of_str(cluster == NULL ? "" : cluster),
-                                   .count = count};
-}
-
-static bool is_near(const struct choice_request *wish, const struct member *member)
-{
-    return wish->zone.len > 0 && bytes_equal_str(wish->zone, member->zone);
-}
-
-uint64_t choice_rank(const struct choice_request *wish, const struct member *member,
-                     const char *address)
-{
-    uint64_t score = rendezvous_score(wish->key, bytes_digest(bytes_of_str(address), 0));
-
-    return (uint64_t)is_near(wish, member) << 63 | score >> 1;
-}
-
 size_t choice_make(struct registry *registry, const struct choice_request *wish, bool is_taken,
                    struct member *best[CHOICE_MAX])
 {
@@ -149,10 +122,9 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         struct candidate candidate = {
             .member = m,
-            .is_near = is_near(wish, m),
-            .load = wish->redis ? 0 : member_expected_connections(m),
-            .chance = wish->redis ? ~choice_rank(wish, m, m->redis_address)
-                                  : random_next(&registry->random),
+            .is_near = wish->zone.len > 0 && bytes_equal_str(wish->zone, m->zone),
+            .load = member_expected_connections(m),
+            .chance = random_next(&registry->random),
         };
 
         if (is_eligible(registry, wish, like, m))

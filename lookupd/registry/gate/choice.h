@@ -5,9 +5,6 @@
  * ordered at random, so many clients asking at once spread evenly. Nodes that are draining or
  * tombstoned, or that name no usable client URL (client_url.h), are never picked.
  *
- * Redis clients need an answer that is stable, and the same at all daemons. For them, a rendezvous
- * hash of the client's and the node's address takes the place of the load.
- *
  * If the request names no cluster, the cluster with the most nodes is used, and the first by
  * name among equals. That choice does not depend on the load, so clients always end up in the
  * same cluster.
@@ -26,18 +23,8 @@ struct choice_request {
     struct bytes cluster; /* empty: the largest cluster */
     bool websocket;       /* the client needs a WebSocket URL */
     bool http;            /* and it must serve HTTP */
-    bool redis;           /* the client needs the port for Redis clients */
-    uint64_t key;         /* with <redis>: a digest of its address */
     size_t count;         /* nodes to return at most, up to CHOICE_MAX */
 };
-
-/* The request for a client of the gate at <ip>. It is valid until the options change. */
-struct choice_request choice_request_for(const struct registry *registry, const char *ip,
-                                         size_t count);
-
-/* For a request with <redis>: the node with the highest rank is the best. <address> is, or was, its redis_address. */
-uint64_t choice_rank(const struct choice_request *wish, const struct member *member,
-                     const char *address);
 
 /* Fills <best> with the best nodes, best first, and returns their number. If <is_taken> is set,
  * the first node counts as having received one more client. */

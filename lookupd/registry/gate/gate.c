@@ -66,10 +66,20 @@ static bool send_info(struct gate *gate, struct member *const *nodes, size_t cou
 
 /* --- choosing a node -------------------------------------------------------------------------- */
 
+static struct choice_request wish_of(const struct registry *registry, const char *ip, size_t count)
+{
+    const char *zone = zones_find(&registry->options->zones, ip);
+    const char *cluster = registry->options->cluster;
+
+    return (struct choice_request){.zone = bytes_of_str(zone == NULL ? "" : zone),
+                                   .cluster = bytes_of_str(cluster == NULL ? "" : cluster),
+                                   .count = count};
+}
+
 static size_t choose_nodes(const struct gate *gate, size_t count, bool is_taken,
                            struct member *best[CHOICE_MAX])
 {
-    struct choice_request wish = choice_request_for(gate->registry, gate->ip, count);
+    struct choice_request wish = wish_of(gate->registry, gate->ip, count);
 
     wish.websocket = gate->port.by_websocket;
     return choice_make(gate->registry, &wish, is_taken, best);
@@ -77,7 +87,7 @@ static size_t choose_nodes(const struct gate *gate, size_t count, bool is_taken,
 
 const char *gate_choose_http(struct registry *registry, const char *ip, bool is_taken)
 {
-    struct choice_request wish = choice_request_for(registry, ip, 1);
+    struct choice_request wish = wish_of(registry, ip, 1);
     struct member *best[CHOICE_MAX];
     const char *url = NULL;
 

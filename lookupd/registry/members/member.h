@@ -23,7 +23,6 @@ struct registry;
 struct server_session;
 
 #define MEMBER_CLUSTER_MAX SERVER_INFO_NAME_MAX /* bytes of a cluster's name */
-#define MEMBER_REDIS_ADDRESS_SIZE 272           /* a host, a blank, a port and a NUL */
 
 /* Whether closing clients of a node helps to spread them: see balance.h. */
 struct balance_trial {
@@ -44,8 +43,6 @@ struct member {
     char remote[64];                     /* where it connected from, such as "10.0.0.7:51234" */
     char route_url[320];                 /* where other nodes can connect to it; "" if unknown */
     char zone[SERVER_INFO_ZONE_MAX + 1]; /* from INFO or the configured zones; "" if unknown */
-    /* "host port" while Redis clients are sent to it, otherwise "". Set by gate/sentinel.c. */
-    char redis_address[MEMBER_REDIS_ADDRESS_SIZE];
     uint64_t since_wall_ns;
     uint64_t state_since_wall_ns; /* when its state changed; 0: not since it registered */
     struct load load;

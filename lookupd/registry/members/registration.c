@@ -276,7 +276,5 @@ enum status registration_update(struct server_session *session, struct server_in
         member->is_drained = false; /* the node was undrained, perhaps through another daemon */
     if (member_state(session->registry, member) != before)
         registry_state_changed(session->registry, member);
-    else
-        registry_report_member(session->registry, member);
     return STATUS_OK;
 }

@@ -226,12 +226,6 @@ struct member *registry_find(const struct registry *registry, struct bytes id_or
     return found;
 }
 
-void registry_report_member(const struct registry *registry, struct member *member)
-{
-    if (registry->member_listener != NULL)
-        registry->member_listener(registry->member_listener_arg, member);
-}
-
 bool registry_join(struct registry *registry, struct member *member)
 {
     struct server_session *session = member->session;
@@ -260,7 +254,6 @@ bool registry_join(struct registry *registry, struct member *member)
     events_joined(registry, member);
     instances_member_joined(registry);
     registry_gossip_announce(registry, member);
-    registry_report_member(registry, member);
     return true;
 }
 
@@ -325,7 +318,6 @@ void registry_part(struct registry *registry, struct member *member, const char 
     account_names_member_left(registry, member);
     unlink_member(registry, member);
     instances_member_left(registry, member);
-    registry_report_member(registry, member);
     member_free(member);
 }
 
@@ -334,7 +326,6 @@ void registry_state_changed(struct registry *registry, struct member *member)
     member->state_since_wall_ns = registry->wall_ns;
     events_changed(registry, member);
     incident_watch_state(member);
-    registry_report_member(registry, member);
     instances_member_changed(registry, member);
 }
 

@@ -134,9 +134,6 @@ struct registry {
     struct refused_logins refused_logins;
     bool has_had_ready_node;         /* stays true: see registry_lacks_usable_node() */
     uint64_t attempts_fail_until_ns; /* see REGISTRY_ATTEMPTS_QUIET_NS */
-    /* Called when a member has joined, sent INFO, changed its state, or been removed from the list. May be NULL. */
-    void (*member_listener)(void *arg, struct member *member);
-    void *member_listener_arg;
 };
 
 /* Creates an empty registry. <seed> is for random choices; the server ID comes from the system's
@@ -208,9 +205,6 @@ bool registry_shed(struct registry *registry, struct member *member);
 
 /* Removes and frees <member>. <reason> is that of struct tombstone. */
 void registry_part(struct registry *registry, struct member *member, const char *reason);
-
-/* Calls the member_listener. */
-void registry_report_member(const struct registry *registry, struct member *member);
 
 /* Notes when the state of <member> changed, and reports it. Call it after each change. */
 void registry_state_changed(struct registry *registry, struct member *member);

@@ -166,6 +166,6 @@ bool redis_hello(struct redis_client *r, struct resp_command *command, struct bu
     if (hello.name.data != NULL)
         redis_set_name(r, &c->connect.name, hello.name);
     redis_set_protocol(r, hello.is_resp3);
-    redis_put_hello(out, r->is_resp3, c->peer.cid, false);
+    redis_put_hello(out, r->is_resp3, c->peer.cid);
     return true;
 }

@@ -313,7 +313,6 @@ describe("the table of the guide", () => {
     "websocket.enabled": () => [{ websocket: { host: "" } }, { websocket: { enabled: false } }],
     "websocket.host": "",
     "websocket.hosts": ["ws.example.com"],
-    "redis.sentinel": () => [{ redis: { enabled: true } }, { redis: { sentinel: true } }],
     "dns.accounts": ["SHOP"],
     "dns.clusterIP": "10.96.0.53",
     "leafnodes.port": () => [{ external: { publish: ["nats"] }, tls: { leafnodes: { enabled: false } } }, { leafnodes: { port: 0 } }],

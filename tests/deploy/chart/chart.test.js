@@ -56,7 +56,6 @@ describe("values", () => {
   });
   it("that do not fit together are refused with advice", () => {
     assert.match(refusal("--set", "external.type=NodePort"), /external\.nodePort: choose a port/);
-    assert.match(refusal("--set", "redis.sentinel=true"), /redis\.sentinel: set redis\.enabled/);
     assert.match(refusal("--set", "tls.clients.enabled=true"), /tls\.clients: set secretName .* or tls\.issuerRef/);
     assert.match(refusal("--set", "monitoring.podMonitor.enabled=true"), /networkPolicy\.monitoring: name the namespace of your Prometheus/);
     assert.match(refusal("--set", "config.port=4223"), /config\.port: the chart sets this option/);
@@ -329,7 +328,7 @@ describe("published ports", () => {
     assert.deepEqual(open({ external: external("websocket", "leafnodes") }), [[7422, 8080], [7422, 8080, 8080]]);
     assert.deepEqual(open({ external: external("redis") }), [[6379], [6379]]);
     assert.deepEqual(open({ external: external("mqtt") }), [[1883], [1883]]);
-    assert.deepEqual(open({ external: external("redis"), redis: { enabled: true, sentinel: true } }), [[6379], [6379]]);
+    assert.deepEqual(open({ external: external("redis"), redis: { enabled: true } }), [[6379], [6379]]);
     assert.deepEqual(open({ websocket: ingress }), [undefined, [8080, 8080]]);
   });
 

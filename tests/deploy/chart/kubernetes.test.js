@@ -97,7 +97,7 @@ async function info(host, port = 4222) {
 it("installs where only restricted pods are allowed", { timeout: 400_000 }, () => {
   kubectl("create", "namespace", "natter");
   kubectl("label", "namespace", "natter", "pod-security.kubernetes.io/enforce=restricted");
-  deploy("shop", "toolbox=true", "drainSeconds=10", "redis.enabled=true", "redis.sentinel=true", "mqtt.enabled=true");
+  deploy("shop", "toolbox=true", "drainSeconds=10", "redis.enabled=true", "mqtt.enabled=true");
   assert.equal(nodes("shop").length, 3);
 });
 
@@ -111,16 +111,13 @@ it("has a toolbox that knows the nodes", { timeout: 60_000 }, async () => {
   natter("pub", "orders.paid", "7");
 });
 
-it("brings the message of a device to a Redis client that has asked the Sentinels", { timeout: 200_000 }, async (test) => {
+it("brings the message of a device to a Redis client", { timeout: 200_000 }, async (test) => {
   const open = async (host, port, Class) => {
     const client = await until(() => resp.connect(port, { host }, Class));
     test.after(() => client.close());
     return client;
   };
-  const sentinel = await open("shop-natter-gate.natter", 26379);
-  const [host, port] = await until(() => sentinel.call("SENTINEL", "get-master-addr-by-name", "shop"));
-  assert.ok(pods("node").some(({ address }) => address === host), host);
-  const subscriber = await open(host, Number(port));
+  const subscriber = await open("shop-natter.natter", 6379);
   await subscriber.call("SUBSCRIBE", "sensor.7");
 
   const device = await open("shop-natter.natter", 1883, mqtt.Client);

@@ -111,12 +111,12 @@ class Process {
 class Daemon extends Process {
     constructor(cluster, ports, { lines, gate, websocket, http }) {
         super(cluster, programs.daemon, ports);
-        [this.routePort, this.httpPort, this.gatePort, this.websocketPort, this.sentinelPort] = ports;
+        [this.routePort, this.httpPort, this.gatePort, this.websocketPort] = ports;
         this.config = path.join(this.folder, 'lookupd.conf');
         fs.writeFileSync(this.config, `
             listen: "127.0.0.1:${this.routePort}"
             http { listen: "127.0.0.1:${this.httpPort}", ${http} }
-            gate { listen: "127.0.0.1:${this.gatePort}", sentinel_port: ${this.sentinelPort ?? 0}, ${gate} }
+            gate { listen: "127.0.0.1:${this.gatePort}", ${gate} }
             websocket { listen: "127.0.0.1:${this.websocketPort}", ${websocket} }
             ${lines}`);
     }
@@ -172,11 +172,9 @@ class Cluster {
     }
 
     // Starts a daemon on free ports. <lines> are added to its configuration, <gate>, <websocket> and <http> to the
-    // blocks of that name. <hasSentinel> gives it a port for Redis clients.
-    async daemon({ lines = '', gate = '', websocket = 'no_tls: true', http = OPEN_HTTP, hasSentinel = false,
-        isAwaited = true } = {}) {
+    // blocks of that name.
+    async daemon({ lines = '', gate = '', websocket = 'no_tls: true', http = OPEN_HTTP, isAwaited = true } = {}) {
         const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
-        if (hasSentinel) ports.push(await freePort());
         const daemon = new Daemon(this, ports, { lines, gate, websocket, http });
         this.daemons.push(daemon);
         await daemon.start(['-c', daemon.config]);
@@ -184,9 +182,9 @@ class Cluster {
     }
 
     // Starts a node that knows only the addresses of <daemons>. <hasWebsocket> gives it a WebSocket port, with the
-    // options <websocket>. <config> is the text of its configuration file. <hasRedis> gives it a Redis port.
+    // options <websocket>. <config> is the text of its configuration file.
     async node({ name, args = [], zone, daemons = this.daemons, cluster = 'shop', hasWebsocket = false, websocket = '', config = '',
-        hasRedis = false, isAwaited = true } = {}) {
+        isAwaited = true } = {}) {
         const defaultName = `n${this.namesGiven++}`; // before the first await, because several nodes may start at once
         const ports = [await freePort(), ...(hasWebsocket ? [await freePort()] : [])]; // isUp() waits for these
         const node = new Node(this, programs.node, name ?? defaultName, ports);
@@ -194,10 +192,6 @@ class Cluster {
         if (hasWebsocket) {
             [, node.websocketPort] = ports;
             config += `\nwebsocket { listen: "127.0.0.1:${node.websocketPort}", no_tls: true, ${websocket} }\n`;
-        }
-        if (hasRedis) {
-            node.redisPort = await freePort();
-            config += `\nredis { listen: "127.0.0.1:${node.redisPort}" }\n`;
         }
         if (config !== '') {
             const file = path.join(node.folder, 'node.conf');

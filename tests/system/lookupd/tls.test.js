@@ -11,7 +11,6 @@ const path = require('node:path');
 const tls = require('node:tls');
 const nats = require('nats');
 const WebSocket = require('ws');
-const resp = require('../resp.js');
 const { OPERATOR, TIMEOUT_MS, programs, run, until, withCluster } = require('./cluster.js');
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
@@ -53,15 +52,6 @@ describe('a lookup daemon with TLS', () => {
         });
         assert.match(info, /^INFO /);
         socket.terminate();
-    }));
-
-    it('answers Redis clients only with TLS', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ lines: tlsBlock('server'), websocket: '', hasSentinel: true });
-        const plain = await resp.connect(daemon.sentinelPort);
-        await assert.rejects(plain.call('PING'));
-        const client = new resp.Client(tls.connect(daemon.sentinelPort, '127.0.0.1', { ca: fs.readFileSync(key('ca.pem')) }));
-        assert.equal(await client.call('PING'), '+PONG');
-        client.close();
     }));
 
     it('publishes for people at a node with TLS', withCluster(async (cluster) => {

@@ -61,7 +61,6 @@ dns.port: use dns.enabled in the values
 drain_timeout: it is 5 s
 gate.listen: other ports are not supported, but Services can have any port
 gate.port: other ports are not supported, but Services can have any port
-gate.sentinel_port: use redis.sentinel in the values
 http.listen: other ports are not supported
 http.no_tls: the probes of Kubernetes need plain HTTP
 http.port: other ports are not supported
@@ -92,9 +91,6 @@ name: it is the name of the pod
 {{- end -}}
 {{- if and .Values.external.host (not .Values.external.type) -}}
 {{- fail "external.host: set external.type to LoadBalancer or NodePort" -}}
-{{- end -}}
-{{- if and .Values.redis.sentinel (not .Values.redis.enabled) -}}
-{{- fail "redis.sentinel: set redis.enabled, too" -}}
 {{- end -}}
 {{- if and .Values.websocket.host (not .Values.websocket.enabled) -}}
 {{- fail "websocket.host: set websocket.enabled, too" -}}

@@ -154,9 +154,6 @@ server_name: << $POD_NAME >>
 port: 4160
 gate:
   port: 4162
-  {{- if .Values.redis.sentinel }}
-  sentinel_port: 26379
-  {{- end }}
   # Kubernetes sends no clients to a daemon before it is ready: see readinessProbe.
   advertise_after: 20s
   {{- if not (include "natter.port" (list . "nats") | fromYaml).isPublished }}

@@ -7,8 +7,7 @@
      servicePort   of the Services inside the Kubernetes cluster
      externalPort  of the load balancer, if it is another one
      nodePort      of the machines, if it is not in `external.nodePorts`
-     gate          the same protocol at the lookup daemons: name and port in their containers, its servicePort if that
-                   is another one, and isInternal if it is never published
+     gate          the same protocol at the lookup daemons: name and port in their containers
      advertise     nodes tell their clients the address of this port. The variable has it if it depends on the machine
      ingress       an Ingress leads to the port, and whether that has TLS. The port itself then has none
      tls           the blocks of options that can give the port a certificate; the first one that has any applies
@@ -54,9 +53,6 @@
   port: 6379
   protocol: TCP
   servicePort: 6379
-  {{- if .Values.redis.sentinel }}
-  gate: {name: sentinel, port: 26379, servicePort: 26379, isInternal: true}
-  {{- end }}
   tls: [redis.tls]
   tlsValue: tls.clients
   logins: [clients]

@@ -82,7 +82,7 @@ spec:
     # Clients at the gate.
     {{- range include "natter.ports" $ | fromYamlArray }}
     {{- if .gate }}
-    {{- include "natter.portRule" (dict "root" $ "row" (empty .gate.isInternal | ternary . (omit . "isPublished")) "port" .gate.port) | nindent 4 }}
+    {{- include "natter.portRule" (dict "root" $ "row" . "port" .gate.port) | nindent 4 }}
     {{- end }}
     {{- end }}
     # Nodes.

@@ -31,7 +31,7 @@ spec:
   ports:
     {{- range $ports }}
     {{- if .gate }}
-    - {name: {{ .name }}, port: {{ .gate.servicePort | default .servicePort }}, targetPort: {{ .gate.name }}, protocol: {{ .protocol }}}
+    - {name: {{ .name }}, port: {{ .servicePort }}, targetPort: {{ .gate.name }}, protocol: {{ .protocol }}}
     {{- end }}
     {{- end }}
 ---

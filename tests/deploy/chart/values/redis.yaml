@@ -1,4 +1,4 @@
-redis: {enabled: true, sentinel: true}
+redis: {enabled: true}
 tls:
   clients: {enabled: true, secretName: clients}
 config:
