@@ -52,7 +52,7 @@ packages_full=(
     prometheus            # promtool, and a real Prometheus
     python3               # the web servers of deploy/discovery and deploy/chat
     python3-jwt python3-cryptography # tokens of another library
-    haproxy nginx         # load balancers that find services
+    haproxy nginx         # load balancers that find services; the proxy of tests/day
     libnginx-mod-stream   # nginx with the PROXY protocol
     libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery

@@ -1,0 +1,36 @@
+'use strict';
+// crowd: 10,000 people read the news with EventSource, each with a token. Each message has a new subject.
+
+const { pause, until } = require('../../system/support.js');
+const { openStream, post } = require('../clients.js');
+const { Feed } = require('../feed.js');
+
+const READERS = Number(process.env.NATTER_READERS ?? 10_000);
+const LOGINS_AT_ONCE = 250;
+const BURST = 20;
+const PAUSE_MS = 5000;
+
+module.exports = async (row, site) => {
+    const feed = new Feed(row, 'messages');
+    row.patienceMs = 180_000; // this one process does the work of all browsers
+    Error.stackTraceLimit = 0; // each reconnect makes errors
+
+    for (let i = 1; i <= READERS; i++) {
+        const { connection, receive } = feed.reader(row.connection());
+        const stream = openStream(row, { ...site, web: site.webForCrowd }, `reader${i}`, 'subject=news.>', connection);
+        stream.onmessage = (event) => receive(JSON.parse(event.data).data);
+        if (i % LOGINS_AT_ONCE === 0) await until(() => connection.isUp, `reader ${i} is connected`);
+    }
+
+    // Any node may take a request, so only the pause keeps two requests in order.
+    const backend = row.connection();
+    backend.up();
+    row.repeat('posts', { everyMs: 0, burst: 1, isSerial: true }, async (isBurst) => {
+        let body = '';
+        const posted = pause(0).then(() => post(site, '/publish', body));
+        await Promise.all(Array.from({ length: isBurst ? BURST : 1 }, () => feed.publish(backend, (data, number) => {
+            body += `${JSON.stringify({ subject: `news.${number}`, data })}\n`;
+            return posted;
+        }))).finally(() => pause(PAUSE_MS));
+    });
+};
