@@ -146,10 +146,10 @@ static int run_server(struct control *control)
     ev_init(&control->drain, on_drained);
     file_watch_begin(&control->config_watch, control->loop, FILE_WATCH_SECONDS, on_config_changed,
                      control);
+    if (control->settings->options->process.reload_on_change)
+        settings_watch(control->settings, &control->config_watch);
     if (server_open(&control->server, control->loop, control->settings->options)) {
         signal_watch_add_stop(&control->signals);
-        if (control->server.options->process.reload_on_change)
-            settings_watch(control->settings, &control->config_watch);
         has_run = write_files(&control->server);
     }
     if (has_run) {

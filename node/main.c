@@ -106,10 +106,10 @@ static int run_node(struct node_process *process, struct settings *settings)
     signal_watch_begin(&process->signals, node->workers[0].loop, on_signal, process);
     file_watch_begin(&node->config_watch, node->workers[0].loop, FILE_WATCH_SECONDS,
                      on_config_changed, node);
+    if (node_options(node)->process.reload_on_change)
+        settings_watch(settings, &node->config_watch);
     if (node_start(node)) {
         signal_watch_add_stop(&process->signals);
-        if (node_options(node)->process.reload_on_change)
-            settings_watch(settings, &node->config_watch);
         has_run = ports_file_write(node);
     }
     if (has_run) {
