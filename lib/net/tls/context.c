@@ -28,6 +28,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#define BUNDLE_BYTES_MAX ((size_t)1 << 20) /* see read_root_folders() */
+
 /* One of the context's own certificates. */
 struct identity {
     mbedtls_x509_crt chain; /* the certificate, and those that signed it */
@@ -264,12 +266,21 @@ static bool verifies_peer(const struct tls_context *context, const struct tls_se
     return context->side == TLS_SERVER ? settings->verify : !settings->insecure;
 }
 
-/* Adds the certificates in system_file_ca_folders(), and ignores other files, as Go does. False if there are none. */
-static bool read_root_folders(mbedtls_x509_crt *roots)
+/* Adds the certificates in system_file_ca_folders(), and ignores other files, as Go does. False if there are none.
+ * Distributions fill such a folder with the certificates of <bundle_file>, several times. Parsing these would take
+ * seconds on a small machine, so files whose text is a part of that file are skipped. */
+static bool read_root_folders(mbedtls_x509_crt *roots, const char *bundle_file)
 {
     const char *folders = system_file_ca_folders();
     struct bytes rest = bytes_of_str(folders == NULL ? "" : folders);
+    char *room = folders == NULL ? NULL : malloc(2 * BUNDLE_BYTES_MAX);
+    struct bytes bundle;
+    struct bytes text;
 
+    if (room == NULL)
+        return false;
+    if (!system_file_read(bundle_file, room, BUNDLE_BYTES_MAX, &bundle))
+        bundle = bytes_of("", 0);
     while (rest.len > 0) {
         struct bytes folder = bytes_take_until(&rest, ':');
         char pattern[PATH_MAX];
@@ -278,10 +289,15 @@ static bool read_root_folders(mbedtls_x509_crt *roots)
         snprintf(pattern, sizeof pattern, "%.*s/*", (int)folder.len, folder.data);
         if (folder.len == 0 || glob(pattern, 0, NULL, &files) != 0)
             continue;
-        for (size_t i = 0; i < files.gl_pathc; i++)
-            (void)tls_trust_read_file(roots, files.gl_pathv[i]);
+        for (size_t i = 0; i < files.gl_pathc; i++) {
+            if (system_file_read(files.gl_pathv[i], room + BUNDLE_BYTES_MAX, BUNDLE_BYTES_MAX,
+                                 &text) &&
+                memmem(bundle.data, bundle.len, text.data, text.len) == NULL)
+                (void)tls_trust_read_file(roots, files.gl_pathv[i]);
+        }
         globfree(&files);
     }
+    free(room);
     return roots->raw.len > 0;
 }
 
@@ -294,7 +310,7 @@ static bool read_roots(struct tls_context *context, const struct tls_settings *s
 
     if (!verifies_peer(context, settings) && is_system)
         return true;
-    if (is_system && read_root_folders(&context->roots))
+    if (is_system && read_root_folders(&context->roots, file))
         (void)tls_trust_read_file(&context->roots, file); /* the system need not have one */
     else if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error))
         return false;
