@@ -41,7 +41,10 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
     assert((message->subject.len > 0) == (is_interest || is_message || is_value));
     assert(message->queue.len == 0 || is_interest);
     assert(event->queues.len == 0 || is_message);
-    assert((event->weight > 0) == (event->kind == ROUTE_INTEREST && message->queue.len > 0));
+    if (event->kind == ROUTE_INTEREST && message->queue.len > 0)
+        assert(event->weight > 0);
+    else /* only routes name the size of a crowd */
+        assert(event->weight == 0 || (event->kind == ROUTE_INTEREST && next == route_parser_next));
     assert(message->tail.len == 0 || event->queues.len == 0 || message->reply.len == 0);
 }
 
