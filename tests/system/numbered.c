@@ -143,14 +143,17 @@ static void *publish_numbers(void *arg)
     return NULL;
 }
 
-static natsConnection *open_client(struct numbered *numbered, const char *url, bool moves)
+static natsConnection *open_client(struct numbered *numbered, const char *url,
+                                   const struct numbered_options *given)
 {
+    const char *urls[] = {url, given->last_url};
     natsOptions *options;
     natsConnection *nc;
 
     OK(natsOptions_Create(&options));
-    OK(natsOptions_SetURL(options, url));
-    OK(natsOptions_SetAllowReconnect(options, moves));
+    OK(natsOptions_SetServers(options, urls, given->last_url == NULL ? 1 : 2));
+    OK(natsOptions_SetNoRandomize(options, given->last_url != NULL));
+    OK(natsOptions_SetAllowReconnect(options, given->moves));
     OK(natsOptions_SetMaxReconnect(options, -1));
     OK(natsOptions_SetReconnectWait(options, MOVE_EVERY_MS));
     OK(natsOptions_SetTimeout(options, TIMEOUT_MS));
@@ -182,10 +185,10 @@ struct numbered *numbered_start(const struct numbered_options *options)
     numbered->pause_us = options->pause_us == 0 ? PAUSE_US : options->pause_us;
     if (options->enter != NULL)
         options->enter(options->to_at);
-    numbered->to = open_client(numbered, options->to_url, options->moves);
+    numbered->to = open_client(numbered, options->to_url, options);
     if (options->enter != NULL)
         options->enter(options->from_at);
-    numbered->from = open_client(numbered, options->from_url, options->moves);
+    numbered->from = open_client(numbered, options->from_url, options);
     OK(natsConnection_Subscribe(&numbered->sub, numbered->to, numbered->subject, on_message,
                                 numbered));
     OK(natsSubscription_SetPendingLimits(numbered->sub, -1, -1));

@@ -25,6 +25,7 @@ struct numbered; /* opaque; exists until the test process ends */
 struct numbered_options {
     const char *from_url; /* the servers of publisher and subscriber */
     const char *to_url;
+    const char *last_url; /* a server that they never forget; or NULL */
     bool moves;           /* to a server from INFO, after its own is gone */
     size_t payload_bytes; /* of each message, at least 8; 0: 8 */
     int pause_us;         /* between two messages; 0: 1000 */

@@ -44,9 +44,11 @@ static uint32_t random_below(uint32_t below)
 
 static struct numbered *start_numbered(struct cluster *cluster, size_t from, size_t to, bool moves)
 {
-    return numbered_start(&(struct numbered_options){.from_url = cluster_url(cluster, from),
-                                                     .to_url = cluster_url(cluster, to),
-                                                     .moves = moves});
+    return numbered_start(
+        &(struct numbered_options){.from_url = cluster_url(cluster, from),
+                                   .to_url = cluster_url(cluster, to),
+                                   .last_url = moves ? cluster_url(cluster, 0) : NULL,
+                                   .moves = moves});
 }
 
 static void expect_undisturbed(struct numbered *numbered)
@@ -258,7 +260,8 @@ static void disturb_random_node(struct cluster *cluster)
         break;
     case 2:
         cluster_kill(cluster, who);
-        cluster_move(cluster, who);
+        if (who != 0) /* otherwise all addresses that a client knows can be gone within a second */
+            cluster_move(cluster, who);
         cluster_start(cluster, who);
         break;
     default:
