@@ -598,6 +598,9 @@ describe("configuration", () => {
         ports[name] = Number(port);
         if (line.includes(" node.ready ")) break;
       }
+      const first = open(ports.clients); // the node greets clients when it has stopped waiting for its seeds
+      await read(first);
+      first.socket.destroy();
       const route = open(ports.routes);
       const { cluster } = await read(route);
       route.socket.write(`CONNECT {"cluster":"${cluster}"}\r\nINFO {"server_id":"peer","cluster":"${cluster}","host":"10.9.8.6",` +
