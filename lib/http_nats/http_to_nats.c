@@ -325,6 +325,8 @@ static bool begin_publish(struct http_session *s, const struct http_request *req
     const size_t prefix_len = sizeof HTTP_MESSAGE_HEADER - 1;
     char subject[WORD_SIZE];
 
+    if (headers_mention(encoded, "%2E")) /* decoding would make two tokens of one name */
+        return refuse(s, 400, "invalid subject: write a dot within a name as ~2E, not as %2E");
     if (!http_decode_path(encoded, subject, sizeof subject) ||
         !add_subject(s->exchange, bytes_of_str(subject)))
         return refuse(s, 400, "invalid subject: " NO_WILDCARDS);

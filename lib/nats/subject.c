@@ -152,3 +152,23 @@ struct bytes subject_intersect(struct bytes a, struct bytes b, char *out)
         append_token(&both, out, subject_is_star(one) ? other : one);
     }
 }
+
+static const char hex_digits[] = "0123456789ABCDEF";
+
+void subject_write_escape(char byte, char out[SUBJECT_ESCAPE_BYTES])
+{
+    out[0] = SUBJECT_ESCAPE;
+    out[1] = hex_digits[(unsigned char)byte >> 4];
+    out[2] = hex_digits[byte & 15];
+}
+
+int subject_read_escape(struct bytes text)
+{
+    const char *high, *low;
+
+    if (text.len < SUBJECT_ESCAPE_BYTES || text.data[0] != SUBJECT_ESCAPE)
+        return -1;
+    high = memchr(hex_digits, text.data[1], 16);
+    low = memchr(hex_digits, text.data[2], 16);
+    return high == NULL || low == NULL ? -1 : (int)((high - hex_digits) * 16 + (low - hex_digits));
+}

@@ -66,6 +66,15 @@ bool subject_overlap(struct bytes a, struct bytes b);
  * text if there are none. It is written to <out>, which has room for both patterns together. */
 struct bytes subject_intersect(struct bytes a, struct bytes b, char *out);
 
+/* Where natter makes a subject from other text, it writes an unfit byte as '~' and two capital hexadecimal digits. URLs
+ * neither encode nor decode that (RFC 3986, 2.3). */
+#define SUBJECT_ESCAPE '~'
+#define SUBJECT_ESCAPE_BYTES 3
+void subject_write_escape(char byte, char out[SUBJECT_ESCAPE_BYTES]);
+
+/* Returns the byte whose escape begins <text>, or -1. */
+int subject_read_escape(struct bytes text);
+
 /* nats-servers with gateways put "_GR_.<cluster>.<server>." before a new reply subject, so that the response finds its
  * way before the interest is known. Returns the subject without such a prefix. */
 #define GATEWAY_REPLY_PREFIX "_GR_."

@@ -1,7 +1,6 @@
 #include "lib/redis/redis_names.h"
 
-static const char hex_digits[16] = {'0', '1', '2', '3', '4', '5', '6', '7',
-                                    '8', '9', 'A', 'B', 'C', 'D', 'E', 'F'};
+#include "lib/nats/subject.h"
 
 /* --- channels and subjects -------------------------------------------------------------------- */
 
@@ -13,7 +12,16 @@ static char exchange(char c, char separator)
 /* <is_alone>: the byte is a whole token. */
 static bool needs_escape(char c, bool is_alone)
 {
-    return (unsigned char)c <= ' ' || c == 0x7f || c == '%' || (is_alone && (c == '*' || c == '>'));
+    return (unsigned char)c <= ' ' || c == 0x7f || (is_alone && (c == '*' || c == '>'));
+}
+
+/* Whether <text> begins with an escape that no byte of a channel leads to, such as the "~2E" in the name of a person. It
+ * stays as it is. Any other '~' is doubled: "~7E" would turn the name of one person into that of another. */
+static bool begins_with_foreign_escape(struct bytes text)
+{
+    int byte = subject_read_escape(text);
+
+    return byte >= 0 && !needs_escape((char)byte, true);
 }
 
 bool redis_channel_is_subject(struct bytes channel, char separator)
@@ -23,11 +31,13 @@ bool redis_channel_is_subject(struct bytes channel, char separator)
     for (size_t i = 0; i < channel.len; i++) {
         char c = channel.data[i];
 
-        if (c > '>' && c != 0x7f && c != separator) {
+        if (c > '>' && c < SUBJECT_ESCAPE && c != separator) {
             begins_token = false;
             continue;
         }
-        if (exchange(c, separator) != c || (c == '.' && begins_token) ||
+        if (exchange(c, separator) != c ||
+            (c == SUBJECT_ESCAPE && !begins_with_foreign_escape(bytes_after(channel, i))) ||
+            (c == '.' && begins_token) ||
             needs_escape(c, begins_token && (i + 1 == channel.len || channel.data[i + 1] == '.')))
             return false;
         begins_token = c == '.';
@@ -45,19 +55,19 @@ struct bytes redis_channel_to_subject(struct bytes channel, char separator, char
         char c = exchange(channel.data[i], separator);
         bool ends_token = i + 1 == channel.len || channel.data[i + 1] == separator;
 
-        if (c == '.' && begins_token)
-            out[len++] = '%';
+        if ((c == '.' && begins_token) ||
+            (c == SUBJECT_ESCAPE && !begins_with_foreign_escape(bytes_after(channel, i))))
+            out[len++] = SUBJECT_ESCAPE;
         if (needs_escape(c, begins_token && ends_token)) {
-            out[len++] = '%';
-            out[len++] = hex_digits[c >> 4];
-            out[len++] = hex_digits[c & 15];
+            subject_write_escape(c, out + len);
+            len += SUBJECT_ESCAPE_BYTES;
         } else {
             out[len++] = c;
         }
         begins_token = c == '.';
     }
     if (begins_token)
-        out[len++] = '%';
+        out[len++] = SUBJECT_ESCAPE;
     return bytes_of(out, len);
 }
 
@@ -66,15 +76,18 @@ static bool decode_token(struct bytes token, char separator, char *out, size_t *
 {
     for (size_t i = 0; i < token.len; i++) {
         char c = token.data[i];
-        bool is_escaped = c == '%' && i + 2 < token.len;
+        bool is_escaped = false;
 
-        if (is_escaped) {
-            const char *high = memchr(hex_digits, token.data[++i], 8);
-            const char *low = memchr(hex_digits, token.data[++i], 16);
+        if (c == SUBJECT_ESCAPE && !begins_with_foreign_escape(bytes_after(token, i))) {
+            int byte = subject_read_escape(bytes_after(token, i));
 
-            if (high == NULL || low == NULL)
+            is_escaped = byte >= 0;
+            i += is_escaped ? 2 : 1;
+            if (is_escaped)
+                c = (char)byte;
+            else if (i == token.len || token.data[i] != SUBJECT_ESCAPE ||
+                     begins_with_foreign_escape(bytes_after(token, i)))
                 return false;
-            c = (char)((high - hex_digits) * 16 + (low - hex_digits));
         }
         if (is_escaped != needs_escape(c, token.len == (is_escaped ? 3 : 1)))
             return false;
@@ -92,7 +105,7 @@ bool redis_subject_to_channel(struct bytes subject, char separator, char *out,
         size_t left = subject.len;
         struct bytes token = bytes_take_until(&subject, '.');
 
-        if (!bytes_equal_str(token, "%") && !decode_token(token, separator, out, &len))
+        if (!bytes_equal_str(token, "~") && !decode_token(token, separator, out, &len))
             return false;
         *channel = bytes_of(out, len);
         if (token.len == left)

@@ -20,7 +20,7 @@ bool redis_channel_is_subject(struct bytes channel, char separator);
 struct bytes redis_channel_to_subject(struct bytes channel, char separator, char *out);
 
 /* Writes the channel of <subject> to <out>, which has room for subject.len bytes, and sets *channel. Returns false
- * if no channel has this subject, such as "50%" or "a%41": Redis clients must not receive such a message. */
+ * if no channel has this subject, such as "50~" or "a~2A": Redis clients must not receive such a message. */
 bool redis_subject_to_channel(struct bytes subject, char separator, char *out,
                               struct bytes *channel);
 

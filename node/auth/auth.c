@@ -459,7 +459,8 @@ struct auth *auth_build(const struct auth_sources *sources, const struct auth_li
 {
     struct auth_reading r = {.listener = listener,
                              .auth = calloc(1, sizeof *r.auth),
-                             .is_in_cluster = sources->is_in_cluster};
+                             .is_in_cluster = sources->is_in_cluster,
+                             .has_mqtt = sources->has_mqtt};
 
     if (r.auth == NULL) {
         auth_report(&r, (struct conf_place){0}, "out of memory");

@@ -529,7 +529,10 @@ static void read_mappings(struct auth_reading *r, const struct conf_value *block
     }
     if (auth_is_key(block, "unrouted"))
         mappings_let_drop_tails(*mappings);
-    mappings_read(*mappings, block, report_mapping_error, r);
+    if (!mappings_read(*mappings, block, report_mapping_error, r))
+        return;
+    for (const struct conf_value *value = block->first; value != NULL; value = value->next)
+        auth_check_spelling(r, value->key_place, value->key, auth_warn);
 }
 
 /* The route protocol sends names as one word, so they cannot contain spaces. */

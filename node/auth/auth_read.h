@@ -16,7 +16,9 @@ struct auth_reading {
     uint32_t user_cap;
     uint32_t account_cap;
     bool is_in_cluster;
-    bool has_users; /* the configuration has a list of users, maybe an empty one */
+    bool has_mqtt;
+    bool is_in_tokens; /* it is reading authorization.tokens */
+    bool has_users;    /* the configuration has a list of users, maybe an empty one */
     unsigned errors;
 };
 
@@ -28,6 +30,13 @@ auth_report(struct auth_reading *r, struct conf_place place, const char *format,
 /* Reports a warning. */
 __attribute__((format(printf, 3, 4))) void
 auth_warn(struct auth_reading *r, struct conf_place place, const char *format, ...);
+
+/* Reports a rule that has the syntax of another protocol, such as "secret/#", with the right spelling. <report> is
+ * auth_warn() for options that nats-server has, too, and otherwise auth_report(). */
+typedef void auth_report_fn(struct auth_reading *r, struct conf_place place, const char *format,
+                            ...);
+void auth_check_spelling(struct auth_reading *r, struct conf_place place, const char *text,
+                         auth_report_fn *report);
 
 /* Reports a value of the wrong type: "<what>: expected <expected>, but got ...". */
 void auth_error(struct auth_reading *r, const struct conf_value *value, const char *what,

@@ -65,6 +65,8 @@ static const char *read_subject(struct reading *reading, const struct conf_value
                     value->key, text);
         return NULL;
     }
+    if (text != NULL)
+        auth_check_spelling(reading->r, value->place, text, auth_warn);
     return text;
 }
 

@@ -86,6 +86,8 @@ void key_rules_read(struct auth_reading *r, const struct conf_value *list, struc
         for (const struct conf_value *value = entry->kind == CONF_MAP ? entry->first : NULL;
              value != NULL; value = value->next)
             read_field(r, value, &rule);
+        if (rule.pattern.len > 0)
+            auth_check_spelling(r, entry->place, rule.pattern.data, auth_report);
         if (r->errors == errors && find_fault(&rule) != NULL)
             auth_report(r, entry->place, "queue_groups: %s", find_fault(&rule));
         if (r->errors == errors)

@@ -39,6 +39,7 @@ static const char *read_pattern(struct auth_reading *r, const struct conf_value 
 
     if (text == NULL)
         return NULL;
+    auth_check_spelling(r, value->place, text, auth_report);
     pattern = bytes_of_str(text);
     if (pattern.len > 0 && pattern.len <= LAST_VALUE_SUBJECT_MAX && bytes_is_word(pattern) &&
         subject_check_subscription(pattern) == STATUS_OK)

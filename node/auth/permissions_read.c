@@ -42,6 +42,7 @@ static void read_entry(struct auth_reading *r, const struct conf_value *value,
     text = auth_text(r, value, "permissions");
     if (text == NULL)
         return;
+    auth_check_spelling(r, value->place, text, r->is_in_tokens ? auth_report : auth_warn);
     if (!permission_entry_parse(&entry, bytes_of_str(text), may_have_queue)) {
         auth_report(r, value->place, "subject \"%.200s\" is not a valid subject", text);
     } else if (list->count == PERMISSION_ENTRIES_MAX) {

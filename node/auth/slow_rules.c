@@ -79,6 +79,7 @@ static void read_subject(struct auth_reading *r, const struct conf_value *value,
 
     if (text == NULL)
         return;
+    auth_check_spelling(r, value->place, text, auth_report);
     rule->subject = bytes_of_str(text);
     if (!bytes_is_word(rule->subject) || subject_check_subscription(rule->subject) != STATUS_OK)
         auth_report(r, value->place, "slow_subscribers: \"%.200s\" is not a valid subject", text);

@@ -3,6 +3,8 @@
 #include "lib/nats/subject.h"
 #include "node/auth/permissions.h"
 
+#include <ctype.h>
+
 #define ENTRY_BYTES_MAX 1024
 #define STEPS_MAX (16 * TEMPLATES_ENTRIES_MAX) /* lists multiply, also if they lead to no entry */
 #define TOO_MANY "too many permissions"
@@ -99,6 +101,13 @@ const json_t *templates_use_claim(struct expansion *e, struct bytes name)
     return claim;
 }
 
+/* Most other characters have a meaning in subjects, URLs, topics or channels. */
+static bool is_plain(char c, bool begins_subject)
+{
+    return (unsigned char)c > 127 || isalnum((unsigned char)c) || c == '-' || c == '@' ||
+           (c == '_' && !begins_subject);
+}
+
 /* False if <value> is neither an integer nor a text with content. */
 static bool put_encoded(struct buffer *entry, const json_t *value)
 {
@@ -109,12 +118,11 @@ static bool put_encoded(struct buffer *entry, const json_t *value)
         return true;
     }
     for (size_t i = 0; i < json_string_length(value); i++) {
-        unsigned char c = (unsigned char)text[i];
+        char escape[SUBJECT_ESCAPE_BYTES];
 
-        if (c <= ' ' || strchr(entry->len == 0 ? ".*>%\x7f$_" : ".*>%\x7f", c) != NULL)
-            buffer_printf(entry, "%%%02X", c);
-        else
-            buffer_put(entry, bytes_of(text + i, 1));
+        subject_write_escape(text[i], escape);
+        buffer_put(entry, is_plain(text[i], entry->len == 0) ? bytes_of(text + i, 1)
+                                                             : bytes_of(escape, sizeof escape));
     }
     return json_string_length(value) > 0;
 }

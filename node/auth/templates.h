@@ -1,6 +1,6 @@
 /* templates: makes the permissions of one person from the templates of an issuer and the claims of a token.
  *
- *     "team.{{teams}}.>"  with  {"teams":["red","a.b"]}  -->  "team.red.>", "team.a%2Eb.>"
+ *     "team.{{teams}}.>"  with  {"teams":["red","a.b"]}  -->  "team.red.>", "team.a~2Eb.>"
  *
  * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject: dots,
  * wildcards, blanks, control bytes and '%' are written as %XX, and so are '$' and '_' at the start of a subject.

@@ -127,12 +127,14 @@ void tokens_read(struct auth_reading *r, const struct conf_value *list)
         auth_error(r, list, "tokens", "an array");
         return;
     }
+    r->is_in_tokens = true;
     for (const struct conf_value *map = list->first; map != NULL; map = map->next) {
         if (map->kind == CONF_MAP)
             read_issuer(r, map);
         else
             auth_error(r, map, "tokens", "a map for each issuer");
     }
+    r->is_in_tokens = false;
     for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next)
         check_inboxes(r, issuer);
 }

@@ -37,15 +37,11 @@ static int64_t read_time(struct auth_reading *r, const struct conf_value *value,
     return ns;
 }
 
-/* In RabbitMQ, # is the wildcard for the remaining tokens. */
 static void read_subject(struct auth_reading *r, const struct conf_value *value, const char **out)
 {
-    const char *dot;
-
     read_name(r, value, subject_check_subscription, "\"jobs.>\"", out);
-    dot = *out == NULL ? NULL : strrchr(*out, '.');
-    if (dot != NULL && strcmp(dot, ".#") == 0)
-        auth_warn(r, value->place, "work_queues: # is no wildcard; write > instead");
+    if (*out != NULL)
+        auth_check_spelling(r, value->place, *out, auth_report);
 }
 
 static void read_members(struct auth_reading *r, const struct conf_value *entry,
