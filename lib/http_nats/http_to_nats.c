@@ -13,6 +13,7 @@
 
 #define WORD_SIZE 4096 /* a subject or another parameter, and a NUL */
 #define NO_WILDCARDS "to publish, name a subject without wildcards, blanks or empty tokens"
+#define TOO_LARGE "too large; see max_payload, or limits.max_payload in authorization.tokens"
 #define TIMEOUT_MS 5000
 #define TIMEOUT_MS_MAX 55000 /* proxies give up after 60 s */
 #define JSON_HEADERS_MAX                                                                           \
@@ -196,7 +197,7 @@ static bool publish_lines(struct http_session *s, size_t old_len, bool is_whole)
         snprintf(text, sizeof text, "line %llu is %s; only the lines before it were sent",
                  (unsigned long long)x->lines,
                  status == 400 ? "no valid message, such as {\"subject\":\"a.b\",\"data\":\"text\"}"
-                               : "too large");
+                               : TOO_LARGE);
         return refuse(s, status, text);
     }
     buffer_take(&x->body, len);
@@ -223,7 +224,7 @@ static void read_body(struct http_session *s)
     if (status == 0 && result == HTTP_PARSE_WHOLE && !has_lines)
         status = publish(s, buffer_bytes(&x->body));
     if (status != 0) {
-        http_refuse(s, status, http_reason(status));
+        http_refuse(s, status, status == 413 ? "the message is " TOO_LARGE : http_reason(status));
     } else if (result == HTTP_PARSE_WHOLE) {
         buffer_fini(&x->body);
         await_pong(s, HTTP_IN_SENT);

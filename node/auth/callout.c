@@ -206,6 +206,8 @@ void callout_read(struct auth_reading *r, const struct conf_value *block)
     for (size_t i = 0; i < r->auth->user_count; i++)
         deny_to_user(r, &r->auth->users[i]);
     deny_to_user(r, &r->auth->sole);
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next)
+        deny_to_user(r, &issuer->user);
 }
 
 void callout_free(struct callout_rules *rules)

@@ -1,6 +1,7 @@
 #include "node/auth/tokens.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/utf8.h"
 #include "node/auth/auth.h"
 #include "node/auth/templates.h"
 #include "node/auth/token_keys.h"
@@ -12,6 +13,7 @@
 struct person {
     _Atomic uint32_t users; /* grows only in tokens_enter() */
     struct rate_limit rate_limit;
+    struct person_usage usage;
     char name[];
 };
 
@@ -20,7 +22,8 @@ struct token_user {
     struct user user;
     struct permissions permissions;
     struct token_issuer *issuer;
-    struct person *person; /* NULL: the issuer has no limits, or it has not entered yet */
+    struct person *person;  /* NULL: it has not entered yet */
+    uint32_t subscriptions; /* its part of the person's */
     enum connection_type type;
     const char *claims;                /* JSON: those that the templates have used */
     struct permission_entry entries[]; /* followed by their texts, the name and the claims */
@@ -32,6 +35,13 @@ static struct token_user *token_user_of(const struct user *user)
 }
 
 /* --- people ---------------------------------------------------------------------------------- */
+
+static int32_t limit_for(const struct user *user, int64_t configured, int32_t of_people)
+{
+    if (configured == TOKEN_LIMIT_DEFAULT)
+        return user->is_person ? of_people : -1;
+    return configured > INT32_MAX ? INT32_MAX : (int32_t)configured;
+}
 
 static bool has_name(const void *item, const void *name)
 {
@@ -79,11 +89,11 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, u
 {
     struct token_user *t = token_user_of(user);
     const struct token_user *before = token_user_of(replaced);
-    int64_t max = t->issuer->max_connections;
+    int64_t max = limit_for(user, t->issuer->limits.connections, PERSON_CONNECTIONS);
     struct bytes name = bytes_of_str(user->name);
     struct person *person;
 
-    if (t->person != NULL || (max < 0 && user->rate_limit == NULL))
+    if (t->person != NULL)
         return STATUS_OK;
     person = table_find(&t->issuer->people.by_name, bytes_hash(name), has_name, user->name);
     if (person == NULL && (person = add_person(t->issuer, name, now_ns)) == NULL)
@@ -94,9 +104,29 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, u
         return STATUS_TOO_MANY_CONNECTIONS;
     atomic_fetch_add(&person->users, 1);
     t->person = person;
+    t->user.usage = &person->usage;
     if (user->rate_limit != NULL)
         t->user.rate_limit = &person->rate_limit;
     return STATUS_OK;
+}
+
+void tokens_count_subscriptions(const struct user *user, uint32_t count)
+{
+    struct token_user *t = token_user_of(user);
+
+    if (t == NULL || user->usage == NULL)
+        return;
+    atomic_fetch_add(&user->usage->subscriptions, count - t->subscriptions);
+    t->subscriptions = count;
+}
+
+uint32_t tokens_other_subscriptions(const struct user *user)
+{
+    const struct token_user *t = token_user_of(user);
+
+    return t == NULL || user->usage == NULL
+               ? 0
+               : atomic_load(&user->usage->subscriptions) - t->subscriptions;
 }
 
 /* --- users ----------------------------------------------------------------------------------- */
@@ -105,6 +135,7 @@ static void free_user(struct user_owner *owner)
 {
     struct token_user *t = (struct token_user *)owner;
 
+    tokens_count_subscriptions(&t->user, 0);
     if (t->person != NULL)
         atomic_fetch_sub(&t->person->users, 1);
     user_unref(&t->issuer->user);
@@ -144,6 +175,21 @@ static void restrict_permissions(struct token_user *t)
         p->subscribe_deny = (struct permission_list){.entries = &everything, .count = 1};
 }
 
+static void set_limits(struct user *user, const struct token_limits *limits)
+{
+    user->is_person &= user->permissions->is_personal;
+    user->has_limits = true;
+    user->max_subscriptions = limit_for(user, limits->subscriptions, PERSON_SUBSCRIPTIONS);
+    user->max_payload = limit_for(user, limits->payload_bytes, PERSON_PAYLOAD_BYTES);
+    user->max_subject = limit_for(user, limits->subject_bytes, PERSON_SUBJECT_BYTES);
+}
+
+/* Clients remove the blanks around the value of a header. */
+static bool fits_header(const char *name)
+{
+    return utf8_is_printable(bytes_of_str(name)) && name[0] != ' ' && name[strlen(name) - 1] != ' ';
+}
+
 /* NULL when out of memory. */
 static struct token_user *new_user(const struct token_login *login, struct expansion *e,
                                    const char *name)
@@ -171,6 +217,7 @@ static struct token_user *new_user(const struct token_login *login, struct expan
     t->user.owner = &t->owner;
     t->user.name = memcpy(text + e->text.len, name, name_size);
     t->user.permissions = &t->permissions;
+    set_limits(&t->user, &login->issuer->limits);
     return t;
 }
 
@@ -191,6 +238,8 @@ static struct token_user *issue_user(const struct token_login *login, const json
             e.error = "a claim was not kept";
     }
     json_object_del(e.used, "sub"); /* it is the name */
+    if (login->issuer->user.names_sender && !fits_header(name))
+        e.error = "sender_header: the claim sub has control characters, or blanks at an end";
     if (e.error == NULL)
         t = new_user(login, &e, name);
     if (t == NULL)

@@ -8,7 +8,7 @@
  *
  * Ownership  struct auth owns the issuers, and these own their people. A user has a reference to its struct auth.
  * Threads    Any, but one at a time in tokens_enter(): the caller does the locking.
- * Memory     About 500 bytes for a user with five permissions. People exist only if the issuer has limits. */
+ * Memory     About 500 bytes for a user with five permissions. */
 #ifndef NATTER_NODE_AUTH_TOKENS_H
 #define NATTER_NODE_AUTH_TOKENS_H
 
@@ -23,6 +23,20 @@ struct people {
     uint32_t swept_count; /* of those that the last sweep has left */
 };
 
+/* The limits of one person at this node. -1: none. */
+#define TOKEN_LIMIT_DEFAULT                                                                        \
+    (-2) /* the value below for people, and none for backends and leaf nodes */
+#define PERSON_CONNECTIONS 50
+#define PERSON_SUBSCRIPTIONS 1000
+#define PERSON_PAYLOAD_BYTES 65536
+#define PERSON_SUBJECT_BYTES 256
+struct token_limits {
+    int64_t connections;
+    int64_t subscriptions;
+    int64_t payload_bytes;
+    int64_t subject_bytes;
+};
+
 /* An entry of authorization.tokens. */
 struct token_issuer {
     struct token_issuer *next;
@@ -32,8 +46,8 @@ struct token_issuer {
     /* The account and limits of each person. Its permissions, which may be NULL, are templates. */
     struct user user;
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */
-    int64_t max_connections;       /* of one person at this node; -1: no limit */
-    bool has_open_inboxes;         /* some people in its account may choose any inbox */
+    struct token_limits limits;
+    bool has_open_inboxes; /* some people in its account may choose any inbox */
     struct people people;
 };
 
@@ -65,6 +79,13 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
  * user. <replaced> is the connection's user so far, or NULL: the same person may always go on.
  *   STATUS_TOO_MANY_CONNECTIONS, STATUS_OUT_OF_MEMORY */
 enum status tokens_enter(const struct user *user, const struct user *replaced, uint64_t now_ns);
+
+/* Notes that the connection of <user> now has <count> subscriptions. Call it on that connection's thread. Ignores NULL,
+ * and users without <usage>. */
+void tokens_count_subscriptions(const struct user *user, uint32_t count);
+
+/* Returns the subscriptions of its person's other connections; 0 for a user without <usage>. */
+uint32_t tokens_other_subscriptions(const struct user *user);
 
 /* <user> must be of AUTH_JWT. The result lives as long as the user. */
 const struct token_issuer *tokens_issuer_of(const struct user *user);

@@ -2,6 +2,7 @@
 #include "node/auth/templates.h"
 #include "node/auth/token_keys.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
@@ -15,7 +16,13 @@ static void read_person_limits(struct auth_reading *r, const struct conf_value *
     }
     for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
         if (auth_is_key(value, "max_connections max_conn"))
-            auth_read_limit(r, value, &issuer->max_connections);
+            auth_read_limit(r, value, &issuer->limits.connections);
+        else if (auth_is_key(value, "max_subscriptions max_subs"))
+            auth_read_limit(r, value, &issuer->limits.subscriptions);
+        else if (auth_is_key(value, "max_payload max_pay"))
+            auth_read_limit(r, value, &issuer->limits.payload_bytes);
+        else if (auth_is_key(value, "max_subject"))
+            auth_read_limit(r, value, &issuer->limits.subject_bytes);
         else if (!rate_limit_is_key(value))
             auth_error_at_key(r, value);
     }
@@ -34,6 +41,10 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         auth_read_text(r, value, &issuer->user.account);
     else if (auth_is_key(value, "permissions_claim"))
         auth_read_text(r, value, &issuer->permissions_claim);
+    else if (auth_is_key(value, "backends"))
+        issuer->user.is_person = !auth_read_flag(r, value);
+    else if (auth_is_key(value, "sender_header"))
+        issuer->user.names_sender = auth_read_flag(r, value);
     else if (auth_is_key(value, "limits"))
         read_person_limits(r, value, issuer);
     else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
@@ -58,6 +69,9 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
                     "without blanks or other braces",
                     invalid->subject.data);
     }
+    if (issuer->user.names_sender && (issuer->user.connection_types & LEAF_TYPES) != 0)
+        auth_report(r, place,
+                    "tokens: sender_header does not work for leaf nodes; give them another entry");
     /* A provider signs tokens for other applications with the same keys. */
     if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
         (issuer->issuer == NULL || issuer->audience == NULL))
@@ -68,15 +82,18 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
 {
     struct token_issuer **end = &r->auth->issuers;
     struct token_issuer *issuer = malloc(sizeof *issuer);
+    char origin[1024];
 
     if (issuer == NULL) {
         auth_report(r, map->place, "out of memory");
         return;
     }
-    *issuer = (struct token_issuer){.max_connections = -1,
+    *issuer = (struct token_issuer){.limits = {TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT,
+                                               TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT},
                                     .user = {.owner = &r->auth->owner,
                                              .kind = AUTH_JWT,
                                              .is_issued = true,
+                                             .is_person = true,
                                              .name = "",
                                              .password = "",
                                              .nkey = "",
@@ -84,6 +101,9 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
                                              .place = map->place}};
     for (const struct conf_value *value = map->first; value != NULL; value = value->next)
         read_issuer_field(r, value, issuer);
+    snprintf(origin, sizeof origin, "token %s %s", issuer->issuer == NULL ? "" : issuer->issuer,
+             issuer->audience == NULL ? "" : issuer->audience);
+    issuer->user.origin = auth_keep(r, origin);
     issuer->keys = token_keys_read(r, map);
     check_issuer(r, issuer);
     if (issuer->user.connection_types == 0)

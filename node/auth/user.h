@@ -53,6 +53,12 @@ struct user_owner {
     void (*free)(struct user_owner *owner); /* called on the thread that drops the last reference */
 };
 
+/* The connections of one person at this node share it: see tokens.h. */
+struct person_usage {
+    _Atomic uint32_t subscriptions;
+    _Atomic uint64_t throttled_until_ns; /* see node/broker/shard/step.h */
+};
+
 struct user {
     struct user_owner *owner; /* NULL: the user outlives all connections */
     enum auth_kind kind;      /* how it logs in */
@@ -60,19 +66,25 @@ struct user {
     bool is_mapped;           /* verify_and_map applies to it */
     bool
         has_limits; /* <max_subscriptions> and <max_payload> apply, beside those of node and account */
-    uint8_t confirms;     /* enum confirms */
-    const char *name;     /* empty for nkey users, and if no user name is required */
+    bool is_person;    /* from a token, and neither a backend nor a leaf node */
+    bool names_sender; /* sender_header: the node adds <name> to each message */
+    uint8_t confirms;  /* enum confirms */
+    const char
+        *origin;      /* who vouches for <name>: an entry of tokens, or a callout; otherwise NULL */
+    const char *name; /* empty for nkey users, and if no user name is required */
     const char *password; /* or the token; plain text or a bcrypt hash; empty if none is required */
     const char *nkey;     /* public key as text; empty for other users */
     uint8_t key[NKEY_BYTES];
     const char *account;
     const struct permissions *permissions; /* NULL: no restrictions */
     struct rate_limit *rate_limit;         /* shared by all clients of this user; NULL: none */
+    struct person_usage *usage;            /* NULL unless it comes from a token */
     struct slow_rules slow_rules;
     uint64_t expires_wall_ns;  /* its connections end then; 0: never */
     unsigned connection_types; /* 0: any */
     int32_t max_subscriptions; /* see <has_limits>; -1: no limit */
     int32_t max_payload;       /* the same; bytes */
+    int32_t max_subject;       /* only of AUTH_JWT; bytes of a subject or reply; -1: any bytes */
     struct conf_place place;   /* for error messages while the configuration is read */
 };
 

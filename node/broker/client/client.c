@@ -2,6 +2,7 @@
 
 #include "lib/nats/route_url.h"
 #include "node/auth/auth.h"
+#include "node/auth/tokens.h"
 #include "node/broker/account/last_values.h"
 #include "node/broker/account/presence.h"
 #include "node/broker/account/stream_import.h"
@@ -273,10 +274,13 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
         stream_import_remove(&importer, sub);
     }
     table_remove(&c->subs, bytes_hash(subscription_sid(sub)), sub);
+    tokens_count_subscriptions(c->login.user, table_count(&c->subs));
     account_unsubscribe(c->account, sub);
     note_new_interest(c);
     subscription_free(sub);
 }
+
+#define PERSON_NS_A_SUBSCRIPTION UINT64_C(20000)
 
 enum status client_add_subscription(struct client *c, const struct subscription_request *request)
 {
@@ -298,6 +302,9 @@ enum status client_add_subscription(struct client *c, const struct subscription_
         return st;
     }
     client_charge(c, (int64_t)subscription_bytes(sub));
+    tokens_count_subscriptions(c->login.user, table_count(&c->subs));
+    if (c->peer.shard->step.person != NULL) /* before its changes can throttle the account */
+        step_charge(c->peer.shard, c->account, PERSON_NS_A_SUBSCRIPTION);
     if (atomic_load(&c->account->imports) != NULL) {
         struct importer importer = importer_of(c);
 

@@ -66,6 +66,7 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     bool was_in_plans = c->login.permissions != NULL || c->may_wait;
 
     login_set_user(&c->peer, user);
+    tokens_count_subscriptions(user, client_subscription_count(c));
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;
     c->peer.hides_replies =
         c->peer.kind->format != NULL || permissions_hide_replies(c->login.permissions);

@@ -74,6 +74,7 @@ void delivery_fini(struct shard *shard)
     plan_cache_fini(&d->plans);
     batch_fini(&d->batch);
     free(d->scratch.prefix);
+    free(d->scratch.named);
     free(d->scratch.chosen);
     free(d->scratch.next);
     free(d->scratch.first);

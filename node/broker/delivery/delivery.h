@@ -80,6 +80,8 @@ struct delivery_scratch {
     struct frame frame; /* of the form for the current subscribers */
     char *prefix;       /* the beginning of each message for one receiver */
     uint32_t prefix_cap;
+    char *named; /* the payload that person_add_sender() has written last */
+    uint32_t named_cap;
 
     /* how the batch is divided among the members of a queue group */
     uint32_t *chosen;   /* by message: its member */
@@ -226,9 +228,12 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending, con
 {
     if (pending >= d->results.least_pending)
         return;
-    d->results.least_pending = pending;
-    if (pending > PACE_BEHIND_BYTES)
+    if (pending > PACE_BEHIND_BYTES) {
+        if (to != NULL && to->is_person && to->blocked_ns != 0)
+            return; /* anybody could slow a backend down by not reading */
         d->results.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
+    }
+    d->results.least_pending = pending;
 }
 
 /* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is

@@ -204,6 +204,8 @@ static enum status enter_person(struct peer *p, const struct user *user)
     account_lock_write(lock);
     st = tokens_enter(user, login_of(p)->user, p->shard->now_ns);
     account_lock_write_end(lock);
+    if (st != STATUS_OK)
+        p->is_person = user->is_person; /* so the error names the option */
     return st;
 }
 
@@ -413,6 +415,9 @@ void login_set_user(struct peer *p, const struct user *user)
     login_rate_limit_end(p); /* it may have tokens of <before> */
     user_unref(before);
     login->is_admitted = true;
+    p->is_person = user != NULL && user->is_person;
+    if (p->shard->step.sender == p)
+        p->shard->step.person = user != NULL && user->is_person ? user->usage : NULL;
     free_certificate(login);
     keepalive_expect(p, 0);
     set_expiry(p, user == NULL ? 0 : user->expires_wall_ns);
@@ -489,7 +494,8 @@ bool login_is_at_subscription_limit(const struct peer *p, uint32_t count)
     int64_t of_account = atomic_load(&p->kind->account_of(p)->max_subscriptions);
 
     return (max > 0 && count >= max) || (of_account >= 0 && count >= of_account) ||
-           (user != NULL && count >= (uint32_t)user->max_subscriptions);
+           (user != NULL &&
+            count + tokens_other_subscriptions(user) >= (uint32_t)user->max_subscriptions);
 }
 
 enum status login_check_subscription_limit(const struct peer *p)

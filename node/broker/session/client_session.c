@@ -23,6 +23,7 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/operator/callout.h"
 #include "node/broker/session/held_pongs.h"
+#include "node/broker/session/person.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -37,10 +38,11 @@
 
 /* --- SUB and UNSUB ---------------------------------------------------------------------------- */
 
-static void deny_subscription(struct client *c, const struct event *e)
+static void deny_subscription(struct client *c, const struct event *e, const char *more)
 {
-    client_deny(c,
-                &(struct denial){.what = "Subscription to", .name = e->subject, .queue = e->queue});
+    client_deny(
+        c, &(struct denial){
+               .what = "Subscription to", .name = e->subject, .queue = e->queue, .more = more});
 }
 
 /* Other nodes would take the name for an origin (service_import.h), and the group would lose
@@ -56,7 +58,8 @@ enum status client_session_check_subscription(const struct client *c, struct byt
 {
     const struct options *options = c->peer.shard->options;
 
-    if (is_reserved_queue(queue) ||
+    if (is_reserved_queue(queue) || !person_may_use(c->login.user, pattern) ||
+        !person_may_use(c->login.user, queue) ||
         (c->login.permissions != NULL &&
          permissions_may_subscribe(c->login.permissions, pattern, queue) == SUBSCRIBE_DENIED))
         return STATUS_DENIED;
@@ -78,9 +81,13 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
         client_send_ok(c);
         return catch_up_begin(c, e->subject, e->sid) ? STATUS_OK : STATUS_OUT_OF_MEMORY;
     }
+    if (!person_may_use(c->login.user, e->subject) || !person_may_use(c->login.user, e->sid)) {
+        deny_subscription(c, e, PERSON_NAME_ADVICE);
+        return STATUS_OK;
+    }
     st = client_session_check_subscription(c, e->subject, e->queue, client_subscription_count(c));
     if (st == STATUS_DENIED) {
-        deny_subscription(c, e);
+        deny_subscription(c, e, NULL);
         return STATUS_OK;
     }
     if (client_find_subscription(c, e->sid) != NULL) {
@@ -147,12 +154,12 @@ static bool may_be_reserved(struct bytes subject)
     return subject.len > 0 && (subject.data[0] == '_' || subject.data[0] == '$');
 }
 
-static void deny_publish(struct client *c, const char *what, struct bytes name)
+static void deny_publish(struct client *c, const char *what, struct bytes name, const char *more)
 {
     delivery_flush(c->peer.shard);
     lost_count_one(&c->peer, LOSS_PUBLISH_DENIED, c->account, name);
     tracing_note_denial(c, what, name);
-    client_deny(c, &(struct denial){.what = what, .name = name});
+    client_deny(c, &(struct denial){.what = what, .name = name, .more = more});
 }
 
 /* Drops a message. The publisher gets the same answer as if there were no subscribers. */
@@ -209,6 +216,24 @@ static bool is_permitted(struct client *c, struct bytes subject)
                : permission_cache_may_publish(c->permission_cache, subject, shard->now_ns);
 }
 
+/* Applies person.h. False if the message must not be delivered. */
+static bool check_token_user(struct client *c, struct event *e)
+{
+    const char *fault = person_check_message(c->login.user, e);
+    enum status st =
+        fault == NULL && c->login.user->names_sender ? person_add_sender(c, e) : STATUS_OK;
+
+    if (fault != NULL)
+        deny_publish(c, "Publish to", e->subject, fault);
+    if (st != STATUS_OK) {
+        delivery_flush(c->peer.shard);
+        lost_count_one(&c->peer, st == STATUS_OUT_OF_MEMORY ? LOSS_OUT_OF_MEMORY : LOSS_TOO_LARGE,
+                       c->account, e->subject);
+        peer_close(&c->peer, st);
+    }
+    return fault == NULL && st == STATUS_OK;
+}
+
 /* Checks a publish against quotas, mappings, permissions and reserved subjects. False if it must not
  * be delivered; the client has been answered. Not inlined, to keep on_publish() small. */
 __attribute__((noinline)) static bool check_publish(struct client *c, struct event *e)
@@ -223,6 +248,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         lost_count_one(&c->peer, LOSS_RATE_LIMIT, c->account, e->subject);
         return false;
     }
+    if (c->login.user != NULL && c->login.user->kind == AUTH_JWT && !check_token_user(c, e))
+        return false;
     if (c->pedantic && subject_check_publish(e->subject) != STATUS_OK) {
         delivery_flush(c->peer.shard);
         /* the client gets an error, but the message is delivered */
@@ -235,7 +262,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
                !tracing_is_only(c->peer.shard);
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
         (c->permission_cache != NULL && !ends_job && !is_permitted(c, e->subject))) {
-        deny_publish(c, "Publish to", e->subject);
+        deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
     if ((may_be_reserved(e->reply) && is_reserved_reply(e->reply)) ||
@@ -243,7 +270,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
          (c->login.permissions->is_personal || last_values_are_kept(c->account)) &&
          !storable_allows_reply(c->peer.shard, c->account, c->login.permissions, e->reply)) ||
         (is_response && !service_import_may_respond(c, e->reply))) {
-        deny_publish(c, "Publish with Reply of", e->reply);
+        deny_publish(c, "Publish with Reply of", e->reply, NULL);
         return false;
     }
     if (ends_job)
@@ -258,7 +285,7 @@ static bool may_publish(struct client *c, struct bytes subject)
     if (c->permission_cache == NULL || !permission_cache_is_steady(c->permission_cache) ||
         permission_cache_may_publish(c->permission_cache, subject, c->peer.shard->now_ns))
         return true;
-    deny_publish(c, "Publish to", subject);
+    deny_publish(c, "Publish to", subject, NULL);
     return false;
 }
 
@@ -373,7 +400,7 @@ static bool may_trace(struct client *c, const struct event *e)
         (!is_reserved_for(c, dest) &&
          (p == NULL || (!p->is_personal && permissions_may_publish(p, dest)))))
         return true;
-    deny_publish(c, "Publish to", dest);
+    deny_publish(c, "Publish to", dest, NULL);
     return false;
 }
 
@@ -541,9 +568,18 @@ static void reject_operation(struct peer *p, enum status st)
         peer_refuse(p, st);
 }
 
-static uint64_t account_wait_ns(const struct client *c)
+static struct person_usage *person_of(const struct client *c)
 {
-    return work_budget_wait_ns(&c->account->work_budget, c->peer.shard->now_ns);
+    return c->peer.is_person && c->login.user != NULL ? c->login.user->usage : NULL;
+}
+
+static uint64_t input_wait_ns(const struct client *c)
+{
+    uint64_t now_ns = c->peer.shard->now_ns;
+    uint64_t wait_ns = work_budget_wait_ns(&c->account->work_budget, now_ns);
+
+    return wait_ns == 0 && person_of(c) != NULL ? step_person_wait_ns(person_of(c), now_ns)
+                                                : wait_ns;
 }
 
 static void throttle(struct client *c, uint64_t wait_ns)
@@ -558,18 +594,19 @@ static void throttle(struct client *c, uint64_t wait_ns)
 void client_session_yield(struct client *c)
 {
     if (!c->peer.is_closing && !c->peer.is_suspended)
-        throttle(c, account_wait_ns(c));
+        throttle(c, input_wait_ns(c));
 }
 
 bool client_session_begin_input(struct client *c)
 {
     struct peer *p = &c->peer;
 
-    if (c->login.is_admitted && !p->is_suspended && account_wait_ns(c) > 0)
-        throttle(c, account_wait_ns(c));
+    if (c->login.is_admitted && !p->is_suspended && input_wait_ns(c) > 0)
+        throttle(c, input_wait_ns(c));
     if (!c->login.is_admitted || p->is_suspended)
         return false;
     step_set_payer(p->shard, c->account);
+    p->shard->step.person = person_of(c);
     return true;
 }
 

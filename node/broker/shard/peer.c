@@ -165,12 +165,32 @@ void peer_log_refusal(const struct peer *p, enum status st)
               (unsigned long long)p->cid, p->ip, p->port, status_name(st));
 }
 
+/* Returns the member of "limits" that raises the limit of a person, or NULL. */
+static const char *limit_of_person(enum status st)
+{
+    return st == STATUS_TOO_MANY_CONNECTIONS     ? "max_connections"
+           : st == STATUS_TOO_MANY_SUBSCRIPTIONS ? "max_subscriptions"
+           : st == STATUS_PAYLOAD_TOO_LARGE      ? "max_payload"
+                                                 : NULL;
+}
+
 static void send_status(struct peer *p, enum status st)
 {
+    const char *limit = p->is_person ? limit_of_person(st) : NULL;
+    const char *text = status_text(st);
+    char with_advice[128];
+
+    if (limit != NULL) { /* clients compare only the beginning of these errors */
+        snprintf(with_advice, sizeof with_advice, "%s; see limits.%s in authorization.tokens", text,
+                 limit);
+        text = with_advice;
+        log_ratelimited(LOG_INFO, "person.limited", "cid=%llu ip=%s reason=\"%s\"",
+                        (unsigned long long)p->cid, p->ip, text);
+    }
     if (p->kind->send_error != NULL)
         p->kind->send_error(p, st);
-    else if (status_text(st) != NULL)
-        peer_send_error(p, bytes_of_str(status_text(st)));
+    else if (text != NULL)
+        peer_send_error(p, bytes_of_str(text));
 }
 
 void peer_error(struct peer *p, enum status st)

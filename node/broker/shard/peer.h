@@ -169,7 +169,8 @@ struct peer {
     bool hides_replies : 1;   /* by permissions_hide_replies() or its format */
     bool is_held : 1;         /* some of its output waits: see peer_writable() */
     bool owes_watch_pong : 1; /* its next PONG answers the PING of keepalive_watch() */
-    uint8_t watch;            /* enum watch */
+    bool is_person : 1;       /* as its user: see node/auth/user.h */
+    uint8_t watch : 7;        /* enum watch */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;

@@ -197,6 +197,7 @@ static inline void step_end(struct shard *shard)
         step_read_clock(shard);
     step->payer = NULL;
     step->sender = NULL;
+    step->person = NULL;
     step->is_over = step->is_timed = step->blocks_others = false;
 }
 

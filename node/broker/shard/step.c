@@ -2,12 +2,15 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "node/auth/user.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
 #define SAMPLE_NS CLOCK_NS_A_MS
 #define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_A_SECOND)
+#define PERSON_CREDIT_NS (250 * CLOCK_NS_A_MS)
+#define PERSON_SHARE 10 /* beyond its credit, a person gets this part of a processor */
 #define QUICKLY_PARSED_BYTES 1024
 
 static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
@@ -71,11 +74,33 @@ static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
     return passed_ns > run_ns ? passed_ns - run_ns : 0;
 }
 
+uint64_t step_person_wait_ns(const struct person_usage *person, uint64_t now_ns)
+{
+    uint64_t until_ns = atomic_load(&person->throttled_until_ns);
+
+    now_ns += PERSON_CREDIT_NS;
+    return until_ns >= now_ns + WORK_TOLERANCE_NS ? until_ns - now_ns : 0;
+}
+
+static void charge_person(struct shard_step *step, uint64_t now_ns, uint64_t work_ns)
+{
+    uint64_t before_ns = atomic_load(&step->person->throttled_until_ns);
+    uint64_t until_ns = (before_ns > now_ns ? before_ns : now_ns) + PERSON_SHARE * work_ns;
+    uint64_t latest_ns = now_ns + WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS;
+
+    atomic_store(&step->person->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
+    step->is_over |= step_person_wait_ns(step->person, now_ns) > 0;
+}
+
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
 {
     struct work_budget *budget = &account->work_budget;
     uint64_t now_ns = step_now_ns(shard);
 
+    if (shard->step.person != NULL) {
+        charge_person(&shard->step, now_ns, work_ns);
+        return;
+    }
     account_add_to(account, ACCOUNTS_TROUBLED);
     if (account == &shard->broker->system || !work_budget_charge(budget, now_ns, work_ns))
         return;

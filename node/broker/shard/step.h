@@ -17,7 +17,7 @@
  * readings of the clock is *heavy* if it is much longer than its messages and operations ordinarily take. The payer is
  * charged for heavy time (account/work_budget.h), except for the part in which the thread did not run. An account that
  * is alone on the node is not charged. Work without a payer, such as the interest of a link, only has to wait for its
- * next step.
+ * next step. For the input of a person (node/auth/tokens.h), that person waits in place of its account.
  *
  * Threads   The shard's.
  * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or
@@ -33,6 +33,7 @@
 
 struct account;
 struct peer;
+struct person_usage;
 struct shard;
 
 #define STEP_NS UINT64_C(500000) /* the deadline */
@@ -60,7 +61,8 @@ struct shard_step {
     bool blocks_others;  /* messages of other accounts may wait behind it, in a route or a ring */
     int64_t visits_left; /* until the next reading */
     struct account *payer;
-    const struct peer *sender; /* of the input, or NULL */
+    struct person_usage *person; /* if <sender> is one; otherwise NULL */
+    const struct peer *sender;   /* of the input, or NULL */
     uint64_t begun_ns;
     uint64_t ordinary_ns; /* for all operations so far that no other counter shows */
 
@@ -102,6 +104,9 @@ void step_excuse_parsing(struct shard *shard, size_t bytes);
 /* Charges <account> for heavy work, and logs if that throttles it. Other modules call this only for work that they
  * cannot measure, because other shards or nodes will do it. */
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns);
+
+/* Returns how long the input of a person has to wait; usually 0. */
+uint64_t step_person_wait_ns(const struct person_usage *person, uint64_t now_ns);
 
 /* Logs a pause. Each account gets one line in LOG_WINDOW_SECONDS at most, which adds up its pauses since the last. */
 void step_log_pause(struct shard *shard, struct account *account, uint64_t work_ns,

@@ -441,6 +441,17 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     input_drop(conn);
 }
 
+/* Otherwise people who do not read could keep memory short, and the publishers of their account paused. */
+static void close_stalled_people(struct pressure_end *end, struct worker *worker)
+{
+    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
+        if (p->is_person && !p->is_closing && p->outbox.pending > PACE_BEHIND_BYTES &&
+            p->blocked_ns != 0 && worker->shard.now_ns >= p->blocked_ns + PACE_STOPPED_NS &&
+            !connection_has_write_progress(p))
+            close_connection(end->pressure, p->owner);
+    }
+}
+
 void pressure_count_http(struct pressure_end *end, struct connection *conn, size_t before)
 {
     size_t bytes = connection_http_bytes(conn);
@@ -491,6 +502,8 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     used = measure(end, shard);
     memory_budget_update(&end->budget, used);
     sample_accounts(end, worker);
+    if (end->sampled_ns == shard->now_ns)
+        close_stalled_people(end, worker);
     /* Before closing more, wait until the memory of the last ones is free: see shard_discard(). */
     for (int i = 0; i < CLOSED_A_TURN_MAX && end->budget.level == MEMORY_CRITICAL &&
                     shard->discarded.first == NULL && (largest = find_largest(end, worker)) != NULL;

@@ -4,7 +4,8 @@
  * one of them reads the rest of the process's memory from the system, including the rings between shards, and what the
  * kernel holds in sockets. The sum decides (memory_budget.h):
  *
- *     from 85 %   clients that publish are read only every PRESSURE_PAUSE_MS, if their account uses much memory
+ *     from 85 %   clients that publish are read only every PRESSURE_PAUSE_MS, if their account uses much memory;
+ *                 people with tokens who have stopped reading are closed
  *     from 95 %   routes too, and the node closes connections that hold much of it: the unfinished part of a message,
  *                 or output that the other side does not read; or the client with the most subscriptions
  *

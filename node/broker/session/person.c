@@ -1,0 +1,72 @@
+#include "node/broker/session/person.h"
+
+#include "lib/base/array.h"
+#include "lib/base/utf8.h"
+#include "lib/nats/headers.h"
+#include "lib/nats/subject.h"
+#include "node/broker/client/replay.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/unrouted.h"
+
+bool person_may_use(const struct user *user, struct bytes name)
+{
+    return user == NULL || user->kind != AUTH_JWT || user->max_subject < 0 ||
+           (name.len <= (size_t)user->max_subject && utf8_is_printable(name));
+}
+
+static bool has_header_of_node(struct bytes block)
+{
+    static const char *const names[] = {
+        SENDER_HEADER,          REQUEST_INFO_HEADER, LAST_VALUE_SUBJECT_HEADER,
+        UNROUTED_HEADER_PREFIX, "Nats-Last-Value-",  "Nats-Trace-"};
+    struct bytes line;
+
+    if (block.len == 0 || !headers_mention(block, "Nats-"))
+        return false;
+    while (headers_take_line(&block, &line)) {
+        for (size_t i = 0; line.len > 0 && i < sizeof names / sizeof names[0]; i++) {
+            if (headers_may_be_named(line, names[i]))
+                return true;
+        }
+    }
+    return false;
+}
+
+const char *person_check_message(const struct user *user, const struct event *e)
+{
+    if (!person_may_use(user, e->subject))
+        return PERSON_NAME_ADVICE;
+    if (!person_may_use(user, e->reply))
+        return " with this reply" PERSON_NAME_ADVICE;
+    if (user->is_person && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
+        return " with a reply that has a wildcard or an empty token";
+    if ((user->is_person || user->names_sender) &&
+        has_header_of_node(bytes_of(e->payload.data, e->header_len)))
+        return " with a header that only the node may set";
+    return NULL;
+}
+
+enum status person_add_sender(struct client *c, struct event *e)
+{
+    static const char *const dropped[] = {SENDER_HEADER, NULL};
+    struct delivery_scratch *scratch = &c->peer.shard->delivery->scratch;
+    struct headers_field added[] = {{SENDER_HEADER, bytes_of_str(c->login.user->name)}, {0}};
+    struct headers_change change = {added, dropped};
+    struct bytes headers = bytes_of(e->payload.data, e->header_len);
+    struct bytes body = bytes_after(e->payload, e->header_len);
+    size_t len;
+
+    if (!array_grow(&scratch->named, &scratch->named_cap,
+                    headers_rewrite_room(headers, &change) + body.len, 1))
+        return STATUS_OUT_OF_MEMORY;
+    len = (size_t)(headers_rewrite(headers, &change, scratch->named) - scratch->named);
+    if (len + body.len > account_payload_max(c->account, c->peer.shard->options->max_payload))
+        return STATUS_PAYLOAD_TOO_LARGE;
+    if (body.len > 0)
+        memcpy(scratch->named + len, body.data, body.len);
+    e->payload = bytes_of(scratch->named, len + body.len);
+    e->header_len = (uint32_t)len;
+    e->has_headers = true;
+    e->tail = bytes_of("", 0);
+    return STATUS_OK;
+}

@@ -1,0 +1,28 @@
+/* person: the rules for the messages of a client that has logged in with a token (node/auth/tokens.h).
+ *
+ * Backends receive these messages, and must be able to trust their reply subjects and the headers of the node.
+ *
+ * Threads    The client's shard. */
+#ifndef NATTER_NODE_BROKER_SESSION_PERSON_H
+#define NATTER_NODE_BROKER_SESSION_PERSON_H
+
+#include "node/broker/client/client.h"
+
+#define SENDER_HEADER "Nats-Sender"
+
+/* The end of the permissions violation for a name that person_may_use() refuses. */
+#define PERSON_NAME_ADVICE                                                                         \
+    ", too long or not printable UTF-8; see limits.max_subject in authorization.tokens"
+
+/* Whether <user> may use <name> as a subject, reply, queue group or sid. True for NULL and users without a token. */
+bool person_may_use(const struct user *user, struct bytes name);
+
+/* Returns NULL if <user>, who must be of AUTH_JWT, may send the message. Otherwise returns the end of the permissions
+ * violation, a constant text. */
+const char *person_check_message(const struct user *user, const struct event *e);
+
+/* Gives *e a payload with SENDER_HEADER, which is valid until the next call, and no tail.
+ *   STATUS_PAYLOAD_TOO_LARGE, STATUS_OUT_OF_MEMORY  *e is unchanged */
+enum status person_add_sender(struct client *c, struct event *e);
+
+#endif
