@@ -89,6 +89,7 @@ enum status_fate {
     X(STATUS_SLOW_DEADLINE, NULL, CLOSES_SLOW, "Slow Consumer (Write Deadline)")                   \
     X(STATUS_OUT_OF_MEMORY, NULL, CLOSES_AT_ONCE, "Out Of Memory")                                 \
     X(STATUS_UNFINISHED_MESSAGE, NULL, CLOSES, "Unfinished Message") /* while memory is short */   \
+    X(STATUS_UNFINISHED_LOGIN, NULL, CLOSES_AND_LOGS, "Too Many Unfinished Logins")                \
     X(STATUS_BAD_SUBJECT, "Invalid Subject", STAYS_OPEN, "")                                       \
     X(STATUS_BAD_PUBLISH_SUBJECT, "Invalid Publish Subject", STAYS_OPEN, "")                       \
     X(STATUS_TOO_MANY_SUBSCRIPTIONS, "maximum subscriptions exceeded", STAYS_OPEN, "")             \

@@ -99,6 +99,8 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 
     session->is_encrypted = channel_is_encrypted(channel);
     taken = pass_input(session, channel, in);
+    if (session->member != NULL)
+        channel_finish_input(channel);
     trace_lines(session, "in", bytes_of(in.data, taken));
     send_output(session);
     return taken;

@@ -85,9 +85,15 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
     return true;
 }
 
-/* Applies the options that say which web pages may connect by WebSocket. */
-static void apply_origins(struct server *server)
+#define UNFINISHED_BYTES ((size_t)128 << 20) /* without a limit of memory */
+
+/* Applies the options that say who may connect, and how much memory they get before a login. */
+static void apply_port_options(struct server *server)
 {
+    size_t bytes = subject_memory_bytes(server->options) / 4;
+
+    server->gates.channels.limits.unfinished_max = bytes > 0 ? bytes : UNFINISHED_BYTES;
+    server->routes.channels.limits.unfinished_max = server->gates.channels.limits.unfinished_max;
     server->gates.origins = (struct origin_policy){
         .is_same = server->options->websocket_same_origin,
         .allowed = server->options->websocket_origins,
@@ -176,7 +182,7 @@ bool server_set_options(struct server *server, const struct options *options)
         return false;
     }
     server->options = options;
-    apply_origins(server);
+    apply_port_options(server);
     web_set_users(&server->web, options->users, options->http_public_reads,
                   options->http_allowed_hosts);
     dns_port_set_options(server->dns, &dns);
@@ -271,7 +277,7 @@ static bool open_gates(struct server *server)
     struct gates *gates = &server->gates;
 
     gates_init(gates, server->loop, &server->registry);
-    apply_origins(server);
+    apply_port_options(server);
     return (options->gate_port == 0 ||
             gates_listen(gates, GATES_PLAIN, options->gate_host, (int)options->gate_port)) &&
            (options->websocket_port == 0 ||

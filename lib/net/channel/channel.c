@@ -39,6 +39,7 @@ struct channel {
     struct tls_entry handshake;      /* in the queue when the handshake can continue */
     size_t clear_left;               /* bytes of <out> to send in plain text before the handshake */
     size_t lingered_bytes;
+    size_t unfinished_bytes; /* received since channel_finish_input(); 1 after a handshake */
     ev_io watcher;
     ev_timer more_input; /* for input that is kept here, or that TLS has decrypted already */
     ev_timer deadline;   /* of the handshake, the handler, flushing or lingering, in this order */
@@ -168,10 +169,45 @@ static void free_channel(struct channel *channel)
     buffer_fini(&channel->out);
     LIST_REMOVE(channel);
     channel->group->count--;
+    channel->group->has_overflowed = false;
     free(channel);
 }
 
 /* --- reading ----------------------------------------------------------------------------------*/
+
+/* The handler may keep copies of the input, in buffers that grow by doubling. */
+static size_t unfinished_memory(const struct channel *channel)
+{
+    if (channel->unfinished_bytes == 0 || channel->phase == PHASE_OVER)
+        return 0;
+    return 2 * channel->unfinished_bytes + stream_memory_bytes(&channel->stream);
+}
+
+/* Checks the sum after each quarter of the limit. The list begins with the newest channel. */
+static void limit_unfinished(struct channel *grown, size_t before)
+{
+    struct channels *group = grown->group;
+    size_t max = group->limits.unfinished_max;
+    size_t sum = max / 4;
+
+    if (max == 0 || unfinished_memory(grown) <= before ||
+        (group->new_bytes += unfinished_memory(grown) - before) < max / 4)
+        return;
+    group->new_bytes = 0;
+    for (struct channel *channel = group->first; channel != NULL; channel = channel->next) {
+        if (unfinished_memory(channel) == 0 || (sum += unfinished_memory(channel)) <= max)
+            continue;
+        log_ratelimited(LOG_INFO, "peer.turned_away", "ip=%s port=%u reason=\"%s\"",
+                        channel->peer.ip, channel->peer.port, "Too Many Unfinished Logins");
+        end_channel(channel, CHANNEL_INPUT_FULL);
+        group->has_overflowed = true;
+    }
+}
+
+void channel_finish_input(struct channel *channel)
+{
+    channel->unfinished_bytes = 0;
+}
 
 /* Passes <in> to the handler, and keeps what it does not use. <in> is either all that was kept before, or nothing
  * was. */
@@ -199,7 +235,7 @@ static void call_input(struct channel *channel, struct bytes in)
         channel->in.len > 0 && (channel->has_yielded || !accepts_input(channel));
 }
 
-static void on_readable(struct channel *channel)
+static void read_input(struct channel *channel)
 {
     char block[BLOCK_BYTES];
     size_t room = channel->in.max - channel->in.len;
@@ -215,6 +251,7 @@ static void on_readable(struct channel *channel)
     }
     if (n <= 0)
         return;
+    channel->unfinished_bytes += (size_t)n;
     in = bytes_of(block, (size_t)n);
     if (channel->in.len > 0) {
         buffer_put(&channel->in, in);
@@ -224,6 +261,17 @@ static void on_readable(struct channel *channel)
         end_channel(channel, CHANNEL_FAILED);
     else
         call_input(channel, in);
+}
+
+/* Closed channels are freed at the end of the turn, so no turn may read much more than the limit. */
+static void on_readable(struct channel *channel)
+{
+    size_t before = unfinished_memory(channel);
+
+    if (channel->group->has_overflowed)
+        return;
+    read_input(channel);
+    limit_unfinished(channel, before);
 }
 
 static void on_more_input(struct ev_loop *loop, ev_timer *timer, int events)
@@ -392,6 +440,7 @@ static void continue_handshake(struct tls_entry *handshake)
 {
     struct channel *channel =
         (struct channel *)((char *)handshake - offsetof(struct channel, handshake));
+    size_t before = unfinished_memory(channel);
     bool had_begun = channel->stream.transport != NULL;
     char reason[TLS_REASON_SIZE];
     ssize_t result;
@@ -415,6 +464,8 @@ static void continue_handshake(struct tls_entry *handshake)
         end_channel(channel, CHANNEL_PEER_CLOSED);
     else if (result == STREAM_FAILED)
         fail_handshake(channel, reason);
+    channel->unfinished_bytes = 1;
+    limit_unfinished(channel, before);
 }
 
 void channel_encrypt(struct channel *channel, struct tls_context *context)

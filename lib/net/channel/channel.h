@@ -61,6 +61,9 @@ struct channel_limits {
     /* While more output than this is pending, the channel does not read and does not call input(): a peer that
      * does not read responses cannot send more requests. 0: no such limit. */
     size_t output_high;
+    /* Bytes for the handshakes and unfinished input of all channels together: see channel_finish_input(). Beyond that,
+     * the oldest end with CHANNEL_INPUT_FULL. 0: no such limit. It may change at any time. */
+    size_t unfinished_max;
     /* Delay close_notify for NATS clients: see TLS_END_DELAY_MS. */
     bool delays_tls_end;
 };
@@ -72,8 +75,10 @@ struct channels {
     struct channel *first;
     struct channel *dirty; /* to be looked at when this turn ends */
     uint32_t count;
+    size_t new_bytes;            /* of unfinished input, since the sum was last checked */
     struct tls_queue handshakes; /* TLS handshakes that can continue */
     bool is_calling;             /* a handler is running */
+    bool has_overflowed;         /* unfinished_max has ended channels that are not freed yet */
     ev_prepare turn_end;
 };
 
@@ -117,6 +122,10 @@ size_t channel_pending(const struct channel *channel);
 
 /* Changes output_max for this channel. Output that is already pending does not count as too much. */
 void channel_set_output_max(struct channel *channel, size_t bytes);
+
+/* Call this from input() when a request is complete, or the peer has logged in. The input so far then no longer counts
+ * towards unfinished_max. */
+void channel_finish_input(struct channel *channel);
 
 /* Call this from input() to let other connections run first. The loop's next turn presents the remaining input again,
  * without waiting for more. */

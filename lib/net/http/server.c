@@ -383,6 +383,8 @@ static bool read_request(struct http_connection *connection, struct bytes *in)
 
     if (!was_amid && http_parse_has_begun(parse))
         channel_set_deadline(connection->channel, connection->server->limits.request_seconds);
+    if (result == HTTP_PARSE_WHOLE)
+        channel_finish_input(connection->channel);
     if (result == HTTP_PARSE_EXPECTS)
         channel_write(connection->channel, bytes_of_str("HTTP/1.1 100 Continue\r\n\r\n"));
     else if (result == HTTP_PARSE_WHOLE)
@@ -596,6 +598,7 @@ struct http_server *http_server_open(struct ev_loop *loop, const char *host, int
     struct channel_limits limits = {.input_max = INPUT_MAX,
                                     .output_max = OUTPUT_MAX,
                                     .output_high = ANSWERS_HIGH,
+                                    .unfinished_max = HTTP_UNFINISHED_BYTES_MAX,
                                     .close_seconds = HTTP_CLOSE_SECONDS};
 
     if (server == NULL) {

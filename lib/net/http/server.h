@@ -32,6 +32,8 @@
 #define HTTP_ANSWER_BYTES_MAX ((size_t)64 << 20) /* the body of a response, or 500 */
 /* Bytes pending for all clients together; then large responses are replaced by 503. */
 #define HTTP_PENDING_BYTES_MAX ((size_t)256 << 20)
+/* Bytes for the incomplete requests of all clients together; then the oldest are closed. */
+#define HTTP_UNFINISHED_BYTES_MAX ((size_t)16 << 20)
 #define HTTP_ANSWER_SECONDS 10.0 /* a client that still has output pending after this is slow */
 #define HTTP_WRITE_SECONDS 10.0  /* a client that accepts no output for this long is disconnected */
 #define HTTP_CLOSE_SECONDS 600.0 /* to read the last response, however long it is */

@@ -14,6 +14,7 @@
 #include "node/runtime/loop/ending.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/input.h"
+#include "node/runtime/loop/unfinished_logins.h"
 #include "node/runtime/loop/worker.h"
 
 #include <assert.h>
@@ -499,12 +500,27 @@ static void handle_events(struct connection *conn, int events)
         on_readable(conn);
 }
 
+/* Reads all that has arrived of a login. Otherwise a crowd with large tokens would be unfinished at the same time. */
+static void handle_first_events(struct connection *conn, int events)
+{
+    size_t before = unfinished_logins_bytes(conn);
+    uint32_t cut_len;
+
+    do {
+        cut_len = conn->cut_len;
+        handle_events(conn, events);
+    } while (conn->cut_len > cut_len && conn->peer->admit_due_ns != 0);
+    unfinished_logins_count(conn, before);
+}
+
 void connection_serve(struct connection *conn, bool is_dirty)
 {
     int events = conn->events;
 
     conn->events = 0;
-    if (events != 0)
+    if (events != 0 && conn->peer->in_msgs == 0)
+        handle_first_events(conn, events);
+    else if (events != 0)
         handle_events(conn, events);
     if (conn->peer->is_paused)
         worker_add_paused(conn->worker, conn);

@@ -7,6 +7,7 @@
 #include "lib/net/tls/stream.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_cert_auth.h"
@@ -17,6 +18,7 @@
 #include "node/broker/shard/keepalive.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/http_port.h"
+#include "node/runtime/loop/unfinished_logins.h"
 #include "node/runtime/loop/worker.h"
 
 #include <errno.h>
@@ -138,8 +140,13 @@ static bool finish_handshake(struct connection *conn)
 static bool hand_over_leafnode(struct connection *conn)
 {
     const struct leaf_callbacks *callbacks = &conn->worker->shard.broker->leafnodes->callbacks;
+    const struct options *options = conn->worker->shard.options;
 
-    if (conn->worker->shard.options->leafnode_port == 0)
+    if (!client_protocol_websocket_verifies_like(options, &options->leafnode_tls))
+        return fail_handshake(
+            conn,
+            "it is a leaf node, and leafnodes.tls demands a certificate that this port does not");
+    if (options->leafnode_port == 0)
         return fail_handshake(conn, "it is a leaf node, and leafnodes.port is not set");
     callbacks->adopt(callbacks->arg, conn->peer);
     peer_close(conn->peer, STATUS_PEER_CLOSED);
@@ -308,10 +315,12 @@ static bool continue_tls_handshake(struct connection *conn)
 static void continue_queued_handshake(struct tls_entry *due)
 {
     struct connection *conn = ((struct handshake *)due)->conn;
+    size_t before = unfinished_logins_bytes(conn);
 
     conn->worker->shard.now_ns = clock_now_ns();
     if (continue_tls_handshake(conn))
         connection_resume(conn);
+    unfinished_logins_count(conn, before);
 }
 
 void handshake_turn(struct worker *worker)

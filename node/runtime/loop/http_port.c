@@ -123,7 +123,7 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
     bool has_begun;
 
     if (opening->parsed_len == received->len) {
-        char text[4096];
+        char text[HTTP_HEAD_BYTES_MAX];
         ssize_t n = stream_read(&conn->stream, &(struct iovec){text, sizeof text}, 1);
 
         if (n < 0)

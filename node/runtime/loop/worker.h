@@ -51,6 +51,7 @@ struct worker {
     _Atomic uint32_t connection_count; /* written by this worker, read by any thread */
     _Atomic uint32_t ending_count;     /* the same, for connections whose session has ended */
     struct tls_queue handshakes;       /* handshakes that can continue */
+    uint64_t new_login_bytes;          /* since the last walk of unfinished_logins.h */
     struct pressure_end pressure;
     struct connection *paused; /* see peer_pause(); the first ones come first */
     struct connection **paused_end;

@@ -1,0 +1,22 @@
+/* unfinished_logins: limits the memory of all connections that have not logged in, on all ports of a worker.
+ *
+ * They may have a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond that, the
+ * oldest are closed without an error, so that clients try again. Complete credentials that wait for their check count
+ * only while memory is short.
+ *
+ * Threads   the connection's worker
+ * Cost      One walk through the worker's connections each time a quarter of the limit has arrived. */
+#ifndef NATTER_NODE_RUNTIME_LOOP_UNFINISHED_LOGINS_H
+#define NATTER_NODE_RUNTIME_LOOP_UNFINISHED_LOGINS_H
+
+#include "node/runtime/loop/connection.h"
+
+#define UNFINISHED_LOGINS_BYTES (UINT64_C(256) << 20)
+
+/* Returns the bytes of a connection's input and handshakes. 0 if it has logged in, or is closing. */
+size_t unfinished_logins_bytes(struct connection *connection);
+
+/* Call it after reading, with that number from <before>. May close any peer that has not logged in, but frees none. */
+void unfinished_logins_count(struct connection *connection, size_t before);
+
+#endif
