@@ -68,7 +68,8 @@ struct options {
     const struct conf_value *http_users; /* the block; NULL: none */
     struct users *users;                 /* built from it */
     bool http_public_reads;
-    char *http_allowed_hosts; /* see lib/net/http/origin.h */
+    char *http_trusted_proxies; /* networks, separated by spaces */
+    char *http_allowed_hosts;   /* see lib/net/http/origin.h */
 
     /* DNS */
     char *dns_host;

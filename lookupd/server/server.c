@@ -94,6 +94,7 @@ static void apply_port_options(struct server *server)
 
     server->gates.channels.limits.unfinished_max = bytes > 0 ? bytes : UNFINISHED_BYTES;
     server->routes.channels.limits.unfinished_max = server->gates.channels.limits.unfinished_max;
+    http_server_trust_proxies(server->web.http, server->options->http_trusted_proxies);
     server->gates.origins = (struct origin_policy){
         .is_same = server->options->websocket_same_origin,
         .allowed = server->options->websocket_origins,
@@ -277,7 +278,6 @@ static bool open_gates(struct server *server)
     struct gates *gates = &server->gates;
 
     gates_init(gates, server->loop, &server->registry);
-    apply_port_options(server);
     return (options->gate_port == 0 ||
             gates_listen(gates, GATES_PLAIN, options->gate_host, (int)options->gate_port)) &&
            (options->websocket_port == 0 ||
@@ -323,6 +323,7 @@ bool server_open(struct server *server, struct ev_loop *loop, const struct optio
     if (!routes_open(&server->routes, loop, &server->registry, options->host, (int)options->port) ||
         !open_gates(server) || !open_web(server) || !open_dns(server))
         return false;
+    apply_port_options(server);
     file_watch_begin(&server->tls_watch, loop, FILE_WATCH_SECONDS, on_certificates_changed, server);
     if (!load_tls(server))
         return false;

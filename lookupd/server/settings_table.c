@@ -1,6 +1,7 @@
 #include "lookupd/server/settings_table.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/ip_network.h"
 #include "lib/nats/version.h"
 #include "lib/process/health_check.h"
 #include "lib/settings/checks.h"
@@ -205,6 +206,11 @@ static const struct option options_table[] = {
              "operator }, or with a token instead of the password. A viewer can read, an operator "
              "can also drain nodes. With accounts: [SHOP], a viewer sees only these accounts. See "
              "[the guide](../guides/lookup-daemons.md#add-users)"},
+    {"http.trusted_proxies", NULL, NULL, NULL, SECTION_HTTP, OPTION_WORDS,
+     FIELD(http_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
+     .is_reloadable = true,
+     .help = "Take the address of a client from X-Forwarded-For, if the request comes from one of "
+             "these addresses and networks"},
     {"http.public_reads", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL, FIELD(http_public_reads),
      .is_reloadable = true, .help = "Let everybody read without a login, even if there are users"},
     {"http.allowed_hosts", NULL, NULL, NULL, SECTION_HTTP, OPTION_WORDS, FIELD(http_allowed_hosts),

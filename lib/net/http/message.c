@@ -1,5 +1,7 @@
 #include "lib/net/http/message.h"
 
+#include "lib/base/ip_network.h"
+
 bool http_request_header(const struct http_request *request, const char *name, struct bytes *value)
 {
     for (size_t i = 0; i < request->header_count; i++) {
@@ -57,6 +59,44 @@ static bool decode_text(struct bytes text, bool plus_is_blank, char *out, size_t
     }
     out[len] = '\0';
     return true;
+}
+
+/* Some proxies add a port: "192.0.2.1:80", "[::1]:80". Others write "::ffff:192.0.2.1". */
+static bool read_forwarded(struct bytes entry, char *ip, size_t size)
+{
+    unsigned char binary[IPV6_BYTES];
+    struct bytes word;
+
+    if (!bytes_take_word(&entry, &word))
+        return false;
+    if (bytes_skip(&word, "["))
+        word = bytes_take_until(&word, ']');
+    bytes_skip(&word, "::ffff:");
+    if (memchr(word.data, '.', word.len) != NULL)
+        word = bytes_take_until(&word, ':');
+    if (ip_parse(word, binary) == 0 || word.len >= size)
+        return false;
+    memcpy(ip, word.data, word.len);
+    ip[word.len] = '\0';
+    return true;
+}
+
+void http_request_client(const struct http_request *request, const char *proxies, char *ip,
+                         size_t size)
+{
+    for (size_t i = request->header_count; i-- > 0;) {
+        struct bytes rest = request->headers[i].value;
+
+        while (rest.len > 0 && bytes_equal_nocase(request->headers[i].name, "X-Forwarded-For")) {
+            const char *comma = memrchr(rest.data, ',', rest.len);
+            size_t len = comma == NULL ? 0 : (size_t)(comma - rest.data);
+
+            if (!read_forwarded(bytes_after(rest, len + (comma != NULL)), ip, size) ||
+                !ip_networks_contain(proxies, ip))
+                return;
+            rest.len = len;
+        }
+    }
 }
 
 bool http_decode_path(struct bytes text, char *out, size_t size)

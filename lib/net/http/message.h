@@ -40,6 +40,12 @@ struct http_request {
 /* Finds the first header called <name>, ignoring case. False if there is none. */
 bool http_request_header(const struct http_request *request, const char *name, struct bytes *value);
 
+/* For a request that a trusted proxy has sent: writes the rightmost address of X-Forwarded-For that is not among the
+ * <proxies> (see ip_networks_contain()) to <ip>, which has <size> bytes. Clients can forge the addresses before it.
+ * Stops at an entry that is no address. Leaves <ip> unchanged if it finds none. */
+void http_request_client(const struct http_request *request, const char *proxies, char *ip,
+                         size_t size);
+
 enum http_parameter {
     HTTP_PARAMETER_MISSING, /* <out> is empty */
     HTTP_PARAMETER_FOUND,

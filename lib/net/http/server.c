@@ -1,6 +1,7 @@
 #include "lib/net/http/server.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/ip_network.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/net/acceptor.h"
@@ -43,6 +44,7 @@ struct http_connection {
     struct http_connection *next_waiting;
     bool is_waiting; /* in the queue for the next turn */
     struct channel *channel;
+    struct address_ip client; /* of its last request */
     struct http_parse *parse;
     struct http_stream stream;
     struct http_wait *wait; /* NULL: no answer is postponed */
@@ -58,6 +60,7 @@ struct http_server {
     struct tls_context *tls; /* for new connections; NULL: plain text */
     struct http_server_callbacks callbacks;
     struct http_limits limits;
+    const char *proxies; /* see http_server_trust_proxies(); or NULL */
     struct http_connection *connections;
     struct http_counts counts;
     uint32_t long_waits;             /* connections with waits_long; none of them is leaving */
@@ -166,9 +169,25 @@ void http_exchange_answer(struct http_exchange *exchange, const struct http_answ
         write_answer(connection, answer, option, !manner.is_head);
 }
 
+void http_server_trust_proxies(struct http_server *server, const char *networks)
+{
+    if (server != NULL)
+        server->proxies = networks;
+}
+
+static void note_request(struct http_connection *connection, const struct http_request *request)
+{
+    const char *proxies = connection->server->proxies;
+
+    channel_finish_input(connection->channel);
+    connection->client = *channel_peer(connection->channel);
+    if (proxies != NULL && ip_networks_contain(proxies, connection->client.ip))
+        http_request_client(request, proxies, connection->client.ip, sizeof connection->client.ip);
+}
+
 const char *http_exchange_ip(const struct http_exchange *exchange)
 {
-    return channel_peer(exchange->connection->channel)->ip;
+    return exchange->connection->client.ip;
 }
 
 struct http_stream *http_exchange_stream(struct http_exchange *exchange, const char *content_type,
@@ -384,7 +403,7 @@ static bool read_request(struct http_connection *connection, struct bytes *in)
     if (!was_amid && http_parse_has_begun(parse))
         channel_set_deadline(connection->channel, connection->server->limits.request_seconds);
     if (result == HTTP_PARSE_WHOLE)
-        channel_finish_input(connection->channel);
+        note_request(connection, &request);
     if (result == HTTP_PARSE_EXPECTS)
         channel_write(connection->channel, bytes_of_str("HTTP/1.1 100 Continue\r\n\r\n"));
     else if (result == HTTP_PARSE_WHOLE)

@@ -87,6 +87,10 @@ void http_server_close(struct http_server *server);
 /* New connections use TLS with <context>; NULL: plain text. */
 void http_server_encrypt(struct http_server *server, struct tls_context *context);
 
+/* For requests from these <networks>, http_exchange_ip() reads X-Forwarded-For: see http_request_client(). The text
+ * must live until the next call. Ignores a NULL server. */
+void http_server_trust_proxies(struct http_server *server, const char *networks);
+
 /* The port that the server listens on, also if the system chose it. */
 unsigned http_server_port(const struct http_server *server);
 

@@ -1,4 +1,6 @@
 #include "node/broker/login/login.h"
+#include "lib/base/ip_network.h"
+#include "lib/jwt/jwt.h"
 #include "node/broker/account/stream_import.h"
 
 #include "lib/nats/connect.h"
@@ -168,12 +170,15 @@ static enum status log_refusal(struct peer *p, const char *reason)
     return STATUS_NOT_AUTHORIZED;
 }
 
+/* Only a guess counts against the address. Pages send expired tokens all the time, or nothing at all. */
 static enum status refuse_login(struct peer *p, const char *reason)
 {
     struct shard *shard = p->shard;
+    const struct login *login = login_of(p);
 
-    address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
-                                shard->now_ns);
+    if (login->has_password || (login->has_other_secret && reason != jwt_result_text(JWT_EXPIRED)))
+        address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
+                                    shard->now_ns);
     return log_refusal(p, reason);
 }
 
@@ -323,6 +328,9 @@ enum status login_check(struct peer *p)
 
     if (keeps_user(if_allowed(login, login->user), connect))
         return rules->accept(p, login->user);
+    login->has_password = connect->pass != NULL && !is_token(connect->pass, connect->auth_token) &&
+                          !is_token(connect->pass, connect->jwt);
+    login->has_other_secret = !credentials_are_empty(&credentials) || connect->jwt != NULL;
     login->has_credentials |=
         !credentials_are_empty(&credentials) ||
         (login->certificate != NULL && auth_maps_certificates(auth_of(p), login->type));
@@ -434,8 +442,13 @@ bool login_enter_node(struct peer *p)
 bool login_enter_address(struct peer *p, uint64_t network)
 {
     struct shard *shard = p->shard;
+    const char *proxies = shard->options->websocket_trusted_proxies;
+    bool is_proxy = (login_of(p)->type & (CONNECTION_WEBSOCKET | CONNECTION_MQTT_WEBSOCKET)) != 0 &&
+                    proxies != NULL && ip_networks_contain(proxies, p->ip);
 
-    p->network = network;
+    if (network != ADDRESS_UNKNOWN) /* otherwise a PROXY header may still name another address */
+        login_of(p)->is_from_proxy |= is_proxy;
+    p->network = is_proxy ? ADDRESS_UNKNOWN : network;
     return address_limits_enter(&shard->broker->address_limits, shard->options, p->network,
                                 shard->now_ns, &login_of(p)->is_counted_by_address);
 }

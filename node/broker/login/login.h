@@ -45,14 +45,17 @@ struct login {
             *certificate; /* from the TLS handshake, until it has logged in; or NULL */
         char *refusal;    /* with <has_refusal> */
     };
-    char nonce[16];             /* sent in INFO, for nkeys to sign; or empty */
-    uint8_t type;               /* enum connection_type */
-    bool is_admitted;           /* login_set_user() was called */
-    bool has_dropping_limit;    /* see login_rate_limit.h */
-    bool has_credentials;       /* it has sent some, needed or not */
-    bool has_failed : 1;        /* it was refused */
-    bool may_retry : 1;         /* login_answer() does not close it for wrong credentials */
-    bool has_refusal : 1;       /* see login_keep_reason() */
+    char nonce[16];            /* sent in INFO, for nkeys to sign; or empty */
+    uint8_t type;              /* enum connection_type */
+    bool is_admitted;          /* login_set_user() was called */
+    bool has_dropping_limit;   /* see login_rate_limit.h */
+    bool has_credentials;      /* it has sent some, needed or not */
+    bool has_failed : 1;       /* it was refused */
+    bool may_retry : 1;        /* login_answer() does not close it for wrong credentials */
+    bool has_password : 1;     /* the current attempt has one, other than a token */
+    bool has_other_secret : 1; /* or other credentials */
+    bool is_from_proxy : 1;    /* one of websocket.trusted_proxies: each request names its client */
+    bool has_refusal : 1;      /* see login_keep_reason() */
     bool is_counted_by_address; /* see login_enter_node() */
     bool has_task;              /* see login_wait() */
     bool is_turned_away;        /* see client_session_turn_away() */

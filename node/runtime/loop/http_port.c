@@ -4,6 +4,7 @@
 #include "lib/websocket/websocket_stream.h"
 #include "node/auth/auth.h"
 #include "node/auth/certificate.h"
+#include "node/broker/account/address_limits.h"
 #include "node/broker/client/client.h"
 #include "node/broker/mqtt/mqtt_session.h"
 #include "node/broker/session/client_session.h"
@@ -114,6 +115,13 @@ static bool begin_websocket(struct connection *conn, struct bytes received,
     return true;
 }
 
+static void take_forwarded_address(struct peer *p, const struct http_request *request)
+{
+    http_request_client(request, p->shard->options->websocket_trusted_proxies, p->ip, sizeof p->ip);
+    if (!login_enter_address(p, address_network(p->ip)))
+        client_session_turn_away(client_of(p), STATUS_TOO_MANY_CONNECTIONS);
+}
+
 ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
 {
     struct buffer *received = &opening->received;
@@ -141,6 +149,8 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
                            http_stream_is_upgrade(&request) && websocket_upgrade_is_mqtt(&request);
     if (opening->is_for_mqtt)
         return STREAM_CLOSED;
+    if (result == HTTP_PARSE_WHOLE && login_of(conn->peer)->is_from_proxy)
+        take_forwarded_address(conn->peer, &request);
     if (received->has_failed)
         has_begun = false;
     else if (result == HTTP_PARSE_WHOLE && conn->worker->shard.options->websocket_http &&
@@ -163,6 +173,7 @@ struct successor {
     struct certificate *certificate; /* until the new client has taken it; or NULL */
     const char *tls_version;
     const char *tls_suite;
+    bool is_from_proxy;
 };
 
 static struct peer *make_successor(void *arg, const struct peer_setup *setup)
@@ -172,10 +183,13 @@ static struct peer *make_successor(void *arg, const struct peer_setup *setup)
     struct client *c;
 
     at_port.port_kind = successor->kind;
+    if (successor->is_from_proxy)
+        at_port.network = ADDRESS_UNKNOWN;
     c = successor->kind == PORT_WEBSOCKET ? client_session_begin(&at_port)
                                           : mqtt_session_begin(&at_port);
     if (c == NULL)
         return NULL;
+    c->login.is_from_proxy |= successor->is_from_proxy;
     c->peer.tls_version = successor->tls_version;
     c->peer.tls_suite = successor->tls_suite;
     if (!c->peer.is_closing) {
@@ -189,7 +203,7 @@ bool http_port_reopen(struct connection *conn)
 {
     struct worker *worker = conn->worker;
     struct successor successor = {PORT_WEBSOCKET, NULL, conn->peer->tls_version,
-                                  conn->peer->tls_suite};
+                                  conn->peer->tls_suite, false};
     struct http_opening *opening = handshake_opening(conn);
     struct address_ip address = {.port = conn->peer->port};
     struct handshake_terms terms = {.transport = TRANSPORT_WEBSOCKET};
@@ -206,6 +220,7 @@ bool http_port_reopen(struct connection *conn)
     } else if (!http_stream_is(&conn->stream) || !http_stream_hand_on(&conn->stream, &received)) {
         return false;
     }
+    successor.is_from_proxy = login_of(conn->peer)->is_from_proxy;
     snprintf(address.ip, sizeof address.ip, "%s", conn->peer->ip);
     terms.received = buffer_bytes(&received);
     stream = connection_take_stream(conn);

@@ -117,6 +117,11 @@ static const struct option options_table[] = {
     WEBSOCKET_ORIGIN_OPTIONS(SECTION_WEBSOCKET),
     {"websocket.http", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_http),
      .help = "Also serve GET /subscribe, POST /publish and POST /request on this port"},
+    {"websocket.trusted_proxies", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_WORDS,
+     FIELD(websocket_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
+     .is_reloadable = true,
+     .help = "Take the address of a client from X-Forwarded-For, if the request comes from one of "
+             "these addresses and networks"},
     {"websocket.token_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
      FIELD(websocket_token_cookie), .is_reloadable = true,
      .help = "Name of the cookie with a browser's token"},
