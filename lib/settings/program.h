@@ -28,6 +28,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 struct options;
 struct reading;
@@ -180,6 +181,9 @@ struct settings_program {
      * long as the options. release() frees the data, if there is any. */
     void (*derive)(struct reading *reading, struct options *options);
     void (*release)(struct options *options);
+
+    /* For -t: prints the consequences of options without errors. May be NULL. */
+    void (*print_summary)(const struct options *options, FILE *out);
 
     /* For --healthcheck: describes the HTTP port of a server with these options. */
     void (*describe_health_check)(const struct options *options, struct health_check *check);

@@ -489,7 +489,7 @@ static enum settings_action read_signal(struct settings *s, FILE *err)
     return SETTINGS_EXIT_FAILURE;
 }
 
-static enum settings_action read_options(struct settings *s, FILE *err)
+static enum settings_action read_options(struct settings *s, FILE *out, FILE *err)
 {
     bool is_health_check = s->command_line.action == COMMAND_HEALTHCHECK;
     struct console console = {
@@ -505,6 +505,8 @@ static enum settings_action read_options(struct settings *s, FILE *err)
         return SETTINGS_CHECK_HEALTH;
     if (!s->command_line.is_test)
         return SETTINGS_RUN;
+    if (s->program->print_summary != NULL)
+        s->program->print_summary(s->options, out);
     if (r.warnings > 0) {
         fprintf(err, "%s: configuration file %s has warnings, which -t counts as errors\n",
                 s->program->name, s->command_line.config_path);
@@ -529,7 +531,7 @@ static enum settings_action read_into(struct settings *s, int argc, char **argv,
         return SETTINGS_EXIT_OK;
     if (s->command_line.action == COMMAND_SIGNAL)
         return read_signal(s, err);
-    return read_options(s, err);
+    return read_options(s, out, err);
 }
 
 struct settings *settings_read(const struct settings_program *program, int argc, char **argv,

@@ -469,6 +469,7 @@ struct auth *auth_build(const struct auth_sources *sources, const struct auth_li
     *r.auth = (struct auth){
         .timeout_ns = sources->timeout_ns > 0 ? sources->timeout_ns : TIMEOUT_DEFAULT_NS,
         .maps_certificates = sources->maps_certificates,
+        .unmapped_types = sources->unmapped_types,
         .maps_mqtt_certificates = sources->maps_mqtt_certificates,
         .sole = {.name = "", .password = "", .nkey = "", .account = AUTH_GLOBAL_ACCOUNT}};
     read_sources(&r, sources);

@@ -83,6 +83,7 @@ struct auth {
     struct table by_dn;                /* users whose name is a distinguished name */
     bool maps_certificates;            /* verify_and_map: the certificate names the user */
     bool maps_mqtt_certificates;       /* the same, only for MQTT clients */
+    unsigned unmapped_types;           /* connection types that <maps_certificates> leaves out */
     const struct user *no_auth_user; /* for clients without credentials; NULL: they are rejected */
     const struct user *redis_no_auth_user;  /* replaces it for Redis clients; or NULL */
     const struct user *mqtt_no_auth_user;   /* the same for MQTT clients */
@@ -126,6 +127,7 @@ struct auth_sources {
     bool no_system_account; /* only use AUTH_SYSTEM_ACCOUNT if it is among <accounts> */
     bool maps_certificates; /* verify_and_map: passwords are optional, no_auth_user is ignored */
     bool maps_mqtt_certificates; /* the same, only for MQTT clients; constant at a reload */
+    unsigned unmapped_types;     /* see struct auth */
     bool has_mqtt;
     int64_t timeout_ns; /* if <authorization> has no timeout; 0: two seconds */
     /* from the command line; these replace the credentials in <authorization> */
@@ -175,8 +177,18 @@ static inline const struct user *auth_no_auth_user(const struct auth *auth,
 /* Whether the certificate names the user of such connections. */
 static inline bool auth_maps_certificates(const struct auth *auth, enum connection_type type)
 {
-    return auth->maps_certificates ||
+    return (auth->maps_certificates && (auth->unmapped_types & type) == 0) ||
            (auth->maps_mqtt_certificates && connection_type_is_mqtt(type));
+}
+
+/* Whether a user without a password may log in by its name alone. It may not if certificates name users at any port, or
+ * if it is only the no_auth_user of another port. */
+static inline bool auth_accepts_name(const struct auth *auth, const struct user *user,
+                                     enum connection_type type)
+{
+    return user == auth_no_auth_user(auth, type) ||
+           (!auth->maps_certificates && !auth->maps_mqtt_certificates &&
+            user != auth->mqtt_no_auth_user && user != auth->redis_no_auth_user);
 }
 
 static inline bool auth_asks(const struct auth *auth)

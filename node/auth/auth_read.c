@@ -237,14 +237,6 @@ void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place)
     auth_warn(r, place, "this user has no password: the name is enough to log in");
 }
 
-static bool always_needs_certificate(const struct auth *auth, const struct user *user)
-{
-    return auth->maps_certificates ||
-           (auth->maps_mqtt_certificates && user->connection_types != 0 &&
-            (user->connection_types & ~(unsigned)(CONNECTION_MQTT | CONNECTION_MQTT_WEBSOCKET)) ==
-                0);
-}
-
 static void check_user(struct auth_reading *r, struct user *user)
 {
     bool has_nkey = user->nkey[0] != '\0';
@@ -257,7 +249,8 @@ static void check_user(struct auth_reading *r, struct user *user)
         auth_report(r, user->place, "a user with an nkey has no name and no password");
     else if (!has_nkey && !has_name)
         auth_report(r, user->place, "User entry requires a user");
-    else if (!has_nkey && !has_password && !always_needs_certificate(r->auth, user))
+    else if (!has_nkey && !has_password && !r->auth->maps_certificates &&
+             !r->auth->maps_mqtt_certificates)
         auth_warn_of_open_user(r, user->place);
     if (user->connection_types == CONNECTION_OTHER) {
         auth_warn(r, user->place,

@@ -91,7 +91,8 @@ static enum credentials_verdict check_user(const struct auth *auth, const struct
                                            const struct credentials *c,
                                            struct credentials_result *out)
 {
-    if (user == NULL || is_empty(c->user) || !secret_is_equal(user->name, c->user))
+    if (user == NULL || is_empty(c->user) || !secret_is_equal(user->name, c->user) ||
+        (user->password[0] == '\0' && !auth_accepts_name(auth, user, c->type)))
         return check_unknown_user(auth, c, out);
     out->user = user;
     return check_secret(user->password, c->password, out);

@@ -118,6 +118,7 @@ struct options {
     bool websocket_same_origin; /* this and the next: see lib/net/http/origin.h */
     char *websocket_origins;
     char *websocket_trusted_proxies; /* networks, separated by spaces */
+    bool websocket_mqtt;             /* the port also serves PORT_MQTT_WEBSOCKET */
     bool websocket_http;             /* the port also serves PORT_HTTP */
     char *websocket_token_cookie;    /* this and the next three: see lib/http_nats/http_login.h */
     char *websocket_jwt_cookie;

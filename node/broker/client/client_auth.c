@@ -135,8 +135,8 @@ static bool must_not_become(const struct client *c, const struct user *user)
 
     return client_protocols[c->port_kind].has_own_protocol && c->is_logged_in && user != NULL &&
            now != NULL &&
-           (strcmp(user->account, now->account) != 0 || strcmp(user->name, now->name) != 0 ||
-            (user->name[0] == '\0' && strcmp(user->nkey, now->nkey) != 0));
+           (strcmp(user->account, now->account) != 0 ||
+            !login_is_same_user(&c->login, &(struct login){.user = user}));
 }
 
 static enum status accept_client(struct peer *p, const struct user *user)

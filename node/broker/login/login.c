@@ -288,13 +288,16 @@ static bool is_same_or_missing(const char *named, const char *stored)
 }
 
 /* A repeated CONNECT may only change other options. */
-static bool keeps_user(const struct user *user, const struct connect_options *connect)
+static bool keeps_user(struct peer *p, const struct connect_options *connect)
 {
+    const struct user *user = if_allowed(login_of(p), login_of(p)->user);
+
     if (user == NULL || connect->sig != NULL)
         return false;
     if (user->kind == AUTH_OPERATOR)
         return connect->jwt == NULL && connect->pass == NULL && connect->auth_token == NULL;
-    if (user->is_mapped && user->nkey[0] == '\0')
+    if (user->is_mapped && user->nkey[0] == '\0' &&
+        auth_maps_certificates(auth_of(p), login_of(p)->type))
         return true; /* the certificate decides, whatever CONNECT says */
     return connect->pass == NULL && connect->auth_token == NULL &&
            is_same_or_missing(connect->user, user->name) &&
@@ -326,7 +329,7 @@ enum status login_check(struct peer *p)
     const char *reason = NULL;
     bool asks_service;
 
-    if (keeps_user(if_allowed(login, login->user), connect))
+    if (keeps_user(p, connect))
         return rules->accept(p, login->user);
     login->has_password = connect->pass != NULL && !is_token(connect->pass, connect->auth_token) &&
                           !is_token(connect->pass, connect->jwt);

@@ -92,6 +92,18 @@ static inline const char *login_user_name(const struct login *login)
     return login->user->name[0] != '\0' ? login->user->name : login->user->nkey;
 }
 
+/* Equal names are the same user only if this text is equal, too: see struct user. */
+static inline const char *login_user_origin(const struct login *login)
+{
+    return login->user == NULL || login->user->origin == NULL ? "" : login->user->origin;
+}
+
+static inline bool login_is_same_user(const struct login *a, const struct login *b)
+{
+    return strcmp(login_user_name(a), login_user_name(b)) == 0 &&
+           strcmp(login_user_origin(a), login_user_origin(b)) == 0;
+}
+
 /* For monitoring and events. All members are NULL unless the user has a token of operator mode. */
 struct user_labels login_user_labels(const struct login *login);
 

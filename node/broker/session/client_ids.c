@@ -39,6 +39,18 @@ static void make_key(const struct client *c, struct bytes id, uint8_t *key)
     crypto_generichash_final(&state, key, CLIENT_ID_KEY_BYTES);
 }
 
+static uint64_t identify_user(const struct login *login)
+{
+    uint8_t digest[CLIENT_ID_KEY_BYTES];
+    crypto_generichash_state state;
+
+    crypto_generichash_init(&state, NULL, 0, sizeof digest);
+    add_text(&state, login_user_origin(login));
+    add_text(&state, login_user_name(login));
+    crypto_generichash_final(&state, digest, sizeof digest);
+    return bytes_digest(bytes_of((const char *)digest, sizeof digest), 0);
+}
+
 /* Clients can compute keys, so the table needs the hash with the secret. */
 static uint32_t hash_of(const struct client_id_claim *claim)
 {
@@ -90,13 +102,14 @@ static struct client_id_task *new_task(void (*done)(struct task *task, struct sh
 
 /* Ends the lock, and closes the holder of <old>, which has left the table or is NULL. If memory runs out, a holder on
  * another shard stays connected. */
-static void unlock_and_close(struct shard *shard, struct client_id_claim *old)
+static void unlock_and_close(struct shard *shard, struct client_id_claim *old, uint64_t new_user)
 {
     struct client_id_task *t = NULL;
     struct peer *here = NULL;
 
     if (old != NULL) {
         old->stamp = 0;
+        old->is_replaced = old->user == new_user;
         if (old->holder->shard == shard)
             here = old->holder;
         else if ((t = old->closer = new_task(close_holder)) != NULL)
@@ -114,12 +127,13 @@ static void unlock_and_close(struct shard *shard, struct client_id_claim *old)
 static void send_claim(struct route *route, const struct client_id_claim *claim)
 {
     char key[2 * CLIENT_ID_KEY_BYTES + 1];
-    char line[sizeof key + 32];
+    char line[sizeof key + 64];
 
     if (!cluster_has_node(route) || !route->info.client_ids)
         return;
     sodium_bin2hex(key, sizeof key, claim->key, sizeof claim->key);
-    snprintf(line, sizeof line, "CLAIM %s %llu\r\n", key, (unsigned long long)claim->stamp);
+    snprintf(line, sizeof line, "CLAIM %s %llu %llu\r\n", key, (unsigned long long)claim->stamp,
+             (unsigned long long)claim->user);
     peer_send(&route->peer, bytes_of_str(line));
 }
 
@@ -135,13 +149,14 @@ enum status client_ids_on_line(struct route *route, struct bytes words)
     struct shard *home = route->peer.shard;
     struct client_ids *ids = &home->broker->client_ids;
     struct client_id_claim claim = {0}, *own;
-    struct bytes key, stamp;
+    struct bytes key, stamp, user;
 
     if (route->is_lookupd)
         return STATUS_OK;
     if (!bytes_take_word(&words, &key) || key.len != 2 * sizeof claim.key ||
         sodium_hex2bin(claim.key, sizeof claim.key, key.data, key.len, NULL, NULL, NULL) != 0 ||
-        !bytes_take_word(&words, &stamp) || !bytes_to_u64(stamp, UINT64_MAX, &claim.stamp))
+        !bytes_take_word(&words, &stamp) || !bytes_to_u64(stamp, UINT64_MAX, &claim.stamp) ||
+        (bytes_take_word(&words, &user) && !bytes_to_u64(user, UINT64_MAX, &claim.user)))
         return STATUS_BAD_ARGUMENTS;
     step_count_operation(home);
     account_lock_write(&ids->lock);
@@ -151,14 +166,14 @@ enum status client_ids_on_line(struct route *route, struct bytes words)
     if (own != NULL &&
         (own->stamp != claim.stamp ? own->stamp > claim.stamp
                                    : strcmp(home->broker->server_id, route->info.server_id) > 0)) {
-        claim.stamp = own->stamp;
+        claim = *own;
         account_lock_write_end(&ids->lock);
         send_claim(route, &claim); /* the route may be newer than that claim */
         return STATUS_OK;
     }
     if (own != NULL)
         table_remove(&ids->claims, hash_of(own), own);
-    unlock_and_close(home, own);
+    unlock_and_close(home, own, claim.user);
     return STATUS_OK;
 }
 
@@ -176,6 +191,7 @@ bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct by
     if (atomic_load(&shard->broker->has_routes) && (t = new_task(announce)) == NULL)
         return false;
     make_key(c, id, claim->key);
+    claim->user = identify_user(&c->login);
     hash = hash_of(claim);
     account_lock_write(&ids->lock);
     old = table_find(&ids->claims, hash, has_key, claim->key);
@@ -189,7 +205,7 @@ bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct by
     claim->stamp = ids->last_stamp = wall_ns > ids->last_stamp ? wall_ns : ids->last_stamp + 1;
     if (t != NULL)
         t->announced = *claim;
-    unlock_and_close(shard, old);
+    unlock_and_close(shard, old, claim->user);
     if (t != NULL && shard->index == SHARD_HOME)
         announce(&t->task, shard);
     else if (t != NULL)
@@ -202,15 +218,14 @@ bool client_ids_release(struct client *c, struct client_id_claim *claim)
     struct client_ids *ids = &c->peer.shard->broker->client_ids;
 
     if (claim->holder == NULL)
-        return false;
+        return claim->is_replaced;
     account_lock_write(&ids->lock);
-    if (claim->stamp != 0) {
+    if (claim->stamp != 0)
         table_remove(&ids->claims, hash_of(claim), claim);
-        claim->holder = NULL;
-    }
+    claim->holder = NULL;
     if (claim->closer != NULL)
         claim->closer->closed = NULL;
     claim->closer = NULL;
     account_lock_write_end(&ids->lock);
-    return claim->holder != NULL;
+    return claim->is_replaced;
 }

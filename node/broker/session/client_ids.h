@@ -1,7 +1,7 @@
 /* client_ids: lets only the newest connection keep a client id, in the whole cluster [MQTT-3.1.4-2].
  *
  *     client's shard                         home shard                      each node with "client_ids" in its INFO
- *     replaces this node's holder  --task->  CLAIM key stamp  -------------> closes its holder if that is older,
+ *     replaces this node's holder  --task->  CLAIM key stamp user  --------> closes its holder if that is older,
  *                                                             <------------- or else answers with the holder's CLAIM
  *
  * The key is a hash of the account and the id. For the user of a token (node/auth/tokens.h) it also covers the person,
@@ -12,7 +12,7 @@
  *
  * Ownership  The caller embeds the claim, and releases it before it frees the client.
  * Threads    The client's shard; the home shard for lines. All shards share the table in struct broker, under its lock.
- * Cost       The claim and a slot of the table. Each claim takes a line of about 60 bytes to each other node. */
+ * Cost       The claim and a slot of the table. Each claim takes a line of about 80 bytes to each other node. */
 #ifndef NATTER_NODE_BROKER_SESSION_CLIENT_IDS_H
 #define NATTER_NODE_BROKER_SESSION_CLIENT_IDS_H
 
@@ -27,7 +27,9 @@ struct route;
 struct client_id_claim {
     uint8_t key[CLIENT_ID_KEY_BYTES];
     uint64_t stamp;                /* 0: it is not in the table */
-    struct peer *holder;           /* NULL: it was never made, or released while it was valid */
+    uint64_t user;                 /* a hash of its identity */
+    bool is_replaced;              /* by a newer connection of the same user */
+    struct peer *holder;           /* NULL: it was never made, or has been released */
     struct client_id_task *closer; /* on its way to the holder's shard; or NULL */
 };
 
@@ -36,8 +38,8 @@ struct client_id_claim {
  * without a change, if memory runs out. */
 bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct bytes id);
 
-/* Gives the id up. Returns whether a newer connection has taken it before, even if the client has closed for another
- * reason. Further calls return the same. It accepts a claim that was never made. */
+/* Gives the id up. Returns whether a newer connection of the same user has taken it before, even if the client has
+ * closed for another reason. Further calls return the same. It accepts a claim that was never made. */
 bool client_ids_release(struct client *c, struct client_id_claim *claim);
 
 /* Handles the <words> of CLAIM. STATUS_BAD_ARGUMENTS if they are malformed. */

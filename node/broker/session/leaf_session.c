@@ -176,8 +176,7 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
 /* Anybody can claim any name, so a user with permissions replaces only its own connections. */
 static bool may_replace(const struct leaf *leaf, const struct leaf *earlier)
 {
-    return !leaf->told.is_restricted ||
-           strcmp(login_user_name(&leaf->login), login_user_name(&earlier->login)) == 0;
+    return !leaf->told.is_restricted || login_is_same_user(&leaf->login, &earlier->login);
 }
 
 /* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name

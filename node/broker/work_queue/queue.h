@@ -56,7 +56,7 @@ struct job_worker {
     uint64_t cid;
     unsigned shard;
     uint32_t in_flight;
-    uint32_t user;      /* a hash of the name of its user; 0: it has none */
+    uint32_t user;      /* a hash of the name and origin of its user; 0: it has none */
     bool is_restricted; /* its user has permissions */
     bool is_stopped;    /* its client is closing */
     struct bytes pattern;

@@ -86,7 +86,9 @@ static uint32_t user_of(const struct client *c)
 {
     struct bytes name = bytes_of_str(login_user_name(&c->login));
 
-    return name.len == 0 ? 0 : bytes_hash(name);
+    return name.len == 0
+               ? 0
+               : bytes_hash(name) + 31 * bytes_hash(bytes_of_str(login_user_origin(&c->login)));
 }
 
 /* Without memory, the subscription stays an ordinary member of its group. */

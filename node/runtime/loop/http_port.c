@@ -144,7 +144,7 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
     if (result == HTTP_PARSE_MORE && received->len <= HTTP_HEAD_BYTES_MAX && !received->has_failed)
         return STREAM_AGAIN;
     opening->is_for_mqtt = result == HTTP_PARSE_WHOLE &&
-                           conn->worker->shard.options->mqtt_port != 0 &&
+                           conn->worker->shard.options->websocket_mqtt &&
                            client_of(conn->peer)->port_kind == PORT_WEBSOCKET &&
                            http_stream_is_upgrade(&request) && websocket_upgrade_is_mqtt(&request);
     if (opening->is_for_mqtt)

@@ -14,6 +14,7 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/options.h"
 #include "node/runtime/settings/leaf_remotes.h"
+#include "node/runtime/settings/port_access.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -391,6 +392,7 @@ void settings_derive(struct reading *r, struct options *o)
         .mqtt_no_auth_user_place = reading_place(r, "mqtt.no_auth_user", NULL),
         .maps_certificates = o->tls_names_users,
         .maps_mqtt_certificates = o->mqtt_tls_names_users,
+        .unmapped_types = port_access_unmapped_types(o),
         .has_mqtt = o->mqtt_port != 0,
         .timeout_ns = timeout_ns,
         .system_account = o->system_account,
@@ -405,6 +407,7 @@ void settings_derive(struct reading *r, struct options *o)
     if (o->auth == NULL)
         return;
     build_mqtt_auth(r, o);
+    port_access_check(r, o);
     check_leafnodes(r, o);
     check_operator(r, o);
 }

@@ -8,6 +8,7 @@
 #include "node/broker/options.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/runtime/settings/port_access.h"
 
 #define KIB INT64_C(1024)
 #define MIB (KIB * 1024)
@@ -117,6 +118,8 @@ static const struct option options_table[] = {
     WEBSOCKET_ORIGIN_OPTIONS(SECTION_WEBSOCKET),
     {"websocket.http", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_http),
      .help = "Also serve GET /subscribe, POST /publish and POST /request on this port"},
+    {"websocket.mqtt", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_mqtt),
+     .help = "Also serve MQTT at /mqtt on this port. Needs mqtt.port"},
     {"websocket.trusted_proxies", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_WORDS,
      FIELD(websocket_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
      .is_reloadable = true,
@@ -175,8 +178,8 @@ static const struct option options_table[] = {
      .default_text = "0.0.0.0", .help = "Listen for MQTT clients on this address or host name"},
     {"mqtt.port", NULL, "mqtt_port", "<port>", SECTION_MQTT, OPTION_INTEGER, FIELD(mqtt_port),
      .min = -1, .max = 65535, .default_label = "disabled",
-     .help = "Listen for MQTT clients on this port, and at /mqtt on the WebSocket port; 1883 is "
-             "usual, or 8883 with TLS, and -1 picks a free one"},
+     .help = "Listen for MQTT clients on this port; 1883 is usual, or 8883 with TLS, and -1 picks "
+             "a free one"},
     {"mqtt.no_auth_user", NULL, NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_no_auth_user),
      .default_label = "the value of no_auth_user", .is_reloadable = true,
      .help = "Treat MQTT clients without credentials as this user"},
@@ -202,8 +205,7 @@ static const struct option options_table[] = {
     TLS_OPTIONS("mqtt.tls.", SECTION_MQTT, mqtt_tls, TLS_NO_FLAG),
     {"mqtt.tls.verify_and_map", NULL, NULL, NULL, SECTION_MQTT, OPTION_BOOL,
      FIELD(mqtt_tls_names_users),
-     .help = "Log in MQTT clients by their certificate. Implies verify. Give users without a "
-             "password allowed_connection_types: [MQTT], or their name is enough on other ports"},
+     .help = "Log in MQTT clients by their certificate. Implies verify"},
 
     /* monitoring */
     {"http", NULL, NULL, NULL, SECTION_MONITORING, OPTION_LISTEN, 0, .prefix = "http_",
@@ -802,5 +804,6 @@ const struct settings_program node_program = {
     .check_merged = settings_check_merged,
     .derive = settings_derive,
     .release = settings_release,
+    .print_summary = port_access_print,
     .describe_health_check = describe_health_check,
 };

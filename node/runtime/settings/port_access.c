@@ -1,0 +1,140 @@
+#include "node/runtime/settings/port_access.h"
+
+#include "lib/settings/settings.h"
+#include "node/auth/callout.h"
+#include "node/auth/operator/operator.h"
+#include "node/broker/client/client_protocol.h"
+
+#define LABEL "  %-16s"
+
+/* HTTP and MQTT over WebSocket have the options of the WebSocket port. */
+static struct port_options port_of(const struct options *o, enum port_kind kind)
+{
+    bool is_guest = (kind == PORT_HTTP && o->websocket_http) ||
+                    (kind == PORT_MQTT_WEBSOCKET && o->websocket_mqtt);
+
+    return client_protocols[is_guest ? PORT_WEBSOCKET : kind].options(o);
+}
+
+static bool needs_certificate(const struct options *o, enum port_kind kind)
+{
+    struct port_options port = port_of(o, kind);
+
+    return port.tls->verify && !port.tls_is_optional;
+}
+
+unsigned port_access_unmapped_types(const struct options *o)
+{
+    unsigned mapped = CONNECTION_STANDARD;
+
+    if (port_of(o, PORT_WEBSOCKET).tls == &o->tls)
+        mapped |= CONNECTION_WEBSOCKET | CONNECTION_HTTP;
+    if (o->redis_tls.verify)
+        mapped |= CONNECTION_REDIS;
+    return ~mapped;
+}
+
+static const struct auth *auth_of_port(const struct options *o, enum port_kind kind)
+{
+    return client_protocol_is_mqtt(kind) && o->mqtt_auth != NULL ? o->mqtt_auth : o->auth;
+}
+
+/* Returns the user of a connection without credentials, or NULL. */
+static const struct user *find_default_user(const struct auth *auth, enum connection_type type)
+{
+    const struct user *user = auth_asks(auth) ? auth_no_auth_user(auth, type) : &auth->sole;
+
+    return user != NULL && user_allows_connection(user, type) &&
+                   !callout_decides(auth->callout, user, NULL, type)
+               ? user
+               : NULL;
+}
+
+static const struct user *default_user_of_port(const struct options *o, enum port_kind kind)
+{
+    return port_of(o, kind).port == 0
+               ? NULL
+               : find_default_user(auth_of_port(o, kind), client_protocols[kind].connection_type);
+}
+
+static void check_mqtt_path(struct reading *r, const struct options *o)
+{
+    struct conf_place place = reading_place(r, "websocket.mqtt", NULL);
+
+    if (o->mqtt_port == 0) {
+        reading_report(r, true, place, "websocket.mqtt needs an mqtt block with a port");
+    } else if (!client_protocol_websocket_verifies_like(o, &o->mqtt_tls)) {
+        reading_report(r, true, place,
+                       "websocket.mqtt: clients could avoid the certificate that mqtt.tls demands; "
+                       "give websocket.tls the same verify, ca_file and pinned_certs");
+    }
+}
+
+void port_access_check(struct reading *r, const struct options *o)
+{
+    if (o->websocket_mqtt)
+        check_mqtt_path(r, o);
+    for (int strict = 0; strict < PORT_KINDS; strict++) {
+        const struct user *user =
+            needs_certificate(o, strict) ? default_user_of_port(o, strict) : NULL;
+
+        for (int other = 0; user != NULL && other < PORT_KINDS; other++) {
+            if (needs_certificate(o, other) || default_user_of_port(o, other) != user)
+                continue;
+            reading_report(r, false, READING_NOWHERE,
+                           "the %s port demands a certificate, but anybody gets the same rights at "
+                           "the %s port; set verify there, too, or require a login",
+                           client_protocols[strict].name, client_protocols[other].name);
+            return;
+        }
+    }
+}
+
+/* <auth> is NULL if the port demands a certificate. */
+static void print_users(FILE *out, const char *label, const struct auth *auth,
+                        enum connection_type type)
+{
+    const struct user *by_default = auth == NULL ? NULL : find_default_user(auth, type);
+    int count = by_default != NULL;
+
+    fprintf(out, LABEL, label);
+    if (by_default != NULL)
+        fprintf(out, by_default->name[0] == '\0' ? "anybody%s" : "anybody, as \"%s\"",
+                by_default->name);
+    for (size_t i = 0; auth != NULL && i <= auth->user_count; i++) {
+        const struct user *user = i < auth->user_count ? &auth->users[i] : &auth->sole;
+
+        if (user != by_default && user->name != NULL && user->name[0] != '\0' &&
+            user->password[0] == '\0' && user_allows_connection(user, type) &&
+            auth_accepts_name(auth, user, type))
+            fprintf(out, "%s\"%s\", by name alone", count++ > 0 ? "; " : "", user->name);
+    }
+    if (auth != NULL && auth->callout != NULL)
+        fprintf(out, "%sthe auth callout decides", count++ > 0 ? "; " : "");
+    if (auth != NULL && auth->trust != NULL && auth->trust->default_sentinel != NULL)
+        fprintf(out, "%sanybody, with default_sentinel", count++ > 0 ? "; " : "");
+    fputs(count > 0 ? "\n" : "nobody\n", out);
+}
+
+void port_access_print(const struct options *o, FILE *out)
+{
+    unsigned leaf_types =
+        CONNECTION_LEAFNODE | (o->websocket_port != 0 ? CONNECTION_LEAFNODE_WEBSOCKET : 0);
+    bool guards_routes = o->cluster_password[0] != '\0' || options_require_route_tls(o);
+
+    fputs("Who can enter without a password, token, key or certificate:\n", out);
+    for (int kind = 0; kind < PORT_KINDS; kind++) {
+        if (port_of(o, kind).port != 0)
+            print_users(out, client_protocols[kind].label,
+                        needs_certificate(o, kind) ? NULL : auth_of_port(o, kind),
+                        client_protocols[kind].connection_type);
+    }
+    if (o->leafnode_port != 0)
+        print_users(out, "leafnodes", o->leafnode_tls.verify ? NULL : options_leaf_auth(o),
+                    leaf_types);
+    if (options_have_cluster(o))
+        fprintf(out, LABEL "%s\n", "routes",
+                guards_routes ? "nobody" : "anybody, with the messages of all accounts");
+    if (o->http_port != 0 || o->https_port != 0)
+        fprintf(out, LABEL "anybody\n", "monitoring");
+}
