@@ -42,8 +42,7 @@ enum status_fate {
     X(STATUS_NO_RESPONDERS_NEEDS_HEADERS, "no responders requires headers support", CLOSES,        \
       "No Responders Requires Headers")                                                            \
     X(STATUS_NOT_AUTHORIZED, "Authorization Violation", CLOSES, "Authentication Failure")          \
-    X(STATUS_VERIFIER_FULL, NULL, CLOSES_AND_LOGS,                                                 \
-      "Authentication Failure")                                       /* client may retry */       \
+    X(STATUS_NOT_JUDGED, NULL, CLOSES, "Authentication Unavailable")  /* clients try again */      \
     X(STATUS_ACCOUNT_CHANGED, NULL, CLOSES, "Authentication Failure") /* user moved by reload */   \
     X(STATUS_TOO_MANY_CONNECTIONS, "maximum connections exceeded", CLOSES_AND_LOGS,                \
       "Maximum Connections Exceeded")                                                              \

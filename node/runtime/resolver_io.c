@@ -19,6 +19,7 @@ static void on_token(void *arg, struct bytes body, const char *error)
     if (error != NULL)
         log_ratelimited(LOG_WARN, "resolver.fetch_failed", "account=%s reason=\"%s\"", job->key,
                         error);
+    job->is_answered = error == NULL || strcmp(error, HTTP_GET_NOT_FOUND) == 0;
     resolver_job_answer(job, error == NULL ? body : bytes_of("", 0));
 }
 

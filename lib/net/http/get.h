@@ -10,6 +10,8 @@
 #include "lib/net/resolver.h"
 #include "lib/net/tls/context.h"
 
+#define HTTP_GET_NOT_FOUND "status 404" /* an error */
+
 struct http_get_request {
     struct ev_loop *loop;
     struct resolver *resolver;

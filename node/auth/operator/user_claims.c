@@ -199,11 +199,14 @@ static int32_t limit_of(int64_t claimed)
 }
 
 /* NULL when out of memory. */
-static struct claimed_user *new_user(const struct nats_jwt *jwt, const char *account)
+static struct claimed_user *new_user(const struct nats_jwt *jwt, const struct user_admission *how)
 {
-    const char *texts[] = {jwt->subject, jwt->issuer, account, jwt->name};
+    bool keeps_name = how->is_from_callout && jwt->name[0] == '\0' && how->login_name != NULL;
+    const char *account = how->account == NULL ? jwt->audience : how->account->key;
+    const char *name = keeps_name ? how->login_name : jwt->name;
+    const char *texts[] = {jwt->subject, jwt->issuer, account, name};
     struct claimed_user *u =
-        calloc(1, sizeof *u + 2 * (size_t)NKEY_TEXT_LEN + strlen(account) + strlen(jwt->name) + 4);
+        calloc(1, sizeof *u + 2 * (size_t)NKEY_TEXT_LEN + strlen(account) + strlen(name) + 4);
     size_t at = 0;
 
     if (u == NULL)
@@ -214,7 +217,8 @@ static struct claimed_user *new_user(const struct nats_jwt *jwt, const char *acc
     }
     u->user = (struct user){.kind = AUTH_OPERATOR,
                             .is_issued = true,
-                            .name = "",
+                            .origin = how->is_from_callout ? "callout" : NULL,
+                            .name = how->is_from_callout ? texts[3] : "",
                             .password = "",
                             .nkey = texts[0],
                             .account = texts[2]};
@@ -282,7 +286,9 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
         *reason = "missing or wrong signature of the nonce";
     if (*reason != NULL || (*reason = user_rights_check(&rights, at, &ends_s)) != NULL)
         return NULL;
-    u = new_user(jwt, at->account == NULL ? jwt->audience : at->account->key);
+    if (at->is_from_callout && scope == NULL)
+        user_rights_read(&rights, jwt->nats, -1);
+    u = new_user(jwt, at);
     if (u == NULL) {
         *reason = "out of memory";
         return NULL;

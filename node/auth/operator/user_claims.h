@@ -39,6 +39,10 @@ struct user_admission {
     enum connection_type type;
     const char *ip;   /* of the peer */
     uint64_t wall_ns; /* since 1970 */
+    /* A callout has issued the token. Absent limits then mean none, and the user has a name: that of the token, or else
+     * <login_name>, which may be NULL. */
+    bool is_from_callout;
+    const char *login_name;
 };
 
 /* Makes all other checks of a login, except for the account's limit of connections: the times of both tokens, pinned
@@ -46,7 +50,7 @@ struct user_admission {
  * signature, but reads a file if the user has "times_location".
  *
  * Returns a user of AUTH_OPERATOR with one reference, or NULL and a *reason. Its <nkey> is "sub", and its <name> is
- * empty. The caller may change the user until it shares it. */
+ * empty without a callout. The caller may change the user until it shares it. */
 struct user *user_claims_admit(const struct user_claims *claims, const struct user_admission *at,
                                const char **reason);
 

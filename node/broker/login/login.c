@@ -170,6 +170,17 @@ static enum status log_refusal(struct peer *p, const char *reason)
     return STATUS_NOT_AUTHORIZED;
 }
 
+static enum status leave_unjudged(struct peer *p, const char *reason)
+{
+    atomic_fetch_add(&p->shard->broker->unjudged_logins, 1);
+    atomic_store(&p->shard->broker->unjudged_ns, p->shard->now_ns);
+    log_ratelimited(LOG_WARN, "login.not_judged", "cid=%llu ip=%s port=%u reason=\"%s\"",
+                    (unsigned long long)p->cid, p->ip, p->port,
+                    reason == NULL ? "too many logins wait, or memory is out" : reason);
+    login_of(p)->has_failed = true;
+    return STATUS_NOT_JUDGED;
+}
+
 /* Only a guess counts against the address. Pages send expired tokens all the time, or nothing at all. */
 static enum status refuse_login(struct peer *p, const char *reason)
 {
@@ -188,7 +199,7 @@ void login_keep_reason(struct peer *p, const char *reason)
 
     if (!p->is_closing)
         return;
-    buffer_printf(&text, "%s: %s", status_reason(STATUS_NOT_AUTHORIZED), reason);
+    buffer_printf(&text, "%s: %s", status_reason(p->status), reason);
     free_certificate(login_of(p));
     login_of(p)->refusal = buffer_finish(&text);
     login_of(p)->has_refusal = login_of(p)->refusal != NULL;
@@ -248,7 +259,7 @@ static enum status start_verification(struct peer *p, const struct credentials_r
     if (callbacks->begin != NULL)
         login->verification = callbacks->begin(callbacks->arg, p->shard, p->cid, claim);
     if (login->verification == NULL)
-        return STATUS_VERIFIER_FULL;
+        return leave_unjudged(p, NULL);
     peer_suspend(p);
     keepalive_expect(p, 0);
     return STATUS_OK;
@@ -367,13 +378,16 @@ enum status login_check(struct peer *p)
 static enum status apply_answer(struct peer *p, enum status result, const struct user *user,
                                 const char *reason)
 {
+    const struct user *current;
+
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
-    if (result == STATUS_VERIFIER_FULL)
-        return result;
-    if (result == STATUS_AUTH_TIMEOUT)
-        return log_refusal(p, reason);
-    return admit_user(p, result == STATUS_OK ? find_current(p, user) : NULL, reason);
+    if (result == STATUS_NOT_JUDGED)
+        return leave_unjudged(p, reason);
+    current = result == STATUS_OK ? find_current(p, user) : NULL;
+    if (result == STATUS_OK && current == NULL && user != NULL && user->kind == AUTH_JWT)
+        return STATUS_ACCOUNT_CHANGED; /* a reload needs other claims */
+    return admit_user(p, current, reason);
 }
 
 void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,

@@ -136,7 +136,7 @@ bool login_find_default_user(struct peer *p, const struct user **user);
  *   STATUS_NOT_AUTHORIZED
  *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins (address_limits.h), or its person too many
  *                                connections (tokens.h)
- *   STATUS_VERIFIER_FULL         too many checks are running */
+ *   STATUS_NOT_JUDGED         too many checks are running */
 enum status login_check(struct peer *p);
 
 /* Suspends the peer and stops its timeout, until login_answer() on its shard. The peer stays on that shard, and keeps
@@ -148,8 +148,8 @@ void login_wait(struct peer *p, struct task *task);
  *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
  *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
  *   STATUS_NOT_AUTHORIZED  the log shows the <reason>, which may be NULL
- *   STATUS_AUTH_TIMEOUT   the same, but nobody has judged the credentials, so it counts as no failed login
- *   STATUS_VERIFIER_FULL  the check was not completed */
+ *   STATUS_NOT_JUDGED     the check was not completed. The peer gets no error, because libraries give up after two, and
+ *                         it counts as no failed login */
 void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
                   const char *reason);
 

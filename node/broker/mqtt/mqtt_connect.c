@@ -32,7 +32,7 @@ static enum mqtt_code code_of(enum status st, bool is_connected)
         return MQTT_NOT_AUTHORIZED;
     case STATUS_TOO_MANY_CONNECTIONS:
     case STATUS_ACCOUNT_FULL:
-    case STATUS_VERIFIER_FULL:
+    case STATUS_NOT_JUDGED:
     case STATUS_NOT_JOINED:
     case STATUS_NO_SUBSCRIPTIONS_LEFT:
         return is_connected ? MQTT_QUOTA_EXCEEDED : MQTT_UNAVAILABLE;

@@ -3,7 +3,6 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/json/put.h"
-#include "lib/login/fair_queue.h"
 #include "lib/nats_jwt/xkey.h"
 #include "node/auth/certificate.h"
 #include "node/auth/operator/callout_answer.h"
@@ -18,27 +17,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define WINDOW_STEPS 4 /* the window grows by one request for so many quick answers */
 #define INBOX_LEN (sizeof CALLOUT_INBOX_PREFIX - 1 + SYSTEM_EVENT_ID_SIZE)
 #define CALLOUT_OF(pointer, member)                                                                \
     ((struct callout *)(void *)((char *)(pointer) - offsetof(struct callout, member)))
 
-enum stage { QUEUED, SIGNING, PUBLISHED, LATE, READING };
+enum stage { SIGNING, PUBLISHED, READING };
 
 /* One login. */
 struct callout {
     struct task task; /* first */
     struct deadline deadline;
-    struct fair_item item;
     struct callout *next; /* in its service, unless the thread has it */
     struct callout **back;
     struct service *service;
     const struct broker *broker;
     const struct user *shown;
     uint64_t cid;
-    uint64_t begun_ns;
+    uint64_t number; /* of its request, in its service */
     enum stage stage;
-    bool is_in_window;
     struct buffer text; /* the claims of the request, then its message, then the answer */
     uint32_t header_len;
     struct callout_answer answer;
@@ -51,12 +47,10 @@ struct service {
     struct account *account;
     struct subscription *inbox; /* "$SYS._INBOX.<random>.*", where the last token is a cid */
     struct callout *callouts;
-    uint32_t count; /* also of those that the thread has */
-    struct fair_queue queue;
-    uint32_t in_window;
-    uint32_t window_steps;
-    uint64_t
-        silent_ns; /* when the first request since its last answer was published; 0: none was */
+    uint32_t count;     /* also of those that the thread has */
+    uint64_t published; /* requests so far */
+    uint64_t answered;  /* the number of the request that was answered last */
+    uint64_t answered_ns;
 };
 
 static uint64_t timeout_ns(const struct shard *shard)
@@ -201,7 +195,7 @@ static void sign_request(struct task *task)
     buffer_fini(&token);
 }
 
-/* --- the queue and the window ----------------------------------------------------------------- */
+/* --- waiting ---------------------------------------------------------------------------------- */
 
 static void send_to_thread(struct callout *c, enum stage stage, void (*work)(struct task *task))
 {
@@ -213,28 +207,6 @@ static void send_to_thread(struct callout *c, enum stage stage, void (*work)(str
     c->task.work = work;
     c->task.network = ~(uint64_t)c->service->account->index; /* not behind the tokens of a storm */
     task_send(shard, &c->task, shard->index);
-}
-
-static void fill_window(struct service *s)
-{
-    while (s->queue.count > 0 && s->in_window < s->window_steps / WINDOW_STEPS) {
-        struct callout *c = CALLOUT_OF(fair_queue_take(&s->queue), item);
-        const struct callout_rules *rules = rules_of(s, s->account->claims);
-        bool is_wanted = !c->task.is_abandoned && rules != NULL;
-
-        if (is_wanted)
-            write_claims(c, shard_find(s->peer.shard, c->cid), rules);
-        c->is_in_window = true;
-        s->in_window++;
-        send_to_thread(c, SIGNING, is_wanted ? sign_request : NULL);
-    }
-}
-
-static void leave_window(struct callout *c)
-{
-    c->service->in_window -= c->is_in_window;
-    c->is_in_window = false;
-    fill_window(c->service);
 }
 
 static void free_callout(struct task *task)
@@ -250,8 +222,6 @@ static void free_callout(struct task *task)
 /* Also frees its logins, except those that the thread has. */
 static void free_service(struct service *s)
 {
-    while (s->queue.count > 0)
-        fair_queue_take(&s->queue);
     for (struct callout *c = s->callouts, *next; c != NULL; c = next) {
         next = c->next;
         timers_cancel(&s->peer.shard->timers, &c->deadline.timer);
@@ -270,9 +240,7 @@ static void end_callout(struct callout *c)
     struct service *s = c->service;
 
     timers_cancel(&s->peer.shard->timers, &c->deadline.timer);
-    fair_queue_remove(&s->queue, &c->item);
     LIST_REMOVE(c);
-    leave_window(c);
     free_callout(&c->task);
     if (--s->count > 0)
         return;
@@ -287,9 +255,6 @@ static void refuse_callout(struct callout *c, enum status why, const char *reaso
     char text[sizeof c->answer.error + 20];
 
     snprintf(text, sizeof text, "auth callout: %s", reason);
-    if (!c->task.is_abandoned && why != STATUS_NOT_AUTHORIZED)
-        log_ratelimited(LOG_WARN, "callout.failed", "account=\"%s\" reason=\"%s\"",
-                        c->service->account->name, reason);
     if (!c->task.is_abandoned) {
         login_answer(shard, c->cid, why, NULL, text);
         login_keep_reason(shard_find(shard, c->cid), text);
@@ -297,28 +262,23 @@ static void refuse_callout(struct callout *c, enum status why, const char *reaso
     end_callout(c);
 }
 
-static void wait_until(struct callout *c, enum stage stage, uint64_t due_ns)
+static void wait_until(struct callout *c, uint64_t due_ns)
 {
-    c->stage = stage;
+    c->stage = PUBLISHED;
     if (!timers_set(&c->service->peer.shard->timers, &c->deadline.timer, due_ns))
-        refuse_callout(c, STATUS_VERIFIER_FULL, "out of memory");
+        refuse_callout(c, STATUS_NOT_JUDGED, "out of memory");
 }
 
 static void on_callout_due(struct deadline *deadline, uint64_t now_ns)
 {
     struct callout *c = CALLOUT_OF(deadline, deadline);
-    uint64_t wait_ns = timeout_ns(c->service->peer.shard);
-    uint64_t silent_ns = c->service->silent_ns == 0 ? now_ns : c->service->silent_ns;
+    const struct service *s = c->service;
+    uint64_t due_ns = s->answered_ns + timeout_ns(s->peer.shard);
 
-    if (c->stage == PUBLISHED) {
-        leave_window(c);
-        wait_until(c, LATE, now_ns + wait_ns / 2);
-    } else if (c->stage == LATE || c->task.is_abandoned || silent_ns + wait_ns <= now_ns ||
-               c->begun_ns + CALLOUT_TIMEOUTS_MAX * wait_ns <= now_ns) {
-        refuse_callout(c, STATUS_AUTH_TIMEOUT, "the service has not answered in time");
-    } else {
-        wait_until(c, QUEUED, silent_ns + wait_ns);
-    }
+    if (s->answered < c->number && due_ns > now_ns && !c->task.is_abandoned)
+        wait_until(c, due_ns);
+    else
+        refuse_callout(c, STATUS_NOT_JUDGED, "the service has not answered in time");
 }
 
 static void publish_request(struct callout *c, struct shard *shard)
@@ -336,14 +296,13 @@ static void publish_request(struct callout *c, struct shard *shard)
     plan = plan_find(shard, c->service->account, request.subject, bytes_of("", 0));
     if (plan == NULL ||
         (plan->group_count | plan->queue_count | plan->link_count | plan->plain_shards) == 0) {
-        refuse_callout(c, STATUS_AUTH_TIMEOUT, "no service subscribes to " CALLOUT_SUBJECT);
+        refuse_callout(c, STATUS_NOT_JUDGED, "no service subscribes to " CALLOUT_SUBJECT);
         return;
     }
     delivery_publish_own(shard, c->service->account, &request);
-    if (c->service->silent_ns == 0)
-        c->service->silent_ns = shard->now_ns;
+    c->number = ++c->service->published;
     buffer_fini(&c->text);
-    wait_until(c, PUBLISHED, shard->now_ns + timeout_ns(shard) / 2);
+    wait_until(c, shard->now_ns + timeout_ns(shard));
 }
 
 /* --- the answer ------------------------------------------------------------------------------- */
@@ -362,6 +321,8 @@ static void admit_answer(struct callout *c, struct peer *p, const struct account
     struct user_admission at = {.auth = p->shard->options->auth,
                                 .type = login_of(p)->type,
                                 .ip = p->ip,
+                                .is_from_callout = true,
+                                .login_name = p->kind->login->connect_of(p)->user,
                                 .wall_ns = broker_wall_ns(p->shard)};
     const char *reason = c->reason;
     struct user *user = NULL;
@@ -376,10 +337,9 @@ static void admit_answer(struct callout *c, struct peer *p, const struct account
     }
     if (user != NULL) {
         user->kind = AUTH_USERS;
-        user->name = user_claims_facts(user)->name;
         login_answer(p->shard, p->cid, STATUS_OK, user, NULL);
     } else if (operator_login_issued(p, c->answer.token) != STATUS_OK) {
-        login_answer(p->shard, p->cid, STATUS_VERIFIER_FULL, NULL, NULL);
+        login_answer(p->shard, p->cid, STATUS_NOT_JUDGED, NULL, NULL);
     }
     user_unref(user);
     end_callout(c);
@@ -394,10 +354,10 @@ static void on_callout_back(struct task *task, struct shard *shard)
     LIST_ADD(&c->service->callouts, c);
     if (task->is_abandoned)
         end_callout(c);
-    else if (rules == NULL || task->work == NULL || strcmp(rules->xkey, c->answer.xkey) != 0)
-        refuse_callout(c, STATUS_VERIFIER_FULL, "the settings of the service have changed");
+    else if (rules == NULL || strcmp(rules->xkey, c->answer.xkey) != 0)
+        refuse_callout(c, STATUS_NOT_JUDGED, "the settings of the service have changed");
     else if (task->is_refused || c->text.has_failed)
-        refuse_callout(c, STATUS_VERIFIER_FULL, "too many logins wait, or memory is out");
+        refuse_callout(c, STATUS_NOT_JUDGED, "too many logins wait, or memory is out");
     else if (c->stage == SIGNING)
         publish_request(c, shard);
     else
@@ -424,14 +384,9 @@ static uint32_t receive_answer(struct shard *shard, struct account *account, con
     login = shard_find(shard, cid) == NULL ? NULL : login_of(shard_find(shard, cid));
     if (login != NULL && login->has_task && login->task->done == on_callout_back)
         c = (struct callout *)login->task;
-    s->silent_ns = 0;
-    if (c != NULL && (c->service != s || (c->stage != PUBLISHED && c->stage != LATE)))
-        return 1; /* it has an answer already */
-    if (c == NULL || c->stage == LATE)
-        s->window_steps -= s->window_steps > CALLOUT_WINDOW_MIN * WINDOW_STEPS + 1 ? 2 : 0;
-    else if (s->queue.count > 0 && s->window_steps < CALLOUT_WINDOW_MAX * WINDOW_STEPS)
-        s->window_steps++;
-    if (c != NULL) {
+    if (c != NULL && c->service == s && c->stage == PUBLISHED) {
+        s->answered = c->number;
+        s->answered_ns = shard->now_ns;
         buffer_put(&c->text, bytes_after(e->payload, e->header_len));
         send_to_thread(c, READING, read_answer);
     }
@@ -459,9 +414,7 @@ static struct service *add_service(struct shard *shard, struct account *account)
 
     if (s == NULL)
         return NULL;
-    *s = (struct service){.peer = {.kind = &kind, .shard = shard},
-                          .account = account,
-                          .window_steps = CALLOUT_WINDOW_FIRST * WINDOW_STEPS};
+    *s = (struct service){.peer = {.kind = &kind, .shard = shard}, .account = account};
     system_event_make_id(shard, pattern + strlen(CALLOUT_INBOX_PREFIX));
     pattern[INBOX_LEN - 1] = '.';
     pattern[INBOX_LEN] = '*';
@@ -499,14 +452,14 @@ static struct service *take_service(struct shard *shard, const char *name)
 
 enum status callout_begin(struct peer *p, const char *account, const struct user *shown)
 {
-    const char *user = p->kind->login->connect_of(p)->user;
     struct shard *shard = p->shard;
     struct callout *c = malloc(sizeof *c);
     struct service *s = c == NULL ? NULL : take_service(shard, account);
+    const struct callout_rules *rules = s == NULL ? NULL : rules_of(s, s->account->claims);
 
-    if (s == NULL) {
+    if (s == NULL || s->count >= CALLOUT_LOGINS_MAX) {
         free(c);
-        return STATUS_VERIFIER_FULL;
+        return STATUS_NOT_JUDGED;
     }
     *c = (struct callout){.task = {.done = on_callout_back, .discard = free_callout},
                           .deadline.act = on_callout_due,
@@ -514,20 +467,16 @@ enum status callout_begin(struct peer *p, const char *account, const struct user
                           .broker = shard->broker,
                           .shown = user_ref(shown),
                           .cid = p->cid,
-                          .begun_ns = shard->now_ns,
                           .text.max = SIZE_MAX};
     LIST_ADD(&s->callouts, c);
     s->count++;
-    if (!timers_set(&shard->timers, &c->deadline.timer, shard->now_ns + timeout_ns(shard)) ||
-        !fair_queue_add(&s->queue, &c->item, p->network,
-                        bytes_hash(bytes_of_str(user == NULL ? "" : user)))) {
+    if (rules == NULL) {
         end_callout(c);
-        return STATUS_VERIFIER_FULL;
+        return STATUS_NOT_JUDGED;
     }
     login_wait(p, &c->task);
-    login_of(p)->has_credentials = true;    /* the service vouches for it, also after a reload */
-    if (s->queue.count > CALLOUT_QUEUE_MAX) /* its timer refuses it */
-        wait_until(CALLOUT_OF(fair_queue_take_last(&s->queue), item), LATE, shard->now_ns);
-    fill_window(s);
+    login_of(p)->has_credentials = true; /* the service vouches for it, also after a reload */
+    write_claims(c, p, rules);
+    send_to_thread(c, SIGNING, sign_request);
     return STATUS_OK;
 }

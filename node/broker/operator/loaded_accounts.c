@@ -19,6 +19,9 @@
 #define IMPORTS_A_TURN 512
 #define IMPORTS_LIKE_AN_ACCOUNT 3
 
+#define NO_ROOM "the node has no room for the account"
+#define NODE_STOPS "the node stops"
+
 #define FETCH_AGAIN_NS CLOCK_NS_A_SECOND
 #define EXPIRY_LOOK_SECONDS 3600 /* the wall clock may be set meanwhile */
 
@@ -110,6 +113,12 @@ static void on_account_freed(void *all, struct account *account)
     account_links_note_claims(entry, NULL);
     entry->account = NULL;
     remove_if_needless(entry);
+}
+
+bool loaded_accounts_is_outage(const char *reason)
+{
+    return strcmp(reason, RESOLVER_NO_ANSWER) == 0 || strcmp(reason, NO_ROOM) == 0 ||
+           strcmp(reason, NODE_STOPS) == 0;
 }
 
 static void call_waiters(struct loaded_account *entry, const char *reason)
@@ -382,7 +391,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     } else if (claims != NULL && entry->account == NULL) {
         entry->account = broker_account(entry->all->home->broker, bytes_of_str(entry->key));
         if (entry->account == NULL) {
-            reason = "the node has no room for the account";
+            reason = NO_ROOM;
         } else {
             entry->account->is_loaded = true;
             account_hold(entry->account);
@@ -618,7 +627,7 @@ void loaded_accounts_stop(struct loaded_accounts *all)
         timers_cancel(&all->home->timers, &entry->deadline.timer);
         account_links_stop(entry);
         begin_use(entry);
-        call_waiters(entry, "the node stops");
+        call_waiters(entry, NODE_STOPS);
     }
 }
 

@@ -31,6 +31,9 @@ struct account_waiter {
     void (*done)(struct account_waiter *waiter, struct loaded_account *entry, const char *reason);
 };
 
+/* Whether such a <reason> is a failure of the node or its resolver, which says nothing about the account. */
+bool loaded_accounts_is_outage(const char *reason);
+
 /* Provided by the runtime or by tests. */
 struct loaded_callbacks {
     void *arg;

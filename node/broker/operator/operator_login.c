@@ -28,6 +28,7 @@ struct operator_login {
     struct user_claims claims;
     char key[NKEY_TEXT_LEN + 1]; /* of its account */
     struct account *held;        /* the account that it has waited for; or NULL */
+    bool is_unjudged;            /* the node cannot tell whether its account exists */
     char refusal[160];           /* for the log; or empty */
 };
 
@@ -62,7 +63,7 @@ static struct peer *find_peer(struct operator_login *l, struct shard *shard)
     if (l->task.is_abandoned)
         free_login(&l->task);
     else if (l->task.is_refused)
-        end_login(l, shard, STATUS_VERIFIER_FULL, NULL, NULL);
+        end_login(l, shard, STATUS_NOT_JUDGED, NULL, NULL);
     else
         return shard_find(shard, l->cid);
     return NULL;
@@ -77,6 +78,8 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
                                 .account = account,
                                 .type = login_of(p)->type,
                                 .ip = p->ip,
+                                .is_from_callout = l->source == TOKEN_OF_CALLOUT,
+                                .login_name = connect_of(p)->user,
                                 .wall_ns = broker_wall_ns(p->shard)};
     const struct callout_rules *callout = callout_rules_of(at.auth, account);
     const char *reason = NULL;
@@ -84,16 +87,15 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
 
     l->claims.has_proof |= l->source == TOKEN_OF_CALLOUT;
     user = user_claims_admit(&l->claims, &at, &reason);
-    if (user != NULL && l->source == TOKEN_OF_CALLOUT) {
-        user->name = user_claims_facts(user)->name;
-    } else if (user != NULL && callout != NULL && !callout_is_service(callout, user)) {
+    if (user != NULL && !at.is_from_callout && callout != NULL &&
+        !callout_is_service(callout, user)) {
         if (l->source ==
             TOKEN_OF_SENTINEL) { /* the service must not trust a token that has failed */
             secret_free(connect_of(p)->jwt);
             ((struct connect_options *)connect_of(p))->jwt = NULL;
         }
         if (callout_begin(p, account->key, user) != STATUS_OK)
-            login_answer(p->shard, l->cid, STATUS_VERIFIER_FULL, NULL, NULL);
+            login_answer(p->shard, l->cid, STATUS_NOT_JUDGED, NULL, NULL);
         user_unref(user);
         free_login(&l->task);
         return;
@@ -121,7 +123,8 @@ static void on_back_from_home(struct task *task, struct shard *shard)
                                NATS_JWT_USER);
     }
     if (reason != NULL)
-        end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);
+        end_login(l, shard, l->is_unjudged ? STATUS_NOT_JUDGED : STATUS_NOT_AUTHORIZED, NULL,
+                  reason);
     else
         admit_to_account(l, p, account);
 }
@@ -132,6 +135,7 @@ static void on_account_loaded(struct account_waiter *waiter, struct loaded_accou
     struct operator_login *l =
         (struct operator_login *)((char *)waiter - offsetof(struct operator_login, waiter));
 
+    l->is_unjudged = entry->claims == NULL && loaded_accounts_is_outage(reason);
     if (entry->claims != NULL)
         account_hold(l->held = entry->account);
     else
@@ -149,6 +153,7 @@ static void on_at_home(struct task *task, struct shard *home)
         loaded_accounts_need(home->broker->loaded_accounts, l->key, task->network, &l->waiter))
         return;
     snprintf(l->refusal, sizeof l->refusal, "out of memory");
+    l->is_unjudged = nkey_is_valid(NKEY_ACCOUNT, l->key);
     task_send(home, task, l->shard);
 }
 
@@ -223,7 +228,7 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
     struct operator_login *l = malloc(sizeof *l);
 
     if (l == NULL)
-        return STATUS_VERIFIER_FULL;
+        return STATUS_NOT_JUDGED;
     *l = (struct operator_login){
         .task = {.work = read_token, .done = on_token_read, .discard = free_login},
         .cid = p->cid,
@@ -233,7 +238,7 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
         .signature = signature == NULL ? NULL : bytes_dup(bytes_of_str(signature))};
     if (l->token == NULL || (signature != NULL && l->signature == NULL)) {
         free_login(&l->task);
-        return STATUS_VERIFIER_FULL;
+        return STATUS_NOT_JUDGED;
     }
     assert(login_of(p) != NULL);
     memcpy(l->nonce, login_of(p)->nonce, sizeof l->nonce);

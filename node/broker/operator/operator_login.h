@@ -14,12 +14,12 @@
 #include "node/broker/shard/peer.h"
 
 /* Begins the login with the token in the peer's CONNECT, or with default_sentinel. One of them must exist.
- * STATUS_VERIFIER_FULL: out of memory. */
+ * STATUS_NOT_JUDGED: out of memory. */
 enum status operator_login_begin(struct peer *p);
 
 /* The same with a user's <token> that a callout service has issued: it needs no signature of the nonce, and causes no
  * further callout. The caller has checked "sub" and the account that the token names. Copies the token. The peer may
- * be waiting already; if this fails, it still waits for the caller's task. STATUS_VERIFIER_FULL: out of memory. */
+ * be waiting already; if this fails, it still waits for the caller's task. STATUS_NOT_JUDGED: out of memory. */
 enum status operator_login_issued(struct peer *p, const char *token);
 
 #endif

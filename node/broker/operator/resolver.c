@@ -288,6 +288,7 @@ static void look_up(struct account_resolver *r, struct resolver_job *job)
     system_event_subject("$SYS.REQ.ACCOUNT.", job->key, ".CLAIMS.LOOKUP", subject);
     plan = find_receivers(r, subject);
     if (plan == NULL || plan->is_empty) {
+        job->is_answered = is_type(r, FULL);
         send_job(job);
         return;
     }
@@ -323,6 +324,8 @@ static void take_answer(struct account_resolver *r, const struct resolver_job *a
 
     while (job != NULL && strcmp(job->key, answer->key) != 0)
         job = job->newer;
+    if (job != NULL)
+        job->is_answered = true;
     if (job != NULL && (answer->in.len > 0 || --job->awaited == 0))
         resolver_job_answer(job, buffer_bytes(&answer->in));
 }
@@ -341,6 +344,8 @@ static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
             send_job(job_of(fair_queue_take_last(&r->waiting)));
         return true;
     }
+    if (job->task.is_refused || (job->has_asked && !job->is_answered && job->error == NULL))
+        reason = RESOLVER_NO_ANSWER;
     r->listener.fetched(r->listener.arg, job->key, is_gone ? NULL : job->claims, reason);
     return false;
 }

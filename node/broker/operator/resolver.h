@@ -35,6 +35,9 @@ struct account_resolver;
 struct resolver_callbacks;
 struct shard;
 
+/* The reason of a fetch that leaves open whether the account exists. */
+#define RESOLVER_NO_ANSWER "the resolver has got no answer"
+
 /* The resolver calls these between other work, never during a delivery or from resolver_fetch(). They may fetch.
  * Arguments are valid until they return: take a reference to keep claims. */
 struct resolver_listener {

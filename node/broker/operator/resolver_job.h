@@ -51,6 +51,7 @@ struct resolver_job {
     bool is_invalid;    /* the token is trusted, but breaks a rule */
     bool
         is_skipped; /* UPDATE: the account is not in use. A cache resets it if it has the account */
+    bool is_answered;   /* FETCH: the URL or the other servers have said whether they know it */
     bool is_unfinished; /* work() needs the job again */
 
     /* for resolver.c */

@@ -56,7 +56,7 @@ static enum status status_of(enum password_result result)
     case PASSWORD_RIGHT:
         return STATUS_OK;
     case PASSWORD_REFUSED:
-        return STATUS_VERIFIER_FULL;
+        return STATUS_NOT_JUDGED;
     case PASSWORD_WRONG:
         break;
     }

@@ -411,10 +411,10 @@ Test(client_auth, cancelled_check_closes_without_err)
     open(HASHED);
     c = connect_client(0);
     say(c, CONNECT);
-    checks[0].verdict = STATUS_VERIFIER_FULL;
+    checks[0].verdict = STATUS_NOT_JUDGED;
     finish_checks();
     cr_expect_str_eq(heard(c), "");
-    cr_expect_eq(c->peer.status, STATUS_VERIFIER_FULL);
+    cr_expect_eq(c->peer.status, STATUS_NOT_JUDGED);
 }
 
 /* The password of the decoy hash must not let unknown users in, before or after a reload. */
