@@ -22,6 +22,7 @@ struct mapping {
     struct bytes source;
     struct bytes prefix; /* literal start of all matching subjects: a quick first check */
     bool names_source; /* the source is also a destination: drop the messages that a list leaves */
+    bool drops_all;
     bool has_clusters; /* some destinations are for one cluster only */
     size_t count;
     struct destination destinations[];
@@ -124,8 +125,8 @@ static bool is_repeated(const struct mapping_destination *destinations, size_t l
     return false;
 }
 
-bool mappings_check_weights(const struct mapping_destination *destinations, size_t count,
-                            struct transform_error *refusal)
+static bool check_weights(const struct mapping_destination *destinations, size_t count,
+                          struct transform_error *refusal)
 {
     for (size_t i = 0; i < count; i++) {
         if (destinations[i].weight < 0 || destinations[i].weight > PERCENT_MAX)
@@ -149,7 +150,7 @@ static bool check_destinations(const struct mapping_destination *destinations, s
             return false;
         }
     }
-    return mappings_check_weights(destinations, count, refusal);
+    return check_weights(destinations, count, refusal);
 }
 
 /* The part of a pattern before its first wildcard. */
@@ -290,6 +291,15 @@ static bool add_pattern(struct mappings *m, struct mapping *mapping)
     return true;
 }
 
+/* Frees <mapping> when out of memory. */
+static bool insert_mapping(struct mappings *m, struct mapping *mapping)
+{
+    if (subject_has_wildcard(mapping->source) ? add_pattern(m, mapping) : add_literal(m, mapping))
+        return true;
+    mapping_free(mapping);
+    return false;
+}
+
 bool mappings_add(struct mappings *mappings, struct bytes source,
                   const struct mapping_destination *destinations, size_t count,
                   struct transform_error *refusal)
@@ -303,14 +313,18 @@ bool mappings_add(struct mappings *mappings, struct bytes source,
     if (!check_destinations(destinations, count, refusal))
         return false;
     mapping = mapping_new(mappings->rules, source, destinations, count, refusal);
-    if (mapping == NULL)
-        return false;
-    if (!(subject_has_wildcard(source) ? add_pattern(mappings, mapping)
-                                       : add_literal(mappings, mapping))) {
-        mapping_free(mapping);
-        return set_refusal(refusal, "out of memory");
-    }
-    return true;
+    return mapping != NULL &&
+           (insert_mapping(mappings, mapping) || set_refusal(refusal, "out of memory"));
+}
+
+bool mappings_refuse(struct mappings *mappings, struct bytes source)
+{
+    struct transform_error refusal;
+    struct mapping *mapping = mapping_new(mappings->rules, source, NULL, 0, &refusal);
+
+    if (mapping != NULL)
+        mapping->drops_all = true;
+    return mapping != NULL && insert_mapping(mappings, mapping);
 }
 
 /* --- applying -------------------------------------------------------------------------------- */
@@ -355,8 +369,9 @@ static struct mapped apply_mapping(const struct mapping *mapping,
         is_empty = false;
         total = destination->below;
     }
-    return (struct mapped){.outcome = mapping->names_source && !is_empty ? MAPPING_DROPPED
-                                                                         : MAPPING_UNCHANGED,
+    return (struct mapped){.outcome = mapping->drops_all || (mapping->names_source && !is_empty)
+                                          ? MAPPING_DROPPED
+                                          : MAPPING_UNCHANGED,
                            .is_steady = total == 0};
 }
 

@@ -59,9 +59,8 @@ bool mappings_add(struct mappings *mappings, struct bytes source,
                   const struct mapping_destination *destinations, size_t count,
                   struct transform_error *refusal);
 
-/* Makes only its checks of the weights. */
-bool mappings_check_weights(const struct mapping_destination *destinations, size_t count,
-                            struct transform_error *refusal);
+/* Adds a mapping that drops all messages. <source> must be valid. False when out of memory. */
+bool mappings_refuse(struct mappings *mappings, struct bytes source);
 
 /* Called for each error in the configuration. */
 typedef void mappings_report_fn(void *arg, struct conf_place place, const char *text);

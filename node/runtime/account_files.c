@@ -269,7 +269,7 @@ static void store(struct account_files *files, struct resolver_job *job)
         job->error = error;
         return;
     }
-    stored = remember(files, job, text, job->claims == NULL ? 0 : job->claims->expires_s);
+    stored = remember(files, job, text, job->claims->expires_s);
     if (stored != NULL)
         stored->is_verified = true;
 }
@@ -310,7 +310,7 @@ static void fetch(struct account_files *files, struct resolver_job *job)
 /* A cache must not keep an old token of an account that is not loaded now. */
 static void update(struct account_files *files, struct resolver_job *job)
 {
-    if (!resolver_job_read(job, buffer_bytes(&job->in)) || job->claims == NULL)
+    if (!resolver_job_read(job, buffer_bytes(&job->in)))
         return;
     job->is_skipped = job->is_skipped && load(files, job, false) == NULL;
     if (!job->is_skipped)

@@ -13,17 +13,33 @@
 
 struct reading {
     struct account_claims *claims;
-    struct account_claims_error *error; /* has a text once a rule is broken */
-    const char *undecodable;            /* a member has the wrong type, or memory is out */
-    size_t tokens;                      /* in all subjects so far */
+    char broken[400];        /* the rule that the current part breaks; or empty */
+    const char *undecodable; /* a member of that part has the wrong type, or memory is out */
+    char flaw[400];          /* of the first unusable part; or empty */
+    bool lacks_memory;
+    size_t tokens; /* in all subjects so far */
 };
 
 static bool has_failed(const struct reading *r)
 {
-    return r->undecodable != NULL || r->error->text[0] != '\0';
+    return r->undecodable != NULL || r->broken[0] != '\0';
 }
 
-/* Notes the first rule that the token breaks. */
+/* Ends a part of the token, and returns whether it is usable. */
+static bool end_part(struct reading *r)
+{
+    bool is_usable = !has_failed(r);
+
+    r->lacks_memory |= r->undecodable != NULL && strcmp(r->undecodable, OUT_OF_MEMORY) == 0;
+    if (!is_usable && r->flaw[0] == '\0')
+        snprintf(r->flaw, sizeof r->flaw, "%s",
+                 r->undecodable != NULL ? r->undecodable : r->broken);
+    r->undecodable = NULL;
+    r->broken[0] = '\0';
+    return is_usable;
+}
+
+/* Notes the first rule that the current part breaks. */
 __attribute__((format(printf, 3, 4))) static void require(struct reading *r, bool holds,
                                                           const char *format, ...)
 {
@@ -32,7 +48,7 @@ __attribute__((format(printf, 3, 4))) static void require(struct reading *r, boo
     if (holds || has_failed(r))
         return;
     va_start(args, format);
-    vsnprintf(r->error->text, sizeof r->error->text, format, args);
+    vsnprintf(r->broken, sizeof r->broken, format, args);
     va_end(args);
 }
 
@@ -68,23 +84,28 @@ static enum import_kind read_kind(struct reading *r, const json_t *entry, const 
     return strcmp(type, "stream") == 0 ? IMPORT_STREAM : IMPORT_SERVICE;
 }
 
-/* Returns room for the <count> entries of "exports" or "imports", or NULL. */
-static void *reserve_entries(struct reading *r, size_t count, const char *name, size_t size)
+/* Returns room for the entries of "exports" or "imports", or NULL. Lowers *count to those that are allowed. */
+static void *reserve_entries(struct reading *r, size_t *count, const char *name, size_t size)
 {
     const json_t *limits = nats_jwt_object(r->claims->nats, "limits", &r->undecodable);
-    int64_t max = nats_jwt_number(limits, name, &r->undecodable);
+    uint64_t max = (uint64_t)nats_jwt_number(limits, name, &r->undecodable);
     void *entries;
 
-    require(r, max == -1 || (int64_t)count <= max,
-            "the account contains more %s than allowed by the operator", name);
-    require(r, count <= ACCOUNT_CLAIMS_ENTRIES_MAX, "the account contains more than %d %s",
+    require(r, *count <= max, "the account contains more %s than allowed by the operator", name);
+    require(r, *count <= ACCOUNT_CLAIMS_ENTRIES_MAX, "the account contains more than %d %s",
             ACCOUNT_CLAIMS_ENTRIES_MAX, name);
-    if (count == 0 || has_failed(r))
-        return NULL;
-    entries = calloc(count, size);
-    if (entries == NULL)
-        r->undecodable = OUT_OF_MEMORY;
+    end_part(r);
+    max = max < ACCOUNT_CLAIMS_ENTRIES_MAX ? max : ACCOUNT_CLAIMS_ENTRIES_MAX;
+    *count = *count < max ? *count : max;
+    entries = *count == 0 ? NULL : calloc(*count, size);
+    r->lacks_memory |= *count > 0 && entries == NULL;
     return entries;
+}
+
+static bool is_nested(const char *a, const char *b)
+{
+    return subject_covers(bytes_of_str(a), bytes_of_str(b)) ||
+           subject_covers(bytes_of_str(b), bytes_of_str(a));
 }
 
 /* --- exports --------------------------------------------------------------------------------- */
@@ -125,31 +146,32 @@ static void read_export(struct reading *r, const json_t *entry, struct export *e
             "account token position must match a * in \"%.100s\"", export->subject);
 }
 
+/* If one export covers another, both are unusable: either may be the private one. */
 static void read_exports(struct reading *r, const json_t *limits)
 {
     const json_t *list = nats_jwt_list(r->claims->nats, "exports", &r->undecodable);
-    struct export *all = reserve_entries(r, json_array_size(list), "exports", sizeof *all);
     bool allows_wildcards = nats_jwt_flag(limits, "wildcards", &r->undecodable) ||
                             nats_jwt_number(limits, "exports", &r->undecodable) == -1;
+    size_t count = json_array_size(list);
+    struct export *all = r->claims->exports = reserve_entries(r, &count, "exports", sizeof *all);
+    bool is_usable[ACCOUNT_CLAIMS_ENTRIES_MAX];
 
-    r->claims->exports = all;
-    r->claims->export_count = json_array_size(list);
-    for (size_t i = 0; all != NULL && i < json_array_size(list) && !has_failed(r); i++) {
-        struct bytes subject;
-
+    for (size_t i = 0; all != NULL && i < count; i++) {
         read_export(r, json_array_get(list, i), &all[i]);
-        subject = bytes_of_str(all[i].subject);
-        require(r, allows_wildcards || !subject_has_wildcard(subject),
+        require(r, allows_wildcards || !subject_has_wildcard(bytes_of_str(all[i].subject)),
                 "the account contains wildcard exports that are not allowed by the operator");
-        for (size_t j = 0; j < i && !has_failed(r); j++) {
-            struct bytes other = bytes_of_str(all[j].subject);
-
-            require(r,
-                    all[j].kind != all[i].kind ||
-                        (!subject_covers(other, subject) && !subject_covers(subject, other)),
-                    "%s export subject \"%.100s\" already exports \"%.100s\"",
-                    import_kind_name(all[i].kind), other.data, subject.data);
+        for (size_t j = 0; j < i && r->tokens <= ACCOUNT_CLAIMS_TOKENS_MAX; j++) {
+            if (all[j].kind != all[i].kind || !is_nested(all[j].subject, all[i].subject))
+                continue;
+            is_usable[j] = false;
+            require(r, false, "%s export subject \"%.100s\" already exports \"%.100s\"",
+                    import_kind_name(all[i].kind), all[j].subject, all[i].subject);
         }
+        is_usable[i] = end_part(r);
+    }
+    for (size_t i = 0; all != NULL && i < count; i++) {
+        if (is_usable[i])
+            all[r->claims->export_count++] = all[i];
     }
 }
 
@@ -248,29 +270,20 @@ static char *new_local_pattern(struct reading *r, const json_t *entry,
 }
 
 /* No service may take all requests to another one of the same exporter. */
-static void check_overlaps(struct reading *r, const json_t *list, const struct claimed_import *all)
+static void check_overlaps(struct reading *r, char *const *patterns, size_t last)
 {
-    char *patterns[ACCOUNT_CLAIMS_ENTRIES_MAX] = {0}; /* NULL for streams */
+    const struct claimed_import *all = r->claims->imports;
 
-    for (size_t i = 0; i < json_array_size(list) && !has_failed(r); i++) {
-        if (all[i].wanted.kind != IMPORT_SERVICE)
-            continue;
-        patterns[i] = new_local_pattern(r, json_array_get(list, i), &all[i].wanted);
-        if (patterns[i] == NULL)
-            r->undecodable = OUT_OF_MEMORY;
-        for (size_t j = 0; j < i && patterns[i] != NULL; j++) {
-            const char *a = patterns[j], *b = patterns[i];
-
-            require(r,
-                    a == NULL || strcmp(all[j].wanted.account, all[i].wanted.account) != 0 ||
-                        (!subject_covers(bytes_of_str(a), bytes_of_str(b)) &&
-                         !subject_covers(bytes_of_str(b), bytes_of_str(a))),
-                    "overlapping subject namespace for the imports \"%.100s\" and \"%.100s\"",
-                    all[j].wanted.subject, all[i].wanted.subject);
-        }
+    if (patterns[last] == NULL)
+        r->undecodable = OUT_OF_MEMORY;
+    for (size_t i = 0; i < last && patterns[last] != NULL; i++) {
+        require(r,
+                patterns[i] == NULL ||
+                    strcmp(all[i].wanted.account, all[last].wanted.account) != 0 ||
+                    !is_nested(patterns[i], patterns[last]),
+                "overlapping subject namespace for the imports \"%.100s\" and \"%.100s\"",
+                all[i].wanted.subject, all[last].wanted.subject);
     }
-    for (size_t i = 0; i < json_array_size(list); i++)
-        free(patterns[i]);
 }
 
 /* Each beginning or end of an activation links the account again, and rebuilds its imported subscriptions. So many of
@@ -292,16 +305,29 @@ static void round_activation_times(struct claimed_import *all, size_t count)
 static void read_imports(struct reading *r)
 {
     const json_t *list = nats_jwt_list(r->claims->nats, "imports", &r->undecodable);
-    struct claimed_import *all = reserve_entries(r, json_array_size(list), "imports", sizeof *all);
+    size_t count = json_array_size(list);
+    struct claimed_import *all = r->claims->imports =
+        reserve_entries(r, &count, "imports", sizeof *all);
+    char *patterns[ACCOUNT_CLAIMS_ENTRIES_MAX]; /* NULL for streams */
+    size_t usable = 0;
 
-    r->claims->imports = all;
-    r->claims->import_count = json_array_size(list);
-    if (all == NULL)
-        return;
-    for (size_t i = 0; i < json_array_size(list) && !has_failed(r); i++)
-        read_import(r, json_array_get(list, i), &all[i]);
-    check_overlaps(r, list, all);
-    round_activation_times(all, json_array_size(list));
+    for (size_t i = 0; all != NULL && i < count; i++) {
+        all[usable] = (struct claimed_import){0};
+        patterns[usable] = NULL;
+        read_import(r, json_array_get(list, i), &all[usable]);
+        if (!has_failed(r) && all[usable].wanted.kind == IMPORT_SERVICE) {
+            patterns[usable] = new_local_pattern(r, json_array_get(list, i), &all[usable].wanted);
+            check_overlaps(r, patterns, usable);
+        }
+        if (end_part(r))
+            usable++;
+        else
+            free(patterns[usable]);
+    }
+    for (size_t i = 0; i < usable; i++)
+        free(patterns[i]);
+    r->claims->import_count = usable;
+    round_activation_times(all, usable);
 }
 
 /* --- mappings and limits --------------------------------------------------------------------- */
@@ -329,9 +355,7 @@ static void read_mapping(struct reading *r, struct mappings *mappings, const cha
         return;
     if (strcmp(refusal.text, OUT_OF_MEMORY) == 0)
         r->undecodable = OUT_OF_MEMORY;
-    /* After other errors, nats-server loads the account without this mapping. */
-    require(r, mappings_check_weights(to, count, &refusal), "mapping \"%.100s\": %.200s", source,
-            refusal.text);
+    require(r, false, "mapping \"%.100s\": %.200s", source, refusal.text);
 }
 
 static struct mappings *read_mappings(struct reading *r, const json_t *nats)
@@ -340,24 +364,33 @@ static struct mappings *read_mappings(struct reading *r, const json_t *nats)
     struct mappings *mappings;
     const char *source;
     json_t *list;
+    bool refuses_all = !end_part(r) || json_object_size(object) > MAPPINGS_MAX / 2;
 
-    require(r, json_object_size(object) <= ACCOUNT_CLAIMS_ENTRIES_MAX,
-            "the account contains more than %d mappings", ACCOUNT_CLAIMS_ENTRIES_MAX);
-    if (json_object_size(object) == 0)
+    if (json_object_size(object) == 0 && !refuses_all)
         return NULL;
     mappings = mappings_new();
-    if (mappings == NULL)
-        r->undecodable = OUT_OF_MEMORY;
-    json_object_foreach(object, source, list) read_mapping(r, mappings, source, list);
+    r->lacks_memory |=
+        mappings == NULL || (refuses_all && !mappings_refuse(mappings, bytes_of_str(">")));
+    json_object_foreach(object, source, list)
+    {
+        if (mappings == NULL)
+            break;
+        require(r, !refuses_all && mappings_count(mappings) < ACCOUNT_CLAIMS_ENTRIES_MAX,
+                "the account contains more than %d mappings", ACCOUNT_CLAIMS_ENTRIES_MAX);
+        read_mapping(r, mappings, source, list);
+        if (!end_part(r) && !refuses_all &&
+            subject_check_subscription(bytes_of_str(source)) == STATUS_OK)
+            r->lacks_memory |= !mappings_refuse(mappings, bytes_of_str(source));
+    }
     return mappings;
 }
 
 struct mappings *account_claims_copy_mappings(const struct account_claims *claims)
 {
-    struct reading r = {.error = &(struct account_claims_error){0}};
+    struct reading r = {0};
     struct mappings *mappings = read_mappings(&r, claims->nats);
 
-    if (!has_failed(&r))
+    if (!r.lacks_memory)
         return mappings;
     mappings_free(mappings);
     return NULL;
@@ -399,33 +432,32 @@ static void read_body(struct reading *r)
     struct account_claims *claims = r->claims;
     const json_t *nats = claims->nats;
     const json_t *limits = nats_jwt_object(nats, "limits", &r->undecodable);
-    const char *why;
+    const char *why =
+        callout_read_claim(&claims->callout, nats_jwt_member(nats, "authorization"), claims->key);
 
-    nats_jwt_list(nats, "signing_keys", &r->undecodable); /* only for its type */
-    claims->revocations = nats_jwt_revocations(nats, &r->undecodable);
-    claims->default_permissions = nats_jwt_object(nats, "default_permissions", &r->undecodable);
-    why = user_claims_read_account(claims);
-    if (why != NULL && strcmp(why, OUT_OF_MEMORY) == 0)
-        r->undecodable = OUT_OF_MEMORY;
-    if (why == NULL)
-        why = callout_read_claim(&claims->callout, nats_jwt_member(nats, "authorization"),
-                                 claims->key);
     if (why != NULL)
         require(r, false, "%s", why);
+    nats_jwt_revocations(nats, &r->undecodable); /* its other entries apply in any case */
+    claims->revocations = nats_jwt_object(nats, "revocations", &r->undecodable);
+    claims->default_permissions = nats_jwt_object(nats, "default_permissions", &r->undecodable);
     read_limits(r, limits);
+    claims->is_closed = !end_part(r);
+    r->undecodable = user_claims_read_account(claims);
+    end_part(r);
+    claims->account.mappings = read_mappings(r, nats);
     read_exports(r, limits);
     read_imports(r);
-    claims->account.mappings = read_mappings(r, nats);
+    if (r->flaw[0] != '\0' && (claims->flaw = strdup(r->flaw)) == NULL)
+        r->lacks_memory = true;
 }
 
-struct account_claims *account_claims_read(struct bytes token, struct account_claims_error *error)
+struct account_claims *account_claims_read(struct bytes token, const char **reason)
 {
+    struct reading r = {0};
     struct nats_jwt jwt;
-    struct reading r = {.error = error,
-                        .undecodable = nats_jwt_read(&jwt, token, NATS_JWT_ACCOUNT)};
 
-    *error = (struct account_claims_error){0};
-    if (r.undecodable == NULL && (r.claims = malloc(sizeof *r.claims + token.len + 1)) != NULL) {
+    *reason = nats_jwt_read(&jwt, token, NATS_JWT_ACCOUNT);
+    if (*reason == NULL && (r.claims = malloc(sizeof *r.claims + token.len + 1)) != NULL) {
         char *text = memcpy(r.claims + 1, token.data, token.len);
 
         text[token.len] = '\0';
@@ -442,17 +474,11 @@ struct account_claims *account_claims_read(struct bytes token, struct account_cl
                                             .nats = jwt.nats,
                                             .json = json_incref(jwt.claims)};
         read_body(&r);
-    } else if (r.undecodable == NULL) {
-        r.undecodable = OUT_OF_MEMORY;
     }
     nats_jwt_fini(&jwt);
-    if (!has_failed(&r))
+    if (*reason != NULL || (r.claims != NULL && !r.lacks_memory))
         return r.claims;
-    error->is_invalid = r.undecodable == NULL;
-    if (r.undecodable == NULL)
-        snprintf(error->key, sizeof error->key, "%s", r.claims->key);
-    else
-        snprintf(error->text, sizeof error->text, "%s", r.undecodable);
+    *reason = OUT_OF_MEMORY;
     account_claims_unref(r.claims);
     return NULL;
 }
@@ -468,6 +494,7 @@ void account_claims_unref(struct account_claims *claims)
     if (claims == NULL || atomic_fetch_sub(&claims->references, 1) > 1)
         return;
     mappings_free(claims->account.mappings);
+    free(claims->flaw);
     free(claims->exports);
     free(claims->imports);
     user_unref(claims->defaults);

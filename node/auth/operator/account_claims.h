@@ -2,9 +2,13 @@
  *
  * The rules are those of the library nats-io/jwt 2.8: absent numbers are 0, and -1 means no limit.
  *
+ * A signed token always applies, because it may revoke somebody. An unusable part never allows more: an export, import,
+ * signing key or entry of "allow" is left out, an entry of "deny" denies everything in its direction, and a mapping
+ * drops its messages. With unusable revocations, limits or authorization, the account admits nobody.
+ *
  * Ownership  Counted references. All strings and JSON values belong to the claims.
  * Threads    Constant once read. Any thread may read them, and take or drop a reference.
- * Limits     ACCOUNT_CLAIMS_ENTRIES_MAX, ACCOUNT_CLAIMS_TOKENS_MAX. A token beyond them is invalid. */
+ * Limits     ACCOUNT_CLAIMS_ENTRIES_MAX, ACCOUNT_CLAIMS_TOKENS_MAX. Entries beyond them are unusable. */
 #ifndef NATTER_NODE_AUTH_OPERATOR_ACCOUNT_CLAIMS_H
 #define NATTER_NODE_AUTH_OPERATOR_ACCOUNT_CLAIMS_H
 
@@ -42,6 +46,8 @@ struct account_claims {
     int64_t expires_s;  /* "exp" */
     int64_t not_before_s;
     bool disallows_bearer;
+    bool is_closed; /* it admits nobody: see above */
+    char *flaw;     /* why the first unusable part is unusable; NULL: there is none */
 
     /* Limits, mappings and <uses_jetstream>. It has no <imports>, which depend on other accounts: linked_account.h. */
     struct auth_account account;
@@ -64,18 +70,10 @@ struct account_claims {
     json_t *json;       /* all claims */
 };
 
-/* Why a token was refused. The text quotes no token. */
-struct account_claims_error {
-    /* True: it is a well-signed account token that breaks a rule. False: it is no such token, or memory ran out. */
-    bool is_invalid;
-    char key[NKEY_TEXT_LEN + 1]; /* with <is_invalid>: the account; otherwise "" */
-    char text[400];
-};
-
 /* Decodes an account's token, verifies its signature, and validates it. Looks neither at the clock nor at who has
- * signed it. Returns one reference, or NULL and fills *error. Slow: 60 us for the token, and for each activation token
+ * signed it. Returns one reference, or NULL and a *reason. Slow: 60 us for the token, and for each activation token
  * in it. */
-struct account_claims *account_claims_read(struct bytes token, struct account_claims_error *error);
+struct account_claims *account_claims_read(struct bytes token, const char **reason);
 
 struct account_claims *account_claims_ref(struct account_claims *claims); /* returns <claims> */
 void account_claims_unref(struct account_claims *claims);                 /* accepts NULL */

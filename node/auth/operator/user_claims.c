@@ -74,14 +74,6 @@ bool user_claims_is_signer(const struct account_claims *account, const char *key
     return find_signer(account, key, false, &scope);
 }
 
-static const char *grant_defaults(const json_t *defaults, struct granted *out)
-{
-    struct user_rights rights;
-    const char *error = user_rights_read(&rights, defaults, 0);
-
-    return error != NULL ? error : user_rights_grant(&rights, NULL, NULL, out);
-}
-
 static const char *add_signer(struct account_claims *account, json_t *signer)
 {
     const char *error = NULL;
@@ -124,9 +116,12 @@ const char *user_claims_read_account(struct account_claims *account)
 
     if (json_array_size(signers) > 0 && (account->signers = json_object()) == NULL)
         return "out of memory";
-    for (size_t i = 0; i < json_array_size(signers) && error == NULL; i++)
-        error = add_signer(account, json_array_get(signers, i));
-    if (error != NULL || account->default_permissions == NULL)
+    for (size_t i = 0; i < json_array_size(signers); i++) {
+        const char *flaw = add_signer(account, json_array_get(signers, i));
+
+        error = flaw != NULL ? flaw : error;
+    }
+    if (account->default_permissions == NULL)
         return error;
     u = malloc(sizeof *u);
     if (u == NULL)
@@ -134,12 +129,13 @@ const char *user_claims_read_account(struct account_claims *account)
     *u = (struct claimed_user){.owner = {.references = 1, .free = free_user},
                                .user.owner = &u->owner};
     account->defaults = &u->user;
-    error = grant_defaults(account->default_permissions, &u->granted);
+    if (!user_rights_grant_defaults(account->default_permissions, &u->granted, &error))
+        return "out of memory";
     u->user.permissions = u->granted.permissions;
     if (u->user.permissions != NULL &&
         (u->digest = new_digest(account->default_permissions)) == NULL)
         return "out of memory";
-    if (error == NULL && u->user.permissions == NULL) { /* nsc writes empty ones into each token */
+    if (u->user.permissions == NULL) { /* nsc writes empty ones into each token */
         user_unref(account->defaults);
         account->defaults = NULL;
     }
@@ -164,9 +160,12 @@ static const struct slow_rule_list *slow_rules_for(const struct auth *auth, cons
 static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
                                 const struct account_claims *account)
 {
+    const char *flaw;
+
     if (!callout_is_exposed(callout_rules_of(auth, account), &u->user))
         return NULL;
-    if (u->defaults != NULL && grant_defaults(account->default_permissions, &u->granted) != NULL)
+    if (u->defaults != NULL &&
+        !user_rights_grant_defaults(account->default_permissions, &u->granted, &flaw))
         return "out of memory";
     if (u->granted.permissions == NULL)
         u->granted.permissions = calloc(1, sizeof *u->granted.permissions);
@@ -261,6 +260,8 @@ static const char *check_account(const struct nats_jwt *jwt, const struct user_a
         user_rights_read(rights, nats_jwt_member(json_array_get(*scope, 0), "template"), -1);
     if (!account_claims_are_current(account, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND)))
         return "the account has expired, or is not yet valid";
+    if (account->is_closed)
+        return "the revocations, limits or authorization of the account are unusable";
     if (rights->is_bearer && account->disallows_bearer)
         return "the account does not allow bearer tokens";
     return nats_jwt_is_revoked(account->revocations, jwt->subject, jwt->issued_s)

@@ -84,7 +84,7 @@ enum user_verdict user_claims_judge(const struct user *user, const struct auth *
 bool user_claims_is_signer(const struct account_claims *account, const char *key);
 
 /* For account_claims_read(): validates "signing_keys" and <default_permissions>, and sets <signers> and <defaults>.
- * Returns NULL, or what is wrong. */
+ * Returns NULL, "out of memory", or why a part is unusable. */
 const char *user_claims_read_account(struct account_claims *account);
 
 #endif

@@ -154,6 +154,7 @@ struct granting {
         const char *value;
     } chosen[CALLS_MAX]; /* for the calls in <entry> so far. Equal calls get the same value */
     size_t work;
+    const char **flaw; /* gets the error of an entry; NULL: that error refuses the user */
     const char *error;
 };
 
@@ -289,6 +290,13 @@ static void collect_list(struct granting *g, const struct user_rights *r)
             add_entry(g, text);
         else
             expand(g, text, 0);
+        if (g->error != NULL && g->flaw != NULL && !g->text.has_failed &&
+            g->counts[g->list] < PERMISSION_ENTRIES_MAX) {
+            *g->flaw = g->error;
+            g->error = NULL;
+            if (g->list % 2 == 1)
+                add_entry(g, bytes_of_str(">"));
+        }
     }
     g->entry = (struct buffer){0};
     /* An "allow" list that has lost all its entries allows nothing. As in nats-server, neither does an empty one beside
@@ -315,11 +323,8 @@ static bool fill_lists(struct permissions *p, const uint32_t *counts, const char
     return true;
 }
 
-const char *user_rights_grant(const struct user_rights *r, const struct nats_jwt *user,
-                              const struct account_claims *account, struct granted *out)
+static const char *grant(const struct user_rights *r, struct granting g, struct granted *out)
 {
-    struct granting g = {.user = user, .account = account};
-
     *out = (struct granted){0};
     if (!r->has_permissions)
         return NULL;
@@ -334,6 +339,27 @@ const char *user_rights_grant(const struct user_rights *r, const struct nats_jwt
     if (r->responses != NULL)
         permissions_allow_responses(out->permissions, r->responses_max, r->responses_ttl_ns);
     return NULL;
+}
+
+const char *user_rights_grant(const struct user_rights *r, const struct nats_jwt *user,
+                              const struct account_claims *account, struct granted *out)
+{
+    return grant(r, (struct granting){.user = user, .account = account}, out);
+}
+
+bool user_rights_grant_defaults(const json_t *defaults, struct granted *out, const char **flaw)
+{
+    struct user_rights rights;
+    const char *error = user_rights_read(&rights, defaults, 0);
+
+    *out = (struct granted){0};
+    if (error == NULL && (error = grant(&rights, (struct granting){.flaw = flaw}, out)) == NULL)
+        return true;
+    *flaw = error;
+    granted_fini(out);
+    *out = (struct granted){.permissions = calloc(1, sizeof *out->permissions)};
+    return out->permissions != NULL &&
+           fill_lists(out->permissions, (uint32_t[]){0, 1, 0, 1}, ">\0>"); /* deny all */
 }
 
 void granted_fini(struct granted *granted)

@@ -51,6 +51,11 @@ struct granted {
 /* With a <user> and its <account>, the lists are templates. Call granted_fini() in any case. */
 const char *user_rights_grant(const struct user_rights *rights, const struct nats_jwt *user,
                               const struct account_claims *account, struct granted *out);
+
+/* The same for the default_permissions of an account. An unusable entry sets *flaw, and never allows more: see
+ * account_claims.h. False when out of memory. */
+bool user_rights_grant_defaults(const json_t *defaults, struct granted *out, const char **flaw);
+
 void granted_fini(struct granted *granted);
 
 #endif

@@ -326,12 +326,9 @@ static enum loss find_service(struct shard *shard, const struct import *import,
 }
 
 /* Whether nats-servers would take the request for one of the system account: without headers they do not see where it
- * comes from. Only that account may ask a resolver, too. */
+ * comes from. */
 static bool is_for_operators(const struct shard *shard, const struct service_target *target)
 {
-    if (system_service_find(shard->broker, target->account, target->subject) ==
-        SYSTEM_SERVICE_CLAIMS)
-        return true;
     return target->account == &shard->broker->system &&
            bytes_start_with(target->subject, bytes_of_str(JETSTREAM_API_PREFIX)) &&
            (shard->options->no_header_support || jetstream_is_for_operators(target->subject));

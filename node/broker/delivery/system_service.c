@@ -3,7 +3,6 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
@@ -73,11 +72,10 @@ enum system_service system_service_find(const struct broker *broker, const struc
     return is_about_own_account(subject) ? SYSTEM_SERVICE_ACCOUNT : SYSTEM_SERVICE_NONE;
 }
 
-/* The node's own messages are not for its resolver. Neither are requests that another server has imported. */
+/* The node's own messages are not for its resolver. */
 static bool pass_to_resolver(struct shard *shard, const struct source *from, const struct event *e)
 {
     return from->peer != NULL && from->kind != SOURCE_RESPONSE &&
-           !begins_with(e->reply, SERVICE_REPLY_PREFIX) &&
            (!tracing_note_node(shard) || shard->broker->system_hooks.receive_claims(shard, e));
 }
 

@@ -138,7 +138,7 @@ static void send_job(struct resolver_job *job)
     move_job(job, NULL);
     job->task.work = work;
     job->task.done = on_worked;
-    job->is_unfinished = job->is_invalid = false;
+    job->is_unfinished = false;
     job->error = NULL;
     task_send(job->resolver->home, &job->task, SHARD_HOME);
 }
@@ -503,8 +503,6 @@ static bool continue_sync(struct account_resolver *r, struct resolver_job *job)
 static void end_update(struct account_resolver *r, struct resolver_job *job)
 {
     const char *cache = r->trust.resolver.type == RESOLVER_CACHE ? " cache" : "";
-    struct bytes reason =
-        job->out.len > 0 || job->error == NULL ? buffer_bytes(&job->out) : bytes_of_str(job->error);
     char status[512];
 
     if (r->used != NULL)
@@ -515,16 +513,14 @@ static void end_update(struct account_resolver *r, struct resolver_job *job)
             job->error = "out of memory";
         r->listener.changed(r->listener.arg, job->claims);
     }
-    if (job->error == NULL) {
+    if (job->error != NULL)
+        snprintf(status, sizeof status, "jwt update%s resulted in error - %s", cache, job->error);
+    else if (!job->is_skipped && job->claims != NULL && job->claims->flaw != NULL)
+        snprintf(status, sizeof status, "jwt updated%s, but a part is unusable - %s", cache,
+                 job->claims->flaw);
+    else
         snprintf(status, sizeof status, job->is_skipped ? "jwt update%s skipped" : "jwt updated%s",
                  cache);
-    } else if (job->is_invalid) {
-        snprintf(status, sizeof status, "jwt%s validation failed - validation errors: [%.*s]",
-                 cache[0] != '\0' ? " update cache" : "", BYTES_ARG(reason));
-    } else {
-        snprintf(status, sizeof status, "jwt update%s resulted in error - %.*s", cache,
-                 BYTES_ARG(reason));
-    }
     if (job->error != NULL)
         log_ratelimited(LOG_WARN, "resolver.refused", "account=\"%s\" reason=\"%s\"", job->key,
                         job->error);

@@ -24,17 +24,14 @@ const char *resolver_job_peek(struct resolver_job *job, struct bytes token, stru
 
 bool resolver_job_read(struct resolver_job *job, struct bytes token)
 {
-    struct account_claims_error error;
     struct nats_jwt jwt;
 
     job->error = resolver_job_peek(job, token, &jwt);
     nats_jwt_fini(&jwt);
-    if (job->error != NULL || (job->claims = account_claims_read(token, &error)) != NULL)
-        return job->error == NULL;
-    job->is_invalid = error.is_invalid;
-    job->error = "the token of the account is invalid";
-    buffer_fini(&job->out);
-    buffer_put_str(&job->out, error.text);
-    log_ratelimited(LOG_WARN, "resolver.invalid", "account=%s reason=\"%s\"", job->key, error.text);
-    return error.is_invalid;
+    if (job->error != NULL || (job->claims = account_claims_read(token, &job->error)) == NULL)
+        return false;
+    if (job->claims->flaw != NULL)
+        log_ratelimited(LOG_WARN, "resolver.unusable", "account=%s reason=\"%s\"", job->key,
+                        job->claims->flaw);
+    return true;
 }

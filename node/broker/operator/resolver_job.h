@@ -43,12 +43,11 @@ struct resolver_job {
     enum job_kind kind;
     char key[NKEY_TEXT_LEN + 1];
     struct buffer in;
-    struct buffer out; /* with an <error> of a token: the details */
+    struct buffer out;
     struct account_claims *claims;
     const char *error;  /* a constant text; NULL: none */
     uint32_t failures;  /* DELETE: accounts whose files have stayed */
     uint32_t at, slots; /* PACK: its place in the table of accounts */
-    bool is_invalid;    /* the token is trusted, but breaks a rule */
     bool
         is_skipped; /* UPDATE: the account is not in use. A cache resets it if it has the account */
     bool is_answered;   /* FETCH: the URL or the other servers have said whether they know it */
@@ -82,7 +81,7 @@ struct resolver_callbacks {
  * otherwise the reason. Fills in a key that is "". Call nats_jwt_fini() in any case. */
 const char *resolver_job_peek(struct resolver_job *job, struct bytes token, struct nats_jwt *jwt);
 
-/* Sets <claims> or <error>. True if a trusted key has signed the token for this account, even if it is invalid. */
+/* Sets <claims> or <error>. True if a trusted key has signed the token for this account. */
 bool resolver_job_read(struct resolver_job *job, struct bytes token);
 
 /* Home shard: ends a request to the URL or to other servers. <token> is empty if they have none. */
