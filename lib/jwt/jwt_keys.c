@@ -28,6 +28,7 @@ struct key {
 
 struct jwt_keys {
     _Atomic uint32_t references;
+    char *json; /* see jwt_keys_json() */
     size_t count;
     struct key keys[JWT_KEYS_MAX];
 };
@@ -207,6 +208,7 @@ static const char *read_jwks(struct jwt_keys *keys, struct bytes text)
         reason = "expected JSON with a list \"keys\"";
     for (size_t i = 0; reason == NULL && i < json_array_size(list); i++)
         reason = read_jwk(keys, json_array_get(list, i));
+    keys->json = json_dumps(root, JSON_COMPACT);
     json_decref(root);
     return reason;
 }
@@ -289,8 +291,14 @@ void jwt_keys_unref(struct jwt_keys *keys)
         if (keys->keys[i].public != NULL)
             libcrypto.EVP_PKEY_free(keys->keys[i].public);
     }
+    free(keys->json);
     sodium_memzero(keys->keys, keys->count * sizeof keys->keys[0]);
     free(keys);
+}
+
+const char *jwt_keys_json(const struct jwt_keys *keys)
+{
+    return keys->json == NULL ? "" : keys->json;
 }
 
 size_t jwt_keys_count(const struct jwt_keys *keys)

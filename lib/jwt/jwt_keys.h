@@ -40,6 +40,9 @@ void jwt_keys_unref(struct jwt_keys *keys); /* accepts NULL */
 struct jwt_keys *jwt_keys_take(struct jwt_keys *const *slot);
 void jwt_keys_replace(struct jwt_keys **slot, struct jwt_keys *fresh);
 
+/* Returns a set of JWT_KEYS_JWKS as one line, which lives as long as the keys. "" for other formats. */
+const char *jwt_keys_json(const struct jwt_keys *keys);
+
 /* The number of usable keys; 0 for NULL. */
 size_t jwt_keys_count(const struct jwt_keys *keys);
 

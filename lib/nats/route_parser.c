@@ -282,6 +282,7 @@ static const struct line_operation operations[] = {
     {"COUNT", LINE_ACCOUNT, ROUTE_COUNT, 0, read_value_sync},
     {"TALLY", LINE_ARGUMENTS, ROUTE_TALLY, 0, read_text},
     {"CLAIM", LINE_ARGUMENTS, ROUTE_CLAIM, 0, read_text},
+    {"KEYS", LINE_ARGUMENTS, ROUTE_TOKEN_KEYS, 0, read_text},
 };
 
 static const struct line_dialect dialect = {operations, sizeof operations / sizeof operations[0]};

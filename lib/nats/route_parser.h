@@ -59,6 +59,7 @@ enum route_event_kind {
     ROUTE_LANE,       /* LANE; message.args: its words */
     ROUTE_COUNT,      /* like ROUTE_VALUE_SYNC */
     ROUTE_TALLY,      /* message.args: its words */
+    ROUTE_TOKEN_KEYS, /* the same */
     ROUTE_CLAIM,      /* the same */
     ROUTE_IGNORED     /* +OK, and A+ of gateways */
 };

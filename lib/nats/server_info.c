@@ -70,6 +70,7 @@ static const struct field fields[] = {
     FIELD(service_checks, FLAG, false),
     FIELD(work_queues, FLAG, false),
     FIELD(client_ids, FLAG, false),
+    FIELD(wants_keys, FLAG, false),
     FIELD(lanes, FLAG, false),
     FIELD(import_allow, URLS, false),
     FIELD(import_deny, URLS, false),

@@ -109,6 +109,7 @@ struct server_info {
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */
     bool work_queues;     /* natter only: the node knows WQ and JMSG */
+    bool wants_keys;      /* natter only: the node lacks keys for tokens, and knows KEYS */
     bool client_ids;      /* natter only: the node has clients with ids, and knows CLAIM */
     bool lanes;           /* natter only: the node knows LANE, and has several shards */
     bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */

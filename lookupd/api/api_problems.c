@@ -310,6 +310,14 @@ static void check_subjects(struct problems *problems, const struct member *m)
     }
 }
 
+static void check_client_logins(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "logins", m->condition.login_problem_since_ns);
+
+    if (problem.since_wall_ns != 0)
+        add_problem(problems, &problem, m->condition.login_problem);
+}
+
 static void check_reload(struct problems *problems, const struct member *m)
 {
     const struct problem problem =
@@ -515,6 +523,7 @@ void api_problems(struct api_call *call)
                      m->condition.cert_expires_s);
         check_subjects(&problems, m);
         check_reload(&problems, m);
+        check_client_logins(&problems, m);
         check_readiness(&problems, m);
         check_routes(&problems, m);
         check_hubs(&problems, m);

@@ -25,6 +25,9 @@ struct monitor_facts {
     uint64_t reloads_refused;
     uint64_t token_key_failures;
     uint64_t token_keys_failing;
+    uint64_t logins_not_judged;
+    uint64_t flawed_accounts;  /* whose tokens have an unusable part */
+    const char *login_problem; /* a constant text for /problems; NULL: none */
     const struct broker *broker;
     const struct shard *home;
     const struct options *options;

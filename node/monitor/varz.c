@@ -348,6 +348,8 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
         last_values_add_stats(a, &last_values);
     page_open(page, "natter", '{');
     page_flag(page, "reload_refused", facts->is_reload_refused);
+    if (facts->login_problem != NULL)
+        page_str(page, "login_problem", facts->login_problem);
     page_number(page, "memory_used", facts->memory_used_bytes);
     page_number(page, "memory_limit", facts->memory_limit_bytes);
     page_number(page, "members", facts->members);

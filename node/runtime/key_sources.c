@@ -93,16 +93,12 @@ static void fetch_if_due(struct ev_loop *loop, ev_timer *timer, int events)
         on_fetched(source, bytes_of("", 0), error[0] != '\0' ? error : "out of memory");
 }
 
-static void start_fetching(struct key_source *source, const struct key_source *before)
+static void start_fetching(struct key_source *source)
 {
     struct token_keys *keys = source->keys;
     struct tls_settings settings = {.ca_file = (char *)keys->ca_file,
                                     .timeout_ns = FETCH_SECONDS * CLOCK_NS_A_SECOND};
 
-    for (; before != NULL && keys->current == NULL; before = before->next) {
-        if (before->keys->url != NULL && strcmp(before->keys->url, keys->url) == 0)
-            jwt_keys_replace(&keys->current, jwt_keys_take(&before->keys->current));
-    }
     if (strncmp(keys->url, "https:", 6) == 0)
         source->tls = tls_context_new(TLS_CLIENT, &settings, &source->tls_error);
     if (source->tls != NULL)
@@ -130,6 +126,19 @@ static void free_sources(struct key_source *source)
     }
 }
 
+/* Otherwise a reload during an outage, or with a wrong URL, would lock everybody out. */
+static void keep_keys_of_issuers(const struct auth *auth, const struct auth *before)
+{
+    for (const struct token_issuer *now = auth->issuers; now != NULL; now = now->next) {
+        for (const struct token_issuer *old = before->issuers; old != NULL; old = old->next) {
+            if (now->keys->current == NULL && tokens_are_slow(old) &&
+                (tokens_is_same_issuer(now, old) ||
+                 (old->keys->url != NULL && strcmp(old->keys->url, now->keys->url) == 0)))
+                jwt_keys_replace(&now->keys->current, jwt_keys_take(&old->keys->current));
+        }
+    }
+}
+
 static void on_files_changed(void *arg)
 {
     struct key_sources *sources = arg;
@@ -146,6 +155,8 @@ void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const s
         file_watch_begin(&sources->watch, loop, FILE_WATCH_SECONDS, on_files_changed, sources);
     for (struct key_source *old = before; old != NULL && auth != sources->auth; old = old->next)
         end_waiting(old->keys);
+    if (auth != NULL && sources->auth != NULL)
+        keep_keys_of_issuers(auth, sources->auth);
     sources->loop = loop;
     sources->auth = auth;
     sources->first = NULL;
@@ -165,7 +176,7 @@ void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const s
         *source = (struct key_source){.next = sources->first, .sources = sources, .keys = keys};
         sources->first = source;
         if (keys->url != NULL)
-            start_fetching(source, before);
+            start_fetching(source);
         else
             note_result(source, token_keys_load(keys));
     }

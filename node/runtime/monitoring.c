@@ -47,6 +47,23 @@ static const char *find_unreadiness(struct node *node)
     return NULL;
 }
 
+#define UNJUDGED_NS (90 * CLOCK_NS_A_SECOND) /* lookup daemons ask once a minute */
+
+static const char *find_login_problem(const struct node *node)
+{
+    uint64_t unjudged_ns = atomic_load(&node->broker.unjudged_ns);
+
+    if (key_sources_count_failing(&node->key_sources) > 0)
+        return "The node cannot get the current keys for tokens. Search its log for "
+               "\"token_keys\".";
+    if (unjudged_ns != 0 && clock_now_ns() < unjudged_ns + UNJUDGED_NS)
+        return "The node could not check some logins. Search its log for \"login.not_judged\".";
+    if (node->loaded_accounts.flawed_count > 0)
+        return "The token of an account has an unusable part. Search the node's log for "
+               "\"resolver.unusable\".";
+    return NULL;
+}
+
 static void collect_memory(struct node *node, struct monitor_facts *facts)
 {
     uint64_t limit = atomic_load(&node->pressure.budget_bytes);
@@ -86,6 +103,9 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .is_reload_refused = node->is_reload_refused,
         .token_key_failures = node->key_sources.failures,
         .token_keys_failing = key_sources_count_failing(&node->key_sources),
+        .logins_not_judged = atomic_load(&broker->unjudged_logins),
+        .flawed_accounts = (uint64_t)node->loaded_accounts.flawed_count,
+        .login_problem = find_login_problem(node),
         .reloads_refused = node->reloads_refused,
         .connections = atomic_load(&broker->connections),
         .total_connections = atomic_load(&broker->total_connections),

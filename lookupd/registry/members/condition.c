@@ -2,6 +2,8 @@
 
 #include "lib/json/read.h"
 
+#include <stdio.h>
+
 static uint64_t first_expiry(const json_t *varz)
 {
     const json_t *const ports[] = {varz, json_object_get(varz, "cluster"),
@@ -75,6 +77,9 @@ void condition_read(struct condition *condition, struct bytes json, uint64_t now
         note(&condition->no_route_since_ns, condition->unreachable > 0, now_wall_ns);
         condition->hubs_down = count_hubs_down(varz);
         note(&condition->no_hub_since_ns, condition->hubs_down > 0, now_wall_ns);
+        snprintf(condition->login_problem, sizeof condition->login_problem, "%s",
+                 json_read_text(own, "login_problem"));
+        note(&condition->login_problem_since_ns, condition->login_problem[0] != '\0', now_wall_ns);
         read_losses(condition, json_object_get(own, "lost_msgs"), now_wall_ns);
     }
     json_decref(answer);

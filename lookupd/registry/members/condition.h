@@ -25,9 +25,11 @@ struct condition {
     uint64_t memory_short_since_ns;
     uint64_t no_route_since_ns;
     uint64_t no_hub_since_ns;
-    unsigned memory_percent; /* of its limit */
-    uint64_t unreachable;    /* other nodes of the cluster */
-    uint64_t hubs_down;      /* in leafnodes.remotes */
+    unsigned memory_percent;         /* of its limit */
+    uint64_t unreachable;            /* other nodes of the cluster */
+    uint64_t hubs_down;              /* in leafnodes.remotes */
+    char login_problem[128];         /* in the node's words; or empty */
+    uint64_t login_problem_since_ns; /* wall clock */
 
     bool has_lost_counts;
     uint64_t lost_counts[LOSS_COUNT]; /* in the last answer */

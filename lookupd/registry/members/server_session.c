@@ -413,6 +413,7 @@ static handler *const handlers[] = {
     [ROUTE_JOB] = on_ignored,        [ROUTE_WORK_QUEUE] = on_ignored,
     [ROUTE_LANE] = on_ignored,       [ROUTE_COUNT] = on_ignored,
     [ROUTE_TALLY] = on_ignored,      [ROUTE_CLAIM] = on_ignored,
+    [ROUTE_TOKEN_KEYS] = on_ignored,
 };
 
 static struct parser_limits limits_of(const struct server_session *session)

@@ -4,6 +4,7 @@
 #include "lib/base/secret.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/gossip.h"
+#include "node/broker/cluster/key_sharing.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -350,7 +351,8 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
     if (admission->is_ready && !was_ready) {
         admission->waits_for_values =
             admission->waits_for_nodes && cluster->home->broker->value_exchanges.fetching > 0;
-        admission->is_ready = !admission->waits_for_values;
+        admission->waits_for_keys = key_sharing_holds_back(cluster);
+        admission->is_ready = !admission->waits_for_values && !admission->waits_for_keys;
     }
     if (admission->is_ready && !was_ready)
         admission->log_due_ns = now_ns; /* if it is alone, it serves clients now */
@@ -390,6 +392,8 @@ uint64_t admission_due_ns(const struct cluster *cluster)
         due = min_u64(due, admission->meet_until_ns);
     if (!admission->is_ready && cluster->home->now_ns < admission->overrule_ns)
         due = min_u64(due, admission->overrule_ns);
+    if (admission->waits_for_keys)
+        due = min_u64(due, cluster->home->now_ns + CLOCK_NS_A_SECOND / 4);
     if (admission_is_alone(admission))
         due = min_u64(due, admission->log_due_ns);
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
@@ -474,6 +478,9 @@ const char *admission_explain(const struct admission *admission)
     case ADMISSION_UNREACHABLE:
         return "no other node or lookup daemon answers: see cluster.alone in the node's log";
     default:
+        if (admission->waits_for_keys)
+            return "jwks_url has changed, and has given no keys: see token_keys.failed in the "
+                   "node's log";
         if (admission->meet_until_ns != 0 && !admission->waits_for_values)
             return "the node is starting: it has no routes yet to some nodes that serve clients";
         if (admission->waits_for_values)

@@ -1,5 +1,6 @@
 #include "node/broker/cluster/gossip.h"
 #include "lib/nats/trace_headers.h"
+#include "node/broker/cluster/key_sharing.h"
 
 #include "lib/base/log.h"
 #include "node/auth/auth.h"
@@ -130,6 +131,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .value_versions = true,
         .work_queues = true,
         .client_ids = options->mqtt_port != 0,
+        .wants_keys = key_sharing_lacks_keys(cluster),
         .lanes = lanes_are_possible(cluster),
         .service_checks = true,
         .export = export,

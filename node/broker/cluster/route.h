@@ -85,6 +85,8 @@ struct route {
     uint64_t handover_ping;     /* of the last fence of leafnode/leaf_handover.h: see link_ping() */
     uint64_t subscription_ping; /* the same for session/held_pongs.h */
     bool is_awaited;            /* that PING belongs to the running fence */
+    bool was_sent_keys;         /* see key_sharing.h */
+    bool has_other_keys;        /* from a source that this node has none from */
     bool owes_count;            /* its answer is overdue: see session/subscriber_count.h */
     uint64_t registered_ns;
     struct lane *lane;   /* NULL, unless this connection is a lane of another route: see lane.h */

@@ -47,8 +47,14 @@ bool loaded_accounts_is_loading(const struct loaded_accounts *all, const char *k
            (entry->account == NULL || entry->account->claims == NULL);
 }
 
+static bool is_flawed(const struct account_claims *claims)
+{
+    return claims != NULL && claims->flaw != NULL;
+}
+
 static void drop_claims(struct loaded_account *entry)
 {
+    entry->all->flawed_count -= is_flawed(entry->claims);
     account_claims_unref(entry->claims);
     entry->claims = NULL;
     linked_account_fini(&entry->linked);
@@ -404,6 +410,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     }
     if (claims != NULL || before != NULL) /* anybody can cause a fetch that fails */
         loaded_accounts_change(entry);
+    entry->all->flawed_count += is_flawed(claims) - is_flawed(before);
     entry->claims = claims;
     entry->is_unloaded &= claims == NULL;
     set_deadline(entry);

@@ -54,6 +54,7 @@ struct loaded_accounts {
     struct loaded_account *removed; /* the same; they are no longer in <by_key> */
     struct task task;               /* applies these changes, and frees these entries */
     bool is_task_sent;
+    int flawed_count; /* entries whose claims have a <flaw> */
 };
 
 struct loaded_account {

@@ -7,6 +7,7 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
+#include "node/broker/cluster/key_sharing.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
@@ -239,6 +240,7 @@ static bool delay_pong(struct link *link)
 
     if (!route_is_natter(route))
         return false;
+    key_sharing_send(route);
     if (route->info.unready) /* the PONG tells it that it has all interest: see admission.h */
         peer_refill(&route->peer, REFILL_ALL);
     route_queue_ping(&route->queue, &route->peer);
@@ -314,6 +316,8 @@ static enum status on_route_other(struct link *link, const struct route_event *e
     case ROUTE_COUNT:
     case ROUTE_TALLY:
         return subscriber_count_on_line(route, e);
+    case ROUTE_TOKEN_KEYS:
+        return key_sharing_on_line(route, e->message.args);
     case ROUTE_CLAIM:
         return client_ids_on_line(route, e->message.args);
     case ROUTE_LANE:

@@ -30,7 +30,7 @@ static const char *const route_operation_names[] = {
     [ROUTE_VALUE] = "LVAL",      [ROUTE_VALUE_SYNC] = "LVSYNC", [ROUTE_VERSION] = "LVER",
     [ROUTE_JOB] = "JMSG",        [ROUTE_WORK_QUEUE] = "WQ",     [ROUTE_LANE] = "LANE",
     [ROUTE_COUNT] = "COUNT",     [ROUTE_TALLY] = "TALLY",       [ROUTE_CLAIM] = "CLAIM",
-    [ROUTE_IGNORED] = "ignored",
+    [ROUTE_TOKEN_KEYS] = "KEYS", [ROUTE_IGNORED] = "ignored",
 };
 
 /* With leaf nodes, and for what comes from them on routes, three operations have other names. */
