@@ -53,6 +53,7 @@ packages_full=(
     python3               # the web servers of deploy/discovery and deploy/chat
     python3-jwt python3-cryptography # tokens of another library
     haproxy nginx         # load balancers that find services; the proxy of tests/day
+    golang-go golang-github-nats-io-go-nats-dev # the Go client
     libnginx-mod-stream   # nginx with the PROXY protocol
     libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery

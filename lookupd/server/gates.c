@@ -1,5 +1,6 @@
 #include "lookupd/server/gates.h"
 
+#include "lib/base/list.h"
 #include "lookupd/registry/gate/gate.h"
 #include "lookupd/server/gate_frames.h"
 
@@ -30,9 +31,7 @@ static void list_client(struct gates_client *client)
 {
     struct gates *gates = client->gates;
 
-    client->older = gates->newest;
-    *(gates->newest == NULL ? &gates->oldest : &gates->newest->newer) = client;
-    gates->newest = client;
+    QUEUE_ADD(gates, client);
     gates->count++;
     client->is_listed = true;
 }
@@ -43,8 +42,7 @@ static void unlist_client(struct gates_client *client)
 
     if (!client->is_listed)
         return;
-    *(client->older == NULL ? &gates->oldest : &client->older->newer) = client->newer;
-    *(client->newer == NULL ? &gates->newest : &client->newer->older) = client->older;
+    QUEUE_REMOVE(gates, client);
     gates->count--;
     client->is_listed = false;
 }

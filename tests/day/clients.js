@@ -77,4 +77,4 @@ function openStream(row, site, person, query, connection) {
     return stream;
 }
 
-module.exports = { PASSWORD, REQUEST_TIMEOUT_MS, connectNats, inTime, openStream, post, several };
+module.exports = { PASSWORD, REQUEST_TIMEOUT_MS, connectNats, inTime, makeToken, openStream, post, several };

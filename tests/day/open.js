@@ -27,7 +27,7 @@ module.exports = [
         cause: 'A node can die with a confirmed message that no other node has.',
     },
     {
-        rows: ['pages', 'crowd'], measures: ['streams ended by 502'], measured: { update: 0, scale: 0, kill: 0 },
+        rows: ['pages', 'crowd', 'hostile'], measures: ['streams ended by 502'], measured: { update: 0, scale: 0, kill: 0 },
         cause: 'If a node closes a new connection, the proxy answers 502, and `EventSource` gives up for good.',
     },
     {
@@ -47,7 +47,7 @@ module.exports = [
         cause: 'A draining node publishes the will of a device that is back a second later.',
     },
     {
-        rows: ['nats', 'pages', 'crowd', 'jobs', 'instances'], measures: ['reconnects'], measured: { update: 5, scale: 331 },
+        rows: ['nats', 'pages', 'crowd', 'hostile', 'jobs', 'instances'], measures: ['reconnects'], measured: { update: 5, scale: 331 },
         cause: 'The chart sets `gate.balance`, which moves clients more often than the promise allows.',
     },
 ];

@@ -20,6 +20,7 @@ const ROWS = {
     nats: 'NATS subscribers and services',
     pages: 'pages with history and presence',
     crowd: '10,000 readers with tokens',
+    hostile: 'a backend and pages beside a hostile person',
     jobs: 'short and long jobs',
     instances: 'instances and DNS',
     redis: 'Redis clients',

@@ -118,7 +118,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct auth *auth =
         auth_build(&(struct auth_sources){.operators = &operators, .resolver = &resolver},
                    &(struct auth_listener){.complain = complain});
-    struct account_claims_error error;
+    const char *error;
     struct account_claims *account =
         account_claims_read(bytes_of_str(sign_line(&rest, activation)), &error);
     struct account_claims *other =

@@ -227,7 +227,8 @@ endforeach()
 set(js_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
     ${CMAKE_CURRENT_SOURCE_DIR}/js/run)
 foreach(name auth_callout compression confirmed_order http_limits idle_accounts joining operator_changes
-    operator_imports operator_logins operator_rules proxy_protocol mqtt_logins redis_logins resolver)
+    operator_imports operator_logins operator_rules proxy_protocol mqtt_logins redis_logins resolver login_outages people
+    side_doors)
     natter_add_test(system/js/${name} LABELS system clients COMMAND ${js_test} ${name}.test.js)
 endforeach()
 foreach(name cluster compare delivery faults)
@@ -239,6 +240,7 @@ natter_add_test(system/js/mqtt_faults LABELS system clients COMMAND ${js_test} m
 natter_add_test(system/js/mqtt_retained LABELS system clients COMMAND ${js_test} mqtt_retained.test.js)
 natter_add_test(system/js/mqtt_client_ids LABELS system clients COMMAND ${js_test} mqtt_client_ids.test.js)
 natter_add_test(system/js/mqtt_reconnects LABELS system clients slow COMMAND ${js_test} mqtt_reconnects.test.js)
+natter_add_test(system/js/callout_outage LABELS system clients slow COMMAND ${js_test} callout_outage.test.js)
 natter_add_test(system/js/crowds LABELS system clients slow COMMAND ${js_test} crowds.test.js)
 natter_add_test(system/js/resolver_url LABELS system clients slow COMMAND ${js_test} resolver_url.test.js)
 natter_add_test(system/js/proxy_balancers LABELS system clients slow COMMAND ${js_test} proxy_balancers.test.js)
@@ -259,6 +261,7 @@ foreach(name membership readiness gate websocket api access tls tls_trust non_tl
 endforeach()
 natter_add_test(system/lookupd/redis_port LABELS system clients lookupd COMMAND ${lookupd_test} redis_port.test.js)
 natter_add_test(system/lookupd/mqtt_port LABELS system clients lookupd COMMAND ${lookupd_test} mqtt_port.test.js)
+natter_add_test(system/lookupd/public LABELS system clients lookupd slow COMMAND ${lookupd_test} public.test.js)
 natter_add_test(system/lookupd/health LABELS system clients lookupd slow COMMAND ${lookupd_test} health.test.js)
 natter_add_test(system/lookupd/dns LABELS system clients lookupd COMMAND ${lookupd_test} dns.test.js)
 natter_add_test(system/lookupd/dns_peers LABELS system clients lookupd slow COMMAND ${lookupd_test} dns_peers.test.js)

@@ -42,6 +42,15 @@ static struct port_options websocket_options(const struct options *o)
     return port;
 }
 
+bool client_protocol_websocket_verifies_like(const struct options *options,
+                                             const struct tls_settings *tls)
+{
+    const struct tls_settings *own = websocket_options(options).tls;
+
+    return !tls->verify || (own->verify && strcmp(own->ca_file, tls->ca_file) == 0 &&
+                            strcmp(own->pinned_certs, tls->pinned_certs) == 0);
+}
+
 /* These clients come through the WebSocket port, so there is nothing to open. */
 static struct port_options guest_options(const struct options *o)
 {

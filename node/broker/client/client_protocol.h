@@ -54,6 +54,11 @@ static inline bool client_protocol_is_mqtt(enum port_kind kind)
     return kind == PORT_MQTT || kind == PORT_MQTT_WEBSOCKET;
 }
 
+/* Whether the WebSocket port demands the same certificates as a port with <tls>, if that demands any. Otherwise it would
+ * be a way around them, for MQTT clients and leaf nodes. */
+bool client_protocol_websocket_verifies_like(const struct options *options,
+                                             const struct tls_settings *tls);
+
 /* Returns the URLs that another node's <info> advertises for this kind of port. The list may be empty. */
 struct server_urls client_protocol_urls(enum port_kind kind, const struct server_info *info);
 

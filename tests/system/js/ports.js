@@ -36,15 +36,15 @@ function startNode(options, websocket = 'no_tls: true') {
 }
 
 // Starts a node of a cluster, with HTTP, Redis and MQTT, until the end of the test <t>. It dials the ports <routes>.
-// <cluster>: more options for that block.
-async function startMember(t, options, routes = [], cluster = '') {
+// <cluster>, <websocket>: more options for these blocks.
+async function startMember(t, options, routes = [], cluster = '', websocket = '') {
     const [clusterPort, redisPort, mqttPort] = [await freePort(), await freePort(), await freePort()];
     const withPorts = (text) => `${text}
         redis { listen: "127.0.0.1:${redisPort}" }
         mqtt { listen: "127.0.0.1:${mqttPort}" }
         cluster { name: east, listen: "127.0.0.1:${clusterPort}"
                   routes: [ ${routes.map((port) => `"nats://127.0.0.1:${port}"`)} ]\n ${cluster} }`;
-    const node = await startNode(withPorts(options), 'no_tls: true, http: true');
+    const node = await startNode(withPorts(options), `no_tls: true, http: true\n${websocket}`);
     const { reload } = node;
     t.after(() => node.kill());
     return Object.assign(node, { clusterPort, redisPort, mqttPort, reload: (text) => reload(withPorts(text)) });

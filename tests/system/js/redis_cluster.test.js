@@ -143,7 +143,7 @@ if (process.env.NATTER_NATS_SERVER) {
         await subscriber(there, 'PSUBSCRIBE', 'a*');
         await subscriber(there, 'SUBSCRIBE', 'a b', 'b');
         const nc = await joinNats(there);
-        nc.subscribe('a%20b');
+        nc.subscribe('a~20b');
         await nc.flush();
 
         const client = await join(here);

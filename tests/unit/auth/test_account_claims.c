@@ -12,7 +12,7 @@
 
 static struct account_claims *importer;
 static struct account_claims *exporter;
-static struct account_claims_error error;
+static const char *error;
 static struct linked_account linked;
 static char inactive[400];
 
@@ -37,7 +37,7 @@ static void finish(void)
 
 TestSuite(account_claims, .init = start, .fini = finish);
 
-/* In <nats>, @ stands for the member "account" with the key of the exporter. Returns the error, or "". */
+/* In <nats>, @ stands for the member "account" with the key of the exporter. Returns the error or flaw, or "". */
 static const char *load(struct account_claims **claims, const char *name, const char *nats)
 {
     const char *token;
@@ -49,7 +49,7 @@ static const char *load(struct account_claims **claims, const char *name, const 
     token = signed_token("O", name, "account", "%s", nats);
     account_claims_unref(*claims);
     *claims = account_claims_read(bytes_of_str(token), &error);
-    return *claims == NULL ? error.text : "";
+    return *claims == NULL ? error : (*claims)->flaw != NULL ? (*claims)->flaw : "";
 }
 
 #define load_importer(...) load(&importer, "AIMP", test_json(__VA_ARGS__))
@@ -70,7 +70,7 @@ static void note_inactive(void *arg, const struct wanted_import *import, const c
 /* Returns why an import is inactive, or "". */
 static const char *link_at(int64_t now_s)
 {
-    cr_assert_not_null(importer, "%s", error.text);
+    cr_assert_not_null(importer, "%s", error);
     inactive[0] = '\0';
     linked_account_fini(&linked);
     if (!linked_account_init(&linked, importer,
@@ -159,25 +159,35 @@ static const struct {
     {"'limits':{'conn':'many'}", "wrong type"},
 };
 
-Test(account_claims, a_token_that_breaks_a_rule_is_refused_with_a_reason)
+Test(account_claims, a_token_that_breaks_a_rule_applies_and_names_the_rule)
 {
     for (size_t i = 0; i < sizeof verdicts / sizeof verdicts[0]; i++) {
         const char *text = load_importer("%s", verdicts[i].nats);
 
+        cr_expect_not_null(importer);
         cr_expect(verdicts[i].error[0] == '\0' ? text[0] == '\0'
                                                : strstr(text, verdicts[i].error) != NULL,
                   "%s: %s", verdicts[i].nats, text);
     }
 }
 
-Test(account_claims, the_error_tells_an_invalid_account_from_something_else)
+Test(account_claims, a_token_of_another_type_is_refused)
 {
-    load_importer("'exports':[{}]");
-    cr_expect(error.is_invalid);
-    cr_expect_str_eq(error.key, test_key("AIMP"));
     cr_expect_null(
         account_claims_read(bytes_of_str(signed_token("A", "U", "user", "'subs':1")), &error));
-    cr_expect(!error.is_invalid && error.key[0] == '\0');
+    cr_expect_not_null(error);
+}
+
+Test(account_claims, unusable_entries_allow_nothing_and_the_others_apply)
+{
+    load_exporter("'exports':[" STREAM "'a.>'}," STREAM "'x y'}," STREAM "'b'}," STREAM
+                  "'a.secret','token_req':true}]");
+    load_importer("'imports':[" STREAM "'..',@}," STREAM "'a.secret',@}," STREAM "'b',@}]");
+    link_at(NOW_S);
+    cr_expect_str_eq(reached(IMPORT_STREAM, "b"), "b");
+    cr_expect_str_empty(reached(IMPORT_STREAM, "a.secret"));
+    load_importer("'revocations':{'*':'soon'}");
+    cr_expect(importer->is_closed);
 }
 
 Test(account_claims, a_subject_cannot_carry_a_line_of_the_protocol)
@@ -437,8 +447,8 @@ Test(account_claims, lack_of_memory_never_loses_a_mapping_unnoticed)
         if (importer != NULL)
             result = link_at(NOW_S);
         has_failed = out_of_memory_end();
-        cr_assert(!error.is_invalid, "%s", error.text);
         if (result[0] == '\0') {
+            cr_assert_null(importer->flaw, "%s", importer->flaw);
             cr_assert_str_eq(mapped(&linked.account, "a"), "b", "%u", nth);
             cr_assert_str_eq(reached(IMPORT_STREAM, "c"), "a");
         }

@@ -39,7 +39,7 @@ static void configure(const char *of_operator, const char *options)
 /* False if the token is invalid. */
 static bool load(const char *token)
 {
-    struct account_claims_error error;
+    const char *error;
 
     account_claims_unref(account);
     account = account_claims_read(bytes_of_str(token), &error);

@@ -43,14 +43,15 @@ Test(redis_names, only_bytes_that_subjects_cannot_have_are_escaped)
     expect_subject(B("orders.eu"), '.', "orders.eu");
     expect_subject(B("chat:room:7"), '.', "chat:room:7");
     expect_subject(B("socket.io#/#"), '.', "socket.io#/#");
-    expect_subject(B("a b"), '.', "a%20b");
-    expect_subject(B("a..b"), '.', "a.%.b");
-    expect_subject(B("a."), '.', "a.%");
-    expect_subject(B("a.*"), '.', "a.%2A");
-    expect_subject(B(">.a*.>>"), '.', "%3E.a*.>>");
-    expect_subject(B("50%"), '.', "50%25");
-    expect_subject(B(""), '.', "%");
-    expect_subject(B("\0\r\n\x7f\xff"), '.', "%00%0D%0A%7F\xff");
+    expect_subject(B("a b"), '.', "a~20b");
+    expect_subject(B("a..b"), '.', "a.~.b");
+    expect_subject(B("a."), '.', "a.~");
+    expect_subject(B("a.*"), '.', "a.~2A");
+    expect_subject(B(">.a*.>>"), '.', "~3E.a*.>>");
+    expect_subject(B("ann~2Elee.~20.50%"), '.', "ann~2Elee.~~20.50%");
+    expect_subject(B("50~"), '.', "50~~");
+    expect_subject(B(""), '.', "~");
+    expect_subject(B("\0\r\n\x7f\xff"), '.', "~00~0D~0A~7F\xff");
     expect_subject(B("chat:room:7"), ':', "chat.room.7");
     expect_subject(B("a.b"), ':', "a:b");
 }
@@ -77,11 +78,11 @@ Test(redis_names, all_short_strings_map_exactly_in_both_directions)
     char memory[5];
 
     for (size_t n = 0; n < 37449; n++) {
-        struct bytes text = nth_string("a.:% *>2", n, memory);
+        struct bytes text = nth_string("a.:~ *>2", n, memory);
         bool is_exact = maps_exactly(text, '.') && maps_exactly(text, ':');
 
         if (is_exact) {
-            text = nth_string("%.20A5E\xff", n, memory);
+            text = nth_string("~.20A5E\xff", n, memory);
             is_exact = maps_exactly(text, '.') && maps_exactly(text, ':');
         }
         if (!is_exact)
@@ -93,8 +94,8 @@ Test(redis_names, all_short_strings_map_exactly_in_both_directions)
 
 Test(redis_names, subject_that_no_channel_has_is_refused)
 {
-    static const char *const subjects[] = {"50%", "a%41", "%2a", "a%2A", "%2E", "*",
-                                           "a.>", "a..b", "",    "%%",   "%2",  "%FF"};
+    static const char *const subjects[] = {"50~", "a~~41", "~2a", "a~2A", "~~2E", "*",
+                                           "a.>", "a..b",  "",    "~~~",  "~2"};
     char out[10];
     struct bytes channel;
 
@@ -109,13 +110,13 @@ Test(redis_names, pattern_subscribes_to_its_whole_leading_tokens)
     expect_wide("news.s*.x", '.', "news.>");
     expect_wide("socket.io#/#*", '.', "socket.>");
     expect_wide("a\\*", '.', "a*");
-    expect_wide("\\*.[a]", '.', "%2A.>");
+    expect_wide("\\*.[a]", '.', "~2A.>");
     expect_wide("*.x", '.', ">");
-    expect_wide(".?", '.', "%.>");
+    expect_wide(".?", '.', "~.>");
     expect_wide("news:*", '.', ">");
     expect_wide("news:*", ':', "news.>");
-    expect_wide("%%%%", '.', "%25%25%25%25");
-    expect_wide("", '.', "%");
+    expect_wide("~~~~", '.', "~~~~~~~~");
+    expect_wide("", '.', "~");
 }
 
 Test(redis_names, subscription_of_a_pattern_covers_each_channel_that_matches)

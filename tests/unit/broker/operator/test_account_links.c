@@ -142,11 +142,11 @@ static struct account_claims *store(const char *name, const char *outer, const c
     const char *token =
         signed_token_with("O", name, "account", outer, UNLIMITED_ACCOUNT ",%s", inner);
     size_t place = place_of(test_key(name));
-    struct account_claims_error error;
+    const char *error;
 
     account_claims_unref(stored[place]);
     stored[place] = account_claims_read(bytes_of_str(token), &error);
-    cr_assert_not_null(stored[place], "%s", error.text);
+    cr_assert_not_null(stored[place], "%s", error);
     stored_count += place == stored_count;
     return stored[place];
 }

@@ -379,15 +379,20 @@ Test(callout, connection_ends_when_its_token_expires)
 
 /* --- a service that is absent or slow --- */
 
-Test(callout, login_without_a_service_is_refused_at_once_and_counts_as_no_failure)
+static bool is_unjudged(struct client *c)
+{
+    return c->peer.status == STATUS_NOT_JUDGED && heard(c)[0] == '\0';
+}
+
+Test(callout, login_without_a_service_ends_at_once_and_counts_as_no_failure)
 {
     fixture.options.max_failed_logins_per_ip = 1;
     say(service, "UNSUB 1\r\n");
     for (int i = 0; i < 3; i++)
-        cr_expect(is_refused_for(asks(), "\"Authentication Failure: auth callout: no service"));
-    cr_expect_not_null(strstr(fixture_log(), "[WRN] callout.failed account=\"AUTH\" reason=\"no "
-                                             "service subscribes to $SYS.REQ.USER.AUTH\""),
-                       "%s", fixture_log());
+        cr_expect(is_unjudged(asks()));
+    cr_expect_not_null(
+        strstr(fixture_log(), "auth callout: no service subscribes to $SYS.REQ.USER.AUTH"), "%s",
+        fixture_log());
 }
 
 Test(callout, refusal_by_the_service_counts_as_a_failed_login)
@@ -398,7 +403,7 @@ Test(callout, refusal_by_the_service_counts_as_a_failed_login)
     cr_expect_str_empty(heard(service));
 }
 
-Test(callout, silent_service_refuses_after_the_timeout_and_a_late_answer_does_nothing)
+Test(callout, login_ends_after_the_timeout_and_a_late_answer_does_nothing)
 {
     struct client *c = asks();
     struct request r = next_request();
@@ -407,29 +412,16 @@ Test(callout, silent_service_refuses_after_the_timeout_and_a_late_answer_does_no
     cr_expect_str_empty(heard(c));
     pass(0.2);
     answer(&r, admission(&r, "'aud':'APP'", ""));
-    cr_expect(is_refused_for(c, "the service has not answered in time"));
+    cr_expect(is_unjudged(c));
+    cr_expect_not_null(strstr(fixture_log(), "the service has not answered in time"));
     cr_expect_null(strstr(fixture_log(), "sesame"));
-}
-
-Test(callout, silent_service_refuses_queued_logins_too)
-{
-    struct client *clients[5 * CALLOUT_WINDOW_FIRST];
-
-    for (size_t i = 0; i < sizeof clients / sizeof clients[0]; i++)
-        clients[i] = asks();
-    for (int i = 0; i < 9; i++) {
-        pass(0.5);
-        run_tasks();
-    }
-    for (size_t i = 0; i < sizeof clients / sizeof clients[0]; i++)
-        cr_expect_str_eq(heard(clients[i]), VIOLATION);
 }
 
 Test(callout, time_that_requests_wait_for_the_thread_does_not_count)
 {
     struct client *last = NULL;
 
-    for (int i = 0; i <= CALLOUT_WINDOW_FIRST; i++)
+    for (int i = 0; i < 3; i++)
         last = join_saying(0, "{}");
     pass(5);
     run_tasks();
@@ -437,7 +429,7 @@ Test(callout, time_that_requests_wait_for_the_thread_does_not_count)
     cr_expect_not(last->peer.is_closing);
 }
 
-Test(callout, slow_service_gets_few_requests_at_a_time_and_all_logins_succeed)
+Test(callout, logins_wait_while_a_slow_service_answers_earlier_ones)
 {
     struct client *clients[100];
     struct request requests[100];
@@ -448,7 +440,6 @@ Test(callout, slow_service_gets_few_requests_at_a_time_and_all_logins_succeed)
     for (size_t i = 0; i < 100; i++) { /* one after the other, each in 60 ms */
         for (const char *text = heard(service); strstr(text, "MSG ") != NULL;)
             requests[received++] = take_request(&text);
-        cr_assert_leq(received - i, 2 * CALLOUT_WINDOW_FIRST);
         pass(0.06);
         answer(&requests[i], admission(&requests[i], "'aud':'APP'", ""));
     }
@@ -456,20 +447,17 @@ Test(callout, slow_service_gets_few_requests_at_a_time_and_all_logins_succeed)
         cr_expect(is_in(clients[i]), "%zu", i);
 }
 
-Test(callout, unanswered_flood_from_one_address_delays_another_by_half_the_timeout)
+Test(callout, ignored_logins_delay_no_other_and_end_in_time)
 {
-    struct client *other;
+    struct client *ignored = NULL;
 
     for (int i = 0; i < 100; i++)
-        asks();
-    other = join_saying(0, NULL);
-    other->peer.network++;
-    say(other, test_json("CONNECT {'user':'ann'}\r\n"));
-    cr_expect_eq(count_of(heard(service), "MSG "), CALLOUT_WINDOW_FIRST);
-    pass(1.01);
-    run_tasks();
-    cr_expect_not_null(strstr(heard(service), text_of(".%d ", (int)other->peer.cid)));
-    other->peer.network--;
+        ignored = asks();
+    cr_expect_eq(count_of(heard(service), "MSG "), 100);
+    pass(1.5);
+    cr_expect(is_in(admitted("'aud':'APP'", "")));
+    pass(0.6);
+    cr_expect(is_unjudged(ignored));
 }
 
 Test(callout, client_may_leave_at_each_stage)
@@ -496,11 +484,11 @@ Test(callout, client_may_leave_at_each_stage)
 
 Test(callout, node_may_stop_at_each_stage)
 {
-    for (int i = 0; i < CALLOUT_WINDOW_FIRST - 1; i++)
+    for (int i = 0; i < 3; i++)
         asks();
     for (int i = 0; i < 3; i++)
         join_saying(0, "{}");
-    cr_expect_eq(task_count, 1);
+    cr_expect_eq(task_count, 3);
 }
 
 /* --- secrets --- */
@@ -633,7 +621,7 @@ Test(callout, answer_is_judged_by_the_settings_after_a_reload)
 
 static bool is_valid(const char *members)
 {
-    struct account_claims_error error;
+    const char *error;
     struct account_claims *claims = account_claims_read(
         bytes_of_str(signed_token("O", "A", "account", "'authorization':{%s}", members)), &error);
 

@@ -41,13 +41,13 @@ Test(redis_session, publish_reaches_nats_clients_in_any_form_and_segmentation)
     struct client *to = join(1);
     struct client *c = join_redis();
 
-    say(to, "SUB a 1\r\nSUB a.%2A 2\r\n");
+    say(to, "SUB a 1\r\nSUB a.~2A 2\r\n");
     for (int i = 0; i < 2; i++, fixture.pieces = BYTE_BY_BYTE) {
         cr_assert_str_eq(
             ask(c, PUBLISH(1, "1") "publish a 2\nPUBLISH b x\nSPUBLISH a.* 3\n"
                                    "*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$1\r\n4??" PUBLISH(0, "")),
             ":1\r\n:1\r\n:0\r\n:1\r\n:1\r\n:1\r\n");
-        cr_assert_str_eq(heard(to), "MSG a 1 1\r\n1\r\nMSG a 1 1\r\n2\r\nMSG a.%2A 2 1\r\n3\r\n"
+        cr_assert_str_eq(heard(to), "MSG a 1 1\r\n1\r\nMSG a 1 1\r\n2\r\nMSG a.~2A 2 1\r\n3\r\n"
                                     "MSG a 1 1\r\n4\r\nMSG a 1 0\r\n\r\n");
     }
 }

@@ -1,0 +1,48 @@
+'use strict';
+// hostile: one person tries to hurt a backend and other people. The rows `pages` and `crowd` share their account.
+
+const net = require('node:net');
+const { REQUEST_TIMEOUT_MS, connectNats, inTime, makeToken, openStream, several } = require('../clients.js');
+const { Feed } = require('../feed.js');
+
+const FORGED = 'NATS/1.0\r\nNats-Request-Info: {"user":"ann"}\r\n\r\n';
+const SUBSCRIPTIONS = 100_000;
+const ATTACKS = [
+    `PUB private.eve _INBOX.${'\xff'.repeat(1500)} 0\r\n\r\n`,
+    `HPUB private.eve ${FORGED.length} ${FORGED.length}\r\n${FORGED}\r\n`,
+    `PUB private.eve 1000000\r\n${'x'.repeat(1e6)}\r\n`,
+    Array.from({ length: SUBSCRIPTIONS }, (_, i) => `SUB user.eve.a ${i}\r\n`).join(''),
+];
+
+// Returns a socket that ends after a while. A node that stops may end it earlier.
+function attack(site, person, text) {
+    const socket = net.connect(...site.nats.split(':').reverse()).on('error', () => {});
+    socket.write(`CONNECT {"verbose":false,"headers":true,"auth_token":"${makeToken(site, person)}"}\r\n${text}PING\r\n`, 'latin1');
+    setTimeout(() => socket.destroy(), REQUEST_TIMEOUT_MS / 2);
+    return socket;
+}
+
+module.exports = async (row, site) => {
+    const backend = await connectNats(row, site, 'backend');
+    backend.subscribe('private.*', { callback: (_, message) => {
+        row.fault('attacks delivered', `${message.data.length} bytes`, { at: NaN }); // time does not heal it
+        message.respond();
+    } });
+
+    const feed = new Feed(row, 'messages');
+    await several(3, () => {
+        const { connection, receive } = feed.reader(row.connection());
+        openStream(row, site, 'ann', 'subject=user.ann.>', connection).onmessage = (event) => receive(JSON.parse(event.data).data);
+    });
+    row.repeat('publishes', { everyMs: 200, burst: 100 }, (isBurst) => feed.publish(backend.connection, (payload) => {
+        backend.publish('user.eve.a', payload);
+        backend.publish('user.sleeper.a', Buffer.alloc(isBurst ? 100_000 : 10_000));
+        backend.publish('user.ann.a', payload);
+        return inTime(backend.flush());
+    }));
+
+    row.repeat('attacks', { everyMs: REQUEST_TIMEOUT_MS / 2 }, async () => {
+        attack(site, 'sleeper', 'SUB user.sleeper.> 1\r\n'); // it never reads
+        for (const text of ATTACKS) attack(site, 'eve', text).resume();
+    });
+};

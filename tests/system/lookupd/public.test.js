@@ -1,0 +1,79 @@
+'use strict';
+// Nodes and lookup daemons that anybody can reach: unfinished logins, proxies, and problems with logins.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const { logIn } = require('../js/callout.js');
+const { dial, listen, startMember } = require('../js/ports.js');
+const { guideConfig, tokenOf } = require('../js/tokens.js');
+const mqtt = require('../mqtt.js');
+const { until } = require('../support.js');
+const { withCluster } = require('./cluster.js');
+
+const MEMORY_MB = 48;
+const skip = Boolean(process.env.NATTER_SANITIZED) && 'sanitizers need more memory';
+const NODE = `max_memory: ${MEMORY_MB}mb, max_control_line: 20kb\n${guideConfig()}`;
+const HEAD = `GET / HTTP/1.1\r\nHost: a\r\nCookie: ${'x'.repeat(15_000)}`;
+const CONNECT = `CONNECT {"auth_token":"${'x'.repeat(16_000)}`;
+
+async function assertBounded(pid, port, text, count = 4000) {
+    const sockets = [];
+    for (let i = 0; i < count; i++) await new Promise((resolve) => (sockets[i] = listen(dial(port))).write(text, 'latin1', resolve));
+    await until(() => sockets.slice(0, count / 2).every(({ isClosed }) => isClosed), 'the oldest are closed');
+    assert.ok(!sockets.at(-1).isClosed);
+    const peakMb = fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1] / 1024;
+    console.log(`${count} times ${text.length} bytes: ${peakMb.toFixed()} MB`);
+    assert.ok(skip || peakMb < MEMORY_MB, `${peakMb} MB`);
+    for (const socket of sockets) socket.destroy();
+}
+
+for (const [port, text] of Object.entries({
+    port: CONNECT, websocketPort: HEAD, mqttPort: mqtt.encode.connect({ id: 'x'.repeat(60_000) }).slice(0, 40_000),
+    redisPort: `*2\r\n$4\r\nAUTH\r\n$16000\r\n${'x'.repeat(15_000)}`,
+})) {
+    it(`bounds unfinished logins at the ${port} of a node`, { skip }, async (t) => {
+        const node = await startMember(t, NODE);
+        const ann = await logIn(node.port, { auth_token: tokenOf('ann') });
+        await assertBounded(node.process.pid, node[port], text);
+        assert.ok(!ann.isClosed);
+    });
+}
+
+for (const [port, text, count] of [['gatePort', CONNECT], ['websocketPort', HEAD],
+    ['httpPort', `POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 65000\r\n\r\n${'x'.repeat(64_000)}`, 1000]]) {
+    it(`bounds unfinished input at the ${port} of a daemon`, withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ lines: `max_memory: ${MEMORY_MB}mb`, gate: 'timeout: 60s' });
+        await cluster.node();
+        await until(async () => (await daemon.readyNodes()).length === 1);
+        await assertBounded(daemon.child.pid, daemon[port], text, count);
+    }));
+}
+
+it('admits 3,000 people with large tokens who arrive at the same moment', { skip }, async (t) => {
+    const node = await startMember(t, NODE);
+    const sockets = Array.from({ length: 3000 }, () => listen(dial(node.port)));
+    await until(() => sockets.every(({ text }) => text !== ''));
+    node.process.kill('SIGSTOP');
+    for (const [i, socket] of sockets.entries())
+        socket.write(`CONNECT {"auth_token":"${tokenOf(`person${i}`, { groups: 'x'.repeat(11_000) })}"}\r\nPING\r\n`);
+    node.process.kill('SIGCONT');
+    await until(() => sockets.every(({ text }) => text.includes('PONG')));
+});
+
+it('counts the guesses of each client behind a trusted proxy of a daemon', withCluster(async (cluster) => {
+    const daemon = await cluster.daemon({ http: 'trusted_proxies: [ "127.0.0.1" ], users: [ { user: a, password: b, role: viewer } ]' });
+    const ask = async (ip, login) => (await fetch(`${daemon.url}/nodes`,
+        { headers: { 'x-forwarded-for': ip, authorization: `Basic ${btoa(login)}` } })).status;
+    await until(async () => await ask('192.0.2.1', 'a:wrong') === 429);
+    assert.equal(await ask('192.0.2.2', 'a:b'), 200);
+}));
+
+it('lists a node without keys among the problems', withCluster(async (cluster) => {
+    const daemon = await cluster.daemon();
+    const node = await cluster.node({ config: guideConfig().replace(/secret_file: \S+/, 'jwks_url: "http://127.0.0.1:1/"') });
+    await until(() => node.log.includes('token_keys.failed'));
+    await daemon.kill(); // it asks a node when that registers, and then once a minute
+    await daemon.start();
+    await until(async () => (await daemon.json('/problems')).problems.some(({ kind, text }) => kind === 'logins' && /keys/.test(text)));
+}));
