@@ -429,6 +429,14 @@ static bool log_in(struct http_session *s, const struct http_request *request,
     login = http_login_put(&terms->login, request, &line);
     buffer_put_str(&line, "}\r\n");
     crypto_generichash(digest, sizeof digest, (const unsigned char *)line.data, line.len, NULL, 0);
+    for (size_t i = 0; i < request->header_count;
+         i++) { /* limits apply to the address of a session */
+        struct bytes value = request->headers[i].value;
+
+        if (bytes_equal_nocase(request->headers[i].name, "X-Forwarded-For"))
+            crypto_generichash(digest, sizeof digest, (const unsigned char *)value.data, value.len,
+                               digest, sizeof digest);
+    }
     if (line.has_failed) {
         http_refuse(s, 503, "out of memory");
     } else if (login == HTTP_LOGIN_BAD) {

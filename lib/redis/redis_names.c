@@ -15,8 +15,8 @@ static bool needs_escape(char c, bool is_alone)
     return (unsigned char)c <= ' ' || c == 0x7f || (is_alone && (c == '*' || c == '>'));
 }
 
-/* Whether <text> begins with an escape that no byte of a channel leads to, such as the "~2E" in the name of a person. It
- * stays as it is. Any other '~' is doubled: "~7E" would turn the name of one person into that of another. */
+/* Whether <text> begins with an escape that no byte of a channel leads to, such as the "~2E" in the name of a person.
+ * It stays as it is. Any other '~' is doubled: "~7E" would turn the name of one person into that of another. */
 static bool begins_with_foreign_escape(struct bytes text)
 {
     int byte = subject_read_escape(text);

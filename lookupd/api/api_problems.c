@@ -295,7 +295,8 @@ static void check_readiness(struct problems *problems, const struct member *m)
     if (m->info.unready && problems->registry->wall_ns >= m->since_wall_ns + UNREADY_NS) {
         add_problem(problems, &problem,
                     "The node gets no clients, because other nodes refuse it or do not answer. "
-                    "Search its log for \"cluster.alone\".");
+                    "Search its log for \"cluster.alone\". A changed jwks_url that fails has the "
+                    "same effect.");
     }
 }
 

@@ -184,10 +184,21 @@ static void set_limits(struct user *user, const struct token_limits *limits)
     user->max_subject = limit_for(user, limits->subject_bytes, PERSON_SUBJECT_BYTES);
 }
 
-/* Clients remove the blanks around the value of a header. */
+/* Clients remove the blanks around the value of a header, also those of Unicode. */
 static bool fits_header(const char *name)
 {
-    return utf8_is_printable(bytes_of_str(name)) && name[0] != ' ' && name[strlen(name) - 1] != ' ';
+    struct bytes rest = bytes_of_str(name);
+    bool fits = utf8_is_printable(rest);
+
+    for (uint32_t c; fits && rest.len > 0;) {
+        bool is_first = rest.data == name;
+
+        rest = bytes_after(rest, utf8_read(rest, &c));
+        fits = !(is_first || rest.len == 0) ||
+               !(c == ' ' || c == 0xa0 || c == 0x1680 || (c >= 0x2000 && c <= 0x200a) ||
+                 c == 0x202f || c == 0x205f || c == 0x3000);
+    }
+    return fits;
 }
 
 /* NULL when out of memory. */

@@ -123,7 +123,7 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     atomic_store(&node->broker.is_joining, !is_ready);
     if (is_ready)
         ev_prepare_stop(loop, watcher);
-    else if (!admission_is_alone(&cluster->admission))
+    else if (!admission_is_alone(&cluster->admission) && !cluster->admission.waits_for_keys)
         return;
     for (int kind = 0; kind < PORT_KINDS; kind++) {
         struct client_port *port = &node->client_ports[kind];

@@ -146,7 +146,8 @@ static void read_export(struct reading *r, const json_t *entry, struct export *e
             "account token position must match a * in \"%.100s\"", export->subject);
 }
 
-/* If one export covers another, both are unusable: either may be the private one. */
+/* If one export covers another, both are unusable: either may be the private one. So are all, if there are too many to
+ * compare. */
 static void read_exports(struct reading *r, const json_t *limits)
 {
     const json_t *list = nats_jwt_list(r->claims->nats, "exports", &r->undecodable);
@@ -161,7 +162,8 @@ static void read_exports(struct reading *r, const json_t *limits)
         require(r, allows_wildcards || !subject_has_wildcard(bytes_of_str(all[i].subject)),
                 "the account contains wildcard exports that are not allowed by the operator");
         for (size_t j = 0; j < i && r->tokens <= ACCOUNT_CLAIMS_TOKENS_MAX; j++) {
-            if (all[j].kind != all[i].kind || !is_nested(all[j].subject, all[i].subject))
+            if ((all[j].kind != all[i].kind && is_usable[j] && !has_failed(r)) ||
+                !is_nested(all[j].subject, all[i].subject))
                 continue;
             is_usable[j] = false;
             require(r, false, "%s export subject \"%.100s\" already exports \"%.100s\"",
@@ -170,7 +172,8 @@ static void read_exports(struct reading *r, const json_t *limits)
         is_usable[i] = end_part(r);
     }
     for (size_t i = 0; all != NULL && i < count; i++) {
-        if (is_usable[i])
+        if (is_usable[i] && count == json_array_size(list) &&
+            r->tokens <= ACCOUNT_CLAIMS_TOKENS_MAX)
             all[r->claims->export_count++] = all[i];
     }
 }

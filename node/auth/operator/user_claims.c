@@ -362,7 +362,8 @@ enum user_verdict user_claims_judge(const struct user *user, const struct auth *
         return USER_REVOKED;
     if ((u->is_bearer && account->disallows_bearer) || !operator_admits_account(auth, account->key))
         return USER_NOT_AUTHORIZED;
-    if (!find_signer(account, u->facts.issuer, is_strict(auth, account), &scope) ||
+    if (account->is_closed ||
+        !find_signer(account, u->facts.issuer, is_strict(auth, account), &scope) ||
         !is_same_json(json_array_get(scope, 1), u->digest) ||
         callout_is_exposed(callout_rules_of(auth, account), user))
         return USER_MUST_RECONNECT;

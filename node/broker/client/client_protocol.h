@@ -54,8 +54,8 @@ static inline bool client_protocol_is_mqtt(enum port_kind kind)
     return kind == PORT_MQTT || kind == PORT_MQTT_WEBSOCKET;
 }
 
-/* Whether the WebSocket port demands the same certificates as a port with <tls>, if that demands any. Otherwise it would
- * be a way around them, for MQTT clients and leaf nodes. */
+/* Whether the WebSocket port demands the same certificates as a port with <tls>, if that demands any. Otherwise it
+ * would be a way around them, for MQTT clients and leaf nodes. */
 bool client_protocol_websocket_verifies_like(const struct options *options,
                                              const struct tls_settings *tls);
 

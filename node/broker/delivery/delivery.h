@@ -229,8 +229,9 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending, con
     if (pending >= d->results.least_pending)
         return;
     if (pending > PACE_BEHIND_BYTES) {
-        if (to != NULL && to->is_person && to->blocked_ns != 0)
-            return; /* anybody could slow a backend down by not reading */
+        if (to != NULL && to->is_person &&
+            (to->blocked_ns != 0 || plan_receiver_count(d->current.plan) <= PACE_CROWD))
+            return; /* only a crowd that reads may slow a backend down */
         d->results.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
     }
     d->results.least_pending = pending;

@@ -460,7 +460,8 @@ bool login_enter_address(struct peer *p, uint64_t network)
 {
     struct shard *shard = p->shard;
     const char *proxies = shard->options->websocket_trusted_proxies;
-    bool is_proxy = (login_of(p)->type & (CONNECTION_WEBSOCKET | CONNECTION_MQTT_WEBSOCKET)) != 0 &&
+    bool is_proxy = !login_of(p)->is_from_proxy &&
+                    (login_of(p)->type & (CONNECTION_WEBSOCKET | CONNECTION_MQTT_WEBSOCKET)) != 0 &&
                     proxies != NULL && ip_networks_contain(proxies, p->ip);
 
     if (network != ADDRESS_UNKNOWN) /* otherwise a PROXY header may still name another address */

@@ -14,22 +14,28 @@ bool person_may_use(const struct user *user, struct bytes name)
            (name.len <= (size_t)user->max_subject && utf8_is_printable(name));
 }
 
-static bool has_header_of_node(struct bytes block)
+/* Libraries read malformed blocks in different ways, and some throw. So only plain lines pass, and no status. */
+static const char *check_headers(struct bytes block)
 {
     static const char *const names[] = {
         SENDER_HEADER,          REQUEST_INFO_HEADER, LAST_VALUE_SUBJECT_HEADER,
         UNROUTED_HEADER_PREFIX, "Nats-Last-Value-",  "Nats-Trace-"};
-    struct bytes line;
+    bool is_valid = bytes_skip(&block, HEADERS_VERSION "\r\n");
 
-    if (block.len == 0 || !headers_mention(block, "Nats-"))
-        return false;
-    while (headers_take_line(&block, &line)) {
-        for (size_t i = 0; line.len > 0 && i < sizeof names / sizeof names[0]; i++) {
+    while (is_valid && !bytes_equal_str(block, "\r\n")) {
+        struct bytes line = bytes_take_until(&block, '\r');
+        struct bytes value = line;
+        struct bytes name = bytes_take_until(&value, ':');
+
+        is_valid = bytes_skip(&block, "\n") && name.len > 0 && name.len < line.len &&
+                   bytes_is_word(name) && bytes_are_ascii(name) &&
+                   memchr(line.data, '\n', line.len) == NULL;
+        for (size_t i = 0; is_valid && i < sizeof names / sizeof names[0]; i++) {
             if (headers_may_be_named(line, names[i]))
-                return true;
+                return " with a header that only the node may set";
         }
     }
-    return false;
+    return is_valid ? NULL : " with malformed headers, or a status";
 }
 
 const char *person_check_message(const struct user *user, const struct event *e)
@@ -40,9 +46,8 @@ const char *person_check_message(const struct user *user, const struct event *e)
         return " with this reply" PERSON_NAME_ADVICE;
     if (user->is_person && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
-    if ((user->is_person || user->names_sender) &&
-        has_header_of_node(bytes_of(e->payload.data, e->header_len)))
-        return " with a header that only the node may set";
+    if ((user->is_person || user->names_sender) && e->header_len > 0)
+        return check_headers(bytes_of(e->payload.data, e->header_len));
     return NULL;
 }
 

@@ -37,6 +37,9 @@ struct shard;
 #define PACE_BEHIND_BYTES ((size_t)1 << 20)
 #define PACE_CAUGHT_UP_BYTES (PACE_BEHIND_BYTES / 4)
 
+/* People with tokens set the pace only among more receivers than one of them can have by default. */
+#define PACE_CROWD 1000
+
 #define PACE_TICKS_MAX 50 /* for a consumer that is full */
 
 /* A consumer that has accepted no data for this long may be dead. Its publishers wait for one tick only. */

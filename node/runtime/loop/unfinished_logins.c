@@ -32,13 +32,12 @@ size_t unfinished_logins_bytes(struct connection *conn)
 /* The worker's list begins with the newest connection. */
 static void close_oldest(struct worker *worker, uint64_t bytes_max)
 {
-    bool is_short = worker->pressure.budget.level >= MEMORY_SHORT;
-    uint64_t sum = 0;
+    uint64_t sums[2] = {0}; /* of those that send, and those that wait for their check */
 
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         size_t bytes = unfinished_logins_bytes(conn);
 
-        if (bytes == 0 || (conn->peer->is_suspended && !is_short) || (sum += bytes) <= bytes_max)
+        if (bytes == 0 || (sums[conn->peer->is_suspended] += bytes) <= bytes_max)
             continue;
         peer_close(conn->peer, STATUS_UNFINISHED_LOGIN);
         input_drop(conn);

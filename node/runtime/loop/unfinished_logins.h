@@ -1,8 +1,8 @@
 /* unfinished_logins: limits the memory of all connections that have not logged in, on all ports of a worker.
  *
  * They may have a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond that, the
- * oldest are closed without an error, so that clients try again. Complete credentials that wait for their check count
- * only while memory is short.
+ * oldest are closed without an error, so that clients try again. Those that wait for the check of their credentials
+ * may have as much again.
  *
  * Threads   the connection's worker
  * Cost      One walk through the worker's connections each time a quarter of the limit has arrived. */

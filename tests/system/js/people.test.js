@@ -100,8 +100,10 @@ it('keeps harmful replies and forged headers from the backend', async (t) => {
         for (const text of [`PUB chat.red _INBOX.${token} 0\r\n\r\n`, `SUB _INBOX.${token} 1\r\n`, `SUB news.a ${token}\r\n`])
             assert.match(await say(eve, text), /Permissions Violation.*limits.max_subject/);
     }
-    for (const line of ['Nats-Request-Info: {"user":"ann"}', 'nats-sender : ann', 'A: b\rNats-Last-Value-Deleted: x', 'Nats-Subject: a'])
+    for (const line of ['Nats-Request-Info: {"user":"ann"}', 'nats-sender:ann', 'A: b\r\nNats-Last-Value-Deleted: x', 'Nats-Subject: a'])
         assert.match(await say(eve, hpub('chat.red', line)), /only the node may set/);
+    for (const line of ['\r\nNats-Sender: ann', 'Nats-Sender : ann', 'A: b\rNats-Sender: ann', 'A: b\nNats-Sender: ann', 'a b: c'])
+        assert.match(await say(eve, hpub('chat.red', line)), /malformed headers/);
     assert.equal((await post(node, 'chat.red', '', { ...bearer('eve'), 'Nats-Header-Nats-Sender': 'ann' })).status, 403);
     await say(eve, hpub('chat.red', 'Nats-Msg-Id: 7'));
     await service.hears(/Nats-Msg-Id: 7/);
@@ -117,7 +119,7 @@ it('names the sender of each message, for a backend at another node', async (t) 
     (await mqtt.connect(node.mqttPort, { user: 'bob', password: tokenOf('ann.lee') })).publish('chat/red', 'device', { retain: true });
     for (const rest of ['\r\none', '\r\ntwo', 'A: b', '\r\nweb', '\r\ndevice'])
         await service.hears(new RegExp(`NATS/1.0\r\nNats-Sender: ann.lee\r\n${rest}\r\n`));
-    assert.ok(!(await logIn(node.port, { auth_token: tokenOf('ann\r\nA: b') })).isIn);
+    for (const name of ['ann\r\nA: b', ' ann', 'ann\u00a0']) assert.ok(!(await logIn(node.port, { auth_token: tokenOf(name) })).isIn);
 });
 
 it('never pauses the backend for a person who has stopped reading', async (t) => {
@@ -189,6 +191,8 @@ it('counts the guesses of each browser behind a trusted proxy', async (t) => {
         assert.equal(await ask([`192.0.2.${i}`, '192.0.2.1, [2001:db8::7]:80, 10.1.1.1'], { authorization: 'Bearer x' }), i < 3 ? 401 : 429);
         assert.equal(await ask('192.0.2.1', { authorization: 'Bearer x' }, '127.0.0.3'), i < 3 ? 401 : 429);
     }
+    assert.deepEqual([await ask('192.0.2.1', bearer('ann', { exp: 4e9 })), await ask('2001:db8::7', bearer('ann', { exp: 4e9 }))], [204, 429]);
+    await until(async () => await ask('unknown', { authorization: 'Bearer x' }) === 429);
     for (let i = 0; i < 3; i++) await logIn(node.port, { user: 'backend', pass: `guess${i}`, auth_token: tokenOf('eve', { exp: 1 }) });
     await listen(dial(node.port)).hears(/maximum connections/);
 });

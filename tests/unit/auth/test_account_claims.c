@@ -186,6 +186,11 @@ Test(account_claims, unusable_entries_allow_nothing_and_the_others_apply)
     link_at(NOW_S);
     cr_expect_str_eq(reached(IMPORT_STREAM, "b"), "b");
     cr_expect_str_empty(reached(IMPORT_STREAM, "a.secret"));
+    load_exporter("'exports':[" STREAM "'a.>'},{'subject':'a.secret','token_req':true}]");
+    cr_expect_eq(exporter->export_count, 0);
+    load_exporter("'limits':{'exports':1,'wildcards':true},'exports':[" STREAM "'a.>'}," STREAM
+                  "'a.secret','token_req':true}]");
+    cr_expect_eq(exporter->export_count, 0);
     load_importer("'revocations':{'*':'soon'}");
     cr_expect(importer->is_closed);
 }
@@ -222,8 +227,8 @@ Test(account_claims, the_number_and_the_length_of_subjects_are_limited)
 
 Test(account_claims, an_account_works_without_a_mapping_that_cannot_be_applied)
 {
-    cr_assert_str_eq(load_importer("'mappings':{'a':[{'subject':'b.$1'}],'c':[{'subject':'d'}]}"),
-                     "");
+    cr_assert_str_neq(load_importer("'mappings':{'a':[{'subject':'b.$1'}],'c':[{'subject':'d'}]}"),
+                      "");
     cr_expect_str_eq(mapped(&importer->account, "a"), "");
     cr_expect_str_eq(mapped(&importer->account, "c"), "d");
 }
