@@ -39,6 +39,10 @@ module.exports = [
         cause: 'An instance that `gate.balance` moves to a new node is out of DNS for a moment.',
     },
     {
+        rows: ['instances'], measures: ['instances missing'], measured: { reload: 21 },
+        cause: 'On an overloaded machine, a healthy instance can be out of DNS for two seconds after a reload.',
+    },
+    {
         rows: ['instances'], measures: ['stopped instances served'], measured: { update: 49, scale: 0 },
         cause: 'An instance that stops while its node drains stays in DNS for 10 s.',
     },

@@ -22,10 +22,9 @@ module.exports = async (row, site) => {
         if (i % LOGINS_AT_ONCE === 0) await until(() => connection.isUp, `reader ${i} is connected`);
     }
 
-    // Any node may take a request, so only the pause keeps two requests in order.
-    const backend = row.connection();
-    backend.up();
     row.repeat('posts', { everyMs: 0, burst: 1, isSerial: true }, async (isBurst) => {
+        const backend = row.connection(); // any node may take a request, so only its own messages have an order
+        backend.up();
         let body = '';
         const posted = pause(0).then(() => post(site, '/publish', body));
         await Promise.all(Array.from({ length: isBurst ? BURST : 1 }, () => feed.publish(backend, (data, number) => {
