@@ -105,12 +105,12 @@ BEGIN {
     net = layer("lib/net/http", net)
     layer("lib/websocket", nats " " net)
     layer("lib/http_nats", nats " " net)
-    layer("lib/redis", base)
+    layer("lib/redis", base " lib/nats")
     layer("lib/mqtt", base)
     settings = layer("lib/process", net " lib/json")
     settings = layer("lib/settings", settings)
 
-    broker = layer("node/auth", nats " lib/jwt lib/nats_jwt lib/login")
+    broker = layer("node/auth", nats " lib/jwt lib/nats_jwt lib/login lib/mqtt")
     broker = layer("node/auth/operator", broker)
     broker = layer("node/broker", broker) # options.h
     broker = layer("node/broker/output", broker)

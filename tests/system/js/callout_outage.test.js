@@ -15,7 +15,7 @@ const OUTAGE_MS = 60_000;
 
 it('gets all clients of nats.go and nats.js back', async (t) => {
     execFileSync('go', ['build', '-o', file('reconnects'), path.join(__dirname, 'reconnects.go')],
-        { env: { ...process.env, GO111MODULE: 'off', GOPATH: '/usr/share/gocode', GOCACHE: file('go'), CGO_ENABLED: '0' } });
+        { env: { ...process.env, GO111MODULE: 'off', GOPATH: '/usr/share/gocode', GOCACHE: path.join(__dirname, '../../../build/cache/go'), CGO_ENABLED: '0' } });
     const issuer = new Key('A');
     let node = await startNode(`accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
         authorization { timeout: 45, auth_callout { issuer: ${issuer.public}, account: AUTH, auth_users: [ auth ] } }`);

@@ -11,7 +11,7 @@ const { dial, file, listen, startNode } = require('./ports.js');
 
 const stream = (fields = '') => `GET /subscribe?subject=a HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n${fields}\r\n`;
 const post = (body, fields = '') => `POST /publish/a HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n${fields}\r\n${body}`;
-const RETRY = /^HTTP\/1.1 200 [^]*retry: \d+\n\nevent: closed\ndata: {"reason":"maximum connections exceeded"}\n\n$/;
+const RETRY = /^HTTP\/1.1 200 [^]*retry: \d+\n\nevent: closed\ndata: {"reason":"maximum connections exceeded[^"]*"}\n\n$/;
 
 async function start(t, options) {
     const server = await startNode(options, 'no_tls: true, http: true');

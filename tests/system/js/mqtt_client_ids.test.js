@@ -20,7 +20,7 @@ const start = (name) => onFreePorts(async () => {
     const file = path.join(folder, `${name}.conf`);
     const [clusterPort, mqttPort] = [await freePort(), await freePort()];
     fs.writeFileSync(file, `server_name: ${name}
-        accounts { A { users: [ { user: a, password: x }, { user: a2, password: x } ] }
+        accounts { A { users: [ { user: a, password: x } ] }
                    B { users: [ { user: b, password: x } ] } }
         authorization { timeout: 45, tokens: [ { secret_file: "${path.join(folder, 'secret')}", account: A, permissions { publish: "gone.>" } } ] }
         mqtt { listen: "127.0.0.1:${mqttPort}" }
@@ -80,7 +80,7 @@ it('ends the old connection on any shard and node, without its will', async () =
     let device;
     for (const [i, node] of [0, 0, 0, 1, 0, 1, 1, 1, 0].entries()) {
         const old = device;
-        device = await join(nodes[node], 'car 7.*', { user: i % 2 ? 'a2' : 'a', will: { topic: 'gone/car', payload: `${i}` } });
+        device = await join(nodes[node], 'car 7.*', { will: { topic: 'gone/car', payload: `${i}` } });
         if (old) await assertTakenOver(old);
     }
     device.close();

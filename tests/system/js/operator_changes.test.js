@@ -78,13 +78,13 @@ it('/accountz lists revoked users and activations', async (t) => {
     assert.deepEqual(seconds(detail.exports[0].revoked_activations), [['*', 1600000000]]);
 });
 
-it('a push with services that overlap only through $1 is refused', async (t) => {
+it('a push with services that overlap only through $1 is reported', async (t) => {
     const operator = await Operator.create();
     const [shop, bank] = [await operator.account('shop'), await operator.account('bank')];
     const node = await start(t, operator);
     const service = { type: 'service', account: bank.public };
     const push = async (subject) => node.admin.push(await shop.update({
         imports: [{ ...service, subject: 'b.*', local_subject: 'a.$1' }, { ...service, subject }] }));
-    assert.match((await push('a.b')).error.description, /overlapping subject namespace/);
-    assert.equal((await push('c.b')).error, undefined);
+    assert.match((await push('a.b')).data.message, /overlapping subject namespace/);
+    assert.equal((await push('c.b')).data.message, 'jwt updated');
 });

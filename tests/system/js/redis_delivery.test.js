@@ -147,7 +147,7 @@ describe('messages for Redis clients', () => {
     for (const [separator, pattern, names] of [
         ['.', '*', [['orders.eu', 'orders.eu'], ['chat:room:7', 'chat:room:7'], ['socket.io#/#', 'socket.io#/#'], ['a b', 'a~20b'],
             ['a..b', 'a.~.b'], ['a.', 'a.~'], ['a.*', 'a.~2A'], ['>', '~3E'], ['50~', '50~~'], ['ann~2Elee', 'ann~2Elee'], ['\0\r\n\xff', '~00~0D~0A\xff'], ['', '~']]],
-        [':', 'a:*', [['a:room:7', 'a.room.7'], ['a:b.c', 'a.b:c'], ['a::', 'a.~.%']]]]) {
+        [':', 'a:*', [['a:room:7', 'a.room.7'], ['a:b.c', 'a.b:c'], ['a::', 'a.~.~']]]]) {
         it(`go from NATS and back, with the separator "${separator}"`, async (t) => {
             const node = await start(t, '', `separator: "${separator}"`);
             const [exact, wide, publisher, nats] = [await node.redis(), await node.redis(), await node.redis(), await node.nats()];
@@ -170,7 +170,7 @@ describe('messages for Redis clients', () => {
         const [client, nats] = [await node.redis(), await node.nats()];
         const subjects = Array.from({ length: 3000 }, (_, i) => `n.${i}`);
         await client.call('PSUBSCRIBE', 'n.*[05]');
-        await nats.say(['n.50~0', 'n.%410', 'n.*.0', ...subjects].map((subject) => pub(subject, subject)).join(''));
+        await nats.say(['n.50~0', 'n.~2A0', 'n.*.0', ...subjects].map((subject) => pub(subject, subject)).join(''));
         assert.deepEqual(await take(client, 600), subjects.filter((s) => /[05]$/.test(s)).map((s) => ['pmessage', 'n.*[05]', s, s]));
         await nats.say(`SUB reply 1\r\n${pub('n.1', '', 'reply')}`);
         await nats.hears(/NATS\/1.0 503/);

@@ -26,7 +26,7 @@ async function startNode(cluster, options = '', block = '', websocket = 'no_tls:
     const [mqttPort, websocketPort, httpPort] = [await freePort(), await freePort(), await freePort()];
     const config = (text, inBlock) => `http: "127.0.0.1:${httpPort}"\n${text}\n`
         + `mqtt { listen: "127.0.0.1:${mqttPort}"\n${inBlock.includes('authorization') ? '' : PATIENT}\n${inBlock} }\n`
-        + `websocket { listen: "127.0.0.1:${websocketPort}", handshake_timeout: "45s"\n${websocket} }\n`;
+        + `websocket { listen: "127.0.0.1:${websocketPort}", mqtt: true, handshake_timeout: "45s"\n${websocket} }\n`;
     const node = await cluster.node({ config: config(options, block) });
     await until(() => /node\.ready/.test(node.log), 'all ports are open');
     return Object.assign(node, {

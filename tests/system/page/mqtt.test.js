@@ -13,7 +13,7 @@ const { openBrowser } = require('./browser');
 for (const [protocolVersion, compression] of [[4, false], [5, true]]) {
     test(`a page with protocol level ${protocolVersion} talks to a NATS client; compression: ${compression}`, async (t) => {
         const server = await startNode(`mqtt { listen: "127.0.0.1:${await freePort()}" }
-            authorization { user: web, password: secret, timeout: 45 }`, `no_tls: true, compression: ${compression}`);
+            authorization { user: web, password: secret, timeout: 45 }`, `no_tls: true, mqtt: true, compression: ${compression}`);
         t.after(() => server.stop());
         const nats = await connect({ port: server.port, user: 'web', pass: 'secret', reconnect: false, timeout: 45_000 });
         t.after(() => nats.close());

@@ -36,14 +36,14 @@ static void configure(const char *of_operator, const char *options)
     cr_assert_not_null(auth, "%s", complaints);
 }
 
-/* False if the token is invalid. */
+/* False if the token is invalid, or has an unusable part. */
 static bool load(const char *token)
 {
     const char *error;
 
     account_claims_unref(account);
     account = account_claims_read(bytes_of_str(token), &error);
-    return account != NULL;
+    return account != NULL && account->flaw == NULL;
 }
 
 #define set_account(...)                                                                           \
@@ -381,7 +381,7 @@ Test(user_claims, template_decides_about_bearer_and_connection_type)
         "the user of a scoped key has permissions or limits of its own");
 }
 
-Test(user_claims, account_with_invalid_keys_revocations_or_defaults_is_invalid)
+Test(user_claims, account_with_invalid_keys_revocations_or_defaults_has_a_flaw)
 {
     const char *key = test_key("A-key");
     const char *const claims[] = {

@@ -16,10 +16,10 @@ Test(work_queue_option, m_means_minutes_and_the_rest_has_defaults)
               rule->dead_letter == NULL);
 }
 
-Test(work_queue_option, wildcard_of_rabbitmq_causes_a_warning)
+Test(work_queue_option, wildcard_of_rabbitmq_is_an_error)
 {
-    cr_expect_not_null(build_auth("work_queues: { subject: \"a.#\", group: w }"));
-    cr_expect_not_null(strstr(warnings, "write > instead"), "%s", warnings);
+    cr_expect_null(build_auth("work_queues: { subject: \"a.#\", group: w }"));
+    cr_expect_not_null(strstr(complaints, "write \"a.>\""));
 }
 
 Test(work_queue_option, invalid_subject_is_not_reported_as_missing)

@@ -189,10 +189,7 @@ static bool failed_logins(void)
     set_up((struct setup){0});
     fixture.options.max_failed_logins_per_ip = 2;
     open_with(",\"user\":\"u\",\"pass\":\"y\"");
-    if (is_mqtt())
-        open_with("");
-    else
-        send_text(open_silent(), is_redis() ? "AUTH y\r\n" : "PING\r\n");
+    open_with(",\"user\":\"u\",\"pass\":\"z\"");
     return is_refused(open_peer(), NODE_IS_FULL);
 }
 

@@ -255,10 +255,10 @@ Test(tokens, claims_cannot_bring_dots_wildcards_or_blanks)
 
     trust("permissions { subscribe: [\"user.{{sub}}\", \"{{x}}.a\"] }");
     c = person("a.b@c d%", ",\"x\":[\"*\",\">\",\"$SYS\",\"_INBOX\",\"b_$\",\"\\r\\n\",\"\"]");
-    cr_expect(may_subscribe(c, "user.a~2Eb@c~20d%25"));
+    cr_expect(may_subscribe(c, "user.a~2Eb@c~20d~25"));
     cr_expect(may_subscribe(c, "~2A.a") && may_subscribe(c, "~3E.a"));
     cr_expect(may_subscribe(c, "~24SYS.a") && may_subscribe(c, "~5FINBOX.a"));
-    cr_expect(may_subscribe(c, "b_$.a") && may_subscribe(c, "~0D~0A.a"));
+    cr_expect(may_subscribe(c, "b_~24.a") && may_subscribe(c, "~0D~0A.a"));
     cr_expect_not(may_subscribe(c, "z.a") || may_subscribe(c, "$SYS.a"));
 }
 
@@ -470,7 +470,9 @@ Test(tokens, connections_are_limited_for_each_person_also_after_a_reload)
     first = person("ann", "");
     person("ann", ",\"another\":1");
     trust(OWN ", limits { max_connections: 2 }");
-    cr_expect_str_eq(heard(show(token_of("ann", ""))), "-ERR 'maximum connections exceeded'\r\n");
+    cr_expect_str_eq(heard(show(token_of("ann", ""))),
+                     "-ERR 'maximum connections exceeded; see limits.max_connections in "
+                     "authorization.tokens'\r\n");
     person("bob", "");
     say(first, connect_with(token_of("ann", "")));
     cr_expect_not(first->peer.is_closing);

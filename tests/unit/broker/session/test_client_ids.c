@@ -56,7 +56,8 @@ Test(client_ids, only_nodes_with_the_flag_learn_of_a_claim)
         fake_route_heard(nodes[i]);
     fake_route_say(nodes[0], "CLAIM " KEY " " FUTURE "0 further words\r\n");
     cr_assert_not(is_taken_over(claim_at(1)));
-    cr_assert_str_eq(fake_route_heard(nodes[0]), "CLAIM " KEY " " FUTURE "1\r\n");
+    cr_assert_str_eq(fake_route_heard(nodes[0]),
+                     "CLAIM " KEY " " FUTURE "1 18171372179126418514\r\n");
     cr_assert_str_empty(fake_route_heard(nodes[1]));
     cr_assert_str_empty(fake_route_heard(nodes[2]));
 }
@@ -72,7 +73,8 @@ Test(client_ids, older_claim_is_answered_and_server_ids_break_ties)
     fake_route_heard(b);
     fake_route_say(b, "CLAIM " KEY " 5\r\nCLAIM " KEY " " FUTURE "1\r\n");
     cr_assert_str_eq(fake_route_heard(b),
-                     "CLAIM " KEY " " FUTURE "1\r\nCLAIM " KEY " " FUTURE "1\r\n");
+                     "CLAIM " KEY " " FUTURE "1 18171372179126418514\r\nCLAIM " KEY " " FUTURE
+                     "1 18171372179126418514\r\n");
     cr_assert_not(is_taken_over(h));
     fake_route_say(x, "CLAIM " KEY " " FUTURE "1\r\n");
     cr_assert(is_taken_over(h));
