@@ -11,7 +11,6 @@
 #define SWEEP_PEOPLE_MIN 64
 
 struct person {
-    _Atomic uint32_t users; /* grows only in tokens_enter() */
     struct rate_limit rate_limit;
     struct person_usage usage;
     char name[];
@@ -55,7 +54,7 @@ static void sweep_people(struct people *people, uint64_t now_ns)
     struct person *person;
 
     for (uint32_t at = 0; (person = table_next(&people->by_name, &at)) != NULL;) {
-        if (atomic_load(&person->users) > 0 ||
+        if (atomic_load(&person->usage.connections) > 0 ||
             atomic_load(&person->rate_limit.messages.full_at_ns) > now_ns ||
             atomic_load(&person->rate_limit.bytes.full_at_ns) > now_ns)
             continue;
@@ -98,11 +97,11 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, u
     person = table_find(&t->issuer->people.by_name, bytes_hash(name), has_name, user->name);
     if (person == NULL && (person = add_person(t->issuer, name, now_ns)) == NULL)
         return STATUS_OUT_OF_MEMORY;
-    if (max >= 0 && atomic_load(&person->users) >= max &&
+    if (max >= 0 && atomic_load(&person->usage.connections) >= max &&
         (before == NULL || !has_name(person, replaced->name) ||
          !tokens_is_same_issuer(before->issuer, t->issuer)))
         return STATUS_TOO_MANY_CONNECTIONS;
-    atomic_fetch_add(&person->users, 1);
+    atomic_fetch_add(&person->usage.connections, 1);
     t->person = person;
     t->user.usage = &person->usage;
     if (user->rate_limit != NULL)
@@ -137,7 +136,7 @@ static void free_user(struct user_owner *owner)
 
     tokens_count_subscriptions(&t->user, 0);
     if (t->person != NULL)
-        atomic_fetch_sub(&t->person->users, 1);
+        atomic_fetch_sub(&t->person->usage.connections, 1);
     user_unref(&t->issuer->user);
     free(t);
 }

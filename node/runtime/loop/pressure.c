@@ -38,6 +38,9 @@
 /* Nor is a subscriber with less memory for subscriptions. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
 
+#define PERSON_BYTES_MIN (UINT64_C(16) << 20) /* see close_stalled_people() */
+#define PEOPLE_NS (5 * CLOCK_NS_A_MS)
+
 /* --- the budget --------------------------------------------------------------------------------- */
 
 static void follow_cgroup(struct ev_loop *loop, ev_timer *timer, int events)
@@ -441,13 +444,20 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     input_drop(conn);
 }
 
-/* Otherwise people who do not read could keep memory short, and the publishers of their account paused. */
-static void close_stalled_people(struct pressure_end *end, struct worker *worker)
+/* One person can have a copy of each message for each subscription. Closes such people before memory is short, since
+ * that would pause the publishers of their account. Each connection has an equal part of the person's share. */
+static void close_stalled_people(struct pressure_end *end, struct shard *shard)
 {
-    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
-        if (p->is_person && !p->is_closing && p->outbox.pending > PACE_BEHIND_BYTES &&
-            p->blocked_ns != 0 && worker->shard.now_ns >= p->blocked_ns + PACE_STOPPED_NS &&
-            !connection_has_write_progress(p))
+    uint64_t share =
+        end->budget.bytes / 8 > PERSON_BYTES_MIN ? end->budget.bytes / 8 : PERSON_BYTES_MIN;
+
+    if (shard->now_ns < end->people_due_ns ||
+        sum_block_bytes(end->pressure) < end->budget.bytes / 3)
+        return;
+    end->people_due_ns = shard->now_ns + PEOPLE_NS;
+    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
+        if (p->is_person && !p->is_closing && p->blocked_ns != 0 &&
+            p->outbox.pending * atomic_load(&client_of(p)->login.user->usage->connections) > share)
             close_connection(end->pressure, p->owner);
     }
 }
@@ -502,8 +512,8 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     used = measure(end, shard);
     memory_budget_update(&end->budget, used);
     sample_accounts(end, worker);
-    if (end->sampled_ns == shard->now_ns)
-        close_stalled_people(end, worker);
+    if (end->budget.bytes != MEMORY_BUDGET_NONE)
+        close_stalled_people(end, shard);
     /* Before closing more, wait until the memory of the last ones is free: see shard_discard(). */
     for (int i = 0; i < CLOSED_A_TURN_MAX && end->budget.level == MEMORY_CRITICAL &&
                     shard->discarded.first == NULL && (largest = find_largest(end, worker)) != NULL;

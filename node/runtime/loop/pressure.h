@@ -4,13 +4,14 @@
  * one of them reads the rest of the process's memory from the system, including the rings between shards, and what the
  * kernel holds in sockets. The sum decides (memory_budget.h):
  *
- *     from 85 %   clients that publish are read only every PRESSURE_PAUSE_MS, if their account uses much memory;
- *                 people with tokens who have stopped reading are closed
+ *     from 85 %   clients that publish are read only every PRESSURE_PAUSE_MS, if their account uses much memory
  *     from 95 %   routes too, and the node closes connections that hold much of it: the unfinished part of a message,
  *                 or output that the other side does not read; or the client with the most subscriptions
  *
  * An account uses much memory if it uses at least half as much as the one that uses most. So accounts that did not
  * cause the shortage go on as before, and their connections are closed last.
+ *
+ * While messages use a third of the budget, the node closes a person with a token who is behind by an eighth of it.
  *
  * Routes are slowed down last: a route carries the messages of all publishers on another node, and that node drops what
  * the route cannot take.
@@ -44,6 +45,7 @@ struct pressure_end {
     struct pressure *pressure;
     struct memory_budget budget;
     enum memory_level logged; /* the level that was logged last */
+    uint64_t people_due_ns;   /* when to look for stalled people again */
     uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
 
     /* these are only kept while memory is short */

@@ -143,6 +143,15 @@ it('closes nobody for a burst of 10 MB to people who read late', async (t) => {
     await until(() => bytes >= 30 * 10_000 * 1021);
 });
 
+it('closes a stalled person with many copies before memory is short', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
+    const publisher = await backend(node);
+    for (let i = 0; i < 10; i++) (await person(node, 'eve', times(100, (k) => `SUB news.> ${i}.${k}\r\n`).join(''))).pause();
+    for (let i = 0; i < 300; i++) await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`);
+    await until(() => node.log.includes('memory.closed'));
+    assert.doesNotMatch(node.log, /slow_publishers/);
+});
+
 it('lets a person who changes subscriptions wait alone', async (t) => {
     const node = await startMember(t, guideConfig(), [(await startMember(t, guideConfig())).clusterPort]);
     const round = times(500, (i) => `SUB news.${i} ${i}\r\n`).join('') + times(500, (i) => `UNSUB ${i}\r\n`).join('');

@@ -54,7 +54,7 @@ Test(client_ids, only_nodes_with_the_flag_learn_of_a_claim)
 
     for (int i = 0; i < 3; i++)
         fake_route_heard(nodes[i]);
-    fake_route_say(nodes[0], "CLAIM " KEY " " FUTURE "0 further words\r\n");
+    fake_route_say(nodes[0], "CLAIM " KEY " " FUTURE "0 7 further words\r\n");
     cr_assert_not(is_taken_over(claim_at(1)));
     cr_assert_str_eq(fake_route_heard(nodes[0]),
                      "CLAIM " KEY " " FUTURE "1 18171372179126418514\r\n");
