@@ -10,7 +10,6 @@ const SUBSCRIPTIONS = 100_000;
 const ATTACKS = [
     `PUB private.eve _INBOX.${'\xff'.repeat(1500)} 0\r\n\r\n`,
     `HPUB private.eve ${FORGED.length} ${FORGED.length}\r\n${FORGED}\r\n`,
-    `PUB private.eve 1000000\r\n${'x'.repeat(1e6)}\r\n`,
     Array.from({ length: SUBSCRIPTIONS }, (_, i) => `SUB user.eve.a ${i}\r\n`).join(''),
 ];
 
@@ -43,6 +42,8 @@ module.exports = async (row, site) => {
 
     row.repeat('attacks', { everyMs: REQUEST_TIMEOUT_MS / 2 }, async () => {
         attack(site, 'sleeper', 'SUB user.sleeper.> 1\r\n'); // it never reads
+        fetch(`${site.web}/publish/private.eve`, { method: 'POST', body: 'x'.repeat(1e6), headers: { cookie: `token=${makeToken(site, 'eve')}` } })
+            .then((response) => response.text()).catch(() => {}); // the node may close before it has read all
         for (const text of ATTACKS) attack(site, 'eve', text).resume();
     });
 };

@@ -10,7 +10,7 @@ const net = require('node:net');
 const { freePort, until } = require('../support.js');
 const { Key, Operator, signToken } = require('./operator.js');
 const { dial, file, listen, tlsBlock } = require('./ports.js');
-const { accountWithUsers, forgeries, isAccepted, start } = require('./resolvers.js');
+const { accountWithUsers, forgeries, isAccepted, login, start } = require('./resolvers.js');
 
 describe('resolver with a URL', { concurrency: 3 }, () => {
     let operator;
@@ -40,7 +40,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
         for (serve of [...forgeries(shop).map((token) => (response) => response.end(token)),
             (response) => response.writeHead(404).end(shop.jwt), (response) => response.destroy(),
             (response) => response.end('a'.repeat(2 << 20)), (response) => response.write(shop.jwt)])
-            assert.equal(await isAccepted(t, node, shop.ann), false);
+            await assert.rejects(login(t, node, shop.ann), /Authorization Violation|CONNECTION_REFUSED/); // or not judged
         serve = (response) => response.write(shop.jwt.slice(0, 9), () => response.end(shop.jwt.slice(9)));
         await until(() => isAccepted(t, node, shop.ann), 'the user is accepted');
     });
@@ -83,7 +83,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
     it('connects to a hub only when the token of the local account has arrived', (t) => connectsAfterToken(t, false));
     it('connects to a hub only when the tokens of its exporters have arrived', (t) => connectsAfterToken(t, true));
 
-    it('refuses the users of many unknown accounts while a URL is silent, and can stop meanwhile', async (t) => {
+    it('ends the logins of many unknown accounts while a URL is silent, and can stop meanwhile', async (t) => {
         let requests = 0;
         const node = await startNode(t, await startUrl(t, () => { requests++; }));
         const knock = () => {
@@ -93,7 +93,10 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
             t.after(() => socket.destroy());
             return socket;
         };
-        await Promise.all(Array.from({ length: 100 }, () => knock().hears(/Authorization Violation/)));
+        for (const socket of Array.from({ length: 100 }, knock)) {
+            await socket.closes();
+            assert.doesNotMatch(socket.text, /PONG|-ERR/);
+        }
         const before = requests;
         for (let i = 0; i < 40; i++) knock();
         await until(() => requests > before, 'the node asks again');
