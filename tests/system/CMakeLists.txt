@@ -240,8 +240,16 @@ natter_add_test(system/js/mqtt_faults LABELS system clients COMMAND ${js_test} m
 natter_add_test(system/js/mqtt_retained LABELS system clients COMMAND ${js_test} mqtt_retained.test.js)
 natter_add_test(system/js/mqtt_client_ids LABELS system clients COMMAND ${js_test} mqtt_client_ids.test.js)
 natter_add_test(system/js/mqtt_reconnects LABELS system clients slow COMMAND ${js_test} mqtt_reconnects.test.js)
-natter_add_test(system/js/callout_outage LABELS system clients slow COMMAND ${js_test} callout_outage.test.js)
-natter_add_test(system/js/crowds LABELS system clients slow COMMAND ${js_test} crowds.test.js)
+if(NOT NATTER_SANITIZE) # login_outages runs the same code
+    natter_add_test(system/js/callout_outage LABELS system clients slow COMMAND ${js_test} callout_outage.test.js)
+endif()
+# On a busy machine, the crowds together exceed the time limit of one test.
+foreach(word NATS WebSocket events Redis MQTT)
+    natter_add_test(system/js/crowds/${word} LABELS system clients slow
+        COMMAND ${js_test} --test-name-pattern=${word}.readers crowds.test.js)
+endforeach()
+natter_add_test(system/js/crowds/others LABELS system clients slow
+    COMMAND ${js_test} "--test-name-pattern=^delivers (?!a burst)" crowds.test.js)
 natter_add_test(system/js/resolver_url LABELS system clients slow COMMAND ${js_test} resolver_url.test.js)
 natter_add_test(system/js/proxy_balancers LABELS system clients slow COMMAND ${js_test} proxy_balancers.test.js)
 natter_add_test(system/js/operator_clients LABELS system clients COMMAND ${js_test} operator_clients.test.js)
