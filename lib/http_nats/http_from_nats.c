@@ -430,11 +430,10 @@ struct bytes http_from_nats(struct http_session *s, struct bytes text, struct bu
 
 static int status_of_closing(enum status why)
 {
+    if (why == STATUS_NOT_JUDGED || why == STATUS_ACCOUNT_CHANGED || why == STATUS_AUTH_TIMEOUT)
+        return 503;
     if (bytes_start_with(bytes_of_str(status_reason(why)), bytes_of_str("Authentication")))
-        return why == STATUS_NOT_JUDGED || why == STATUS_ACCOUNT_CHANGED ||
-                       why == STATUS_AUTH_TIMEOUT
-                   ? 503
-                   : 401;
+        return 401;
     if (why == STATUS_PAYLOAD_TOO_LARGE)
         return 413;
     if (why == STATUS_LINE_TOO_LONG)

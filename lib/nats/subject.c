@@ -153,7 +153,8 @@ struct bytes subject_intersect(struct bytes a, struct bytes b, char *out)
     }
 }
 
-static const char hex_digits[] = "0123456789ABCDEF";
+static const char hex_digits[16] = {'0', '1', '2', '3', '4', '5', '6', '7',
+                                    '8', '9', 'A', 'B', 'C', 'D', 'E', 'F'};
 
 void subject_write_escape(char byte, char out[SUBJECT_ESCAPE_BYTES])
 {

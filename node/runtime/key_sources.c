@@ -131,7 +131,7 @@ static void keep_keys_of_issuers(const struct auth *auth, const struct auth *bef
 {
     for (const struct token_issuer *now = auth->issuers; now != NULL; now = now->next) {
         for (const struct token_issuer *old = before->issuers; old != NULL; old = old->next) {
-            if (now->keys->current == NULL && tokens_are_slow(old) &&
+            if (now->keys->url != NULL && now->keys->current == NULL && tokens_are_slow(old) &&
                 (tokens_is_same_issuer(now, old) ||
                  (old->keys->url != NULL && strcmp(old->keys->url, now->keys->url) == 0)))
                 jwt_keys_replace(&now->keys->current, jwt_keys_take(&old->keys->current));

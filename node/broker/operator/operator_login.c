@@ -122,11 +122,12 @@ static void on_back_from_home(struct task *task, struct shard *shard)
                                bytes_of_str(l->token != NULL ? l->token : connect_of(p)->jwt),
                                NATS_JWT_USER);
     }
-    if (reason != NULL)
+    if (reason != NULL) {
         end_login(l, shard, l->is_unjudged ? STATUS_NOT_JUDGED : STATUS_NOT_AUTHORIZED, NULL,
                   reason);
-    else
+    } else {
         admit_to_account(l, p, account);
+    }
 }
 
 static void on_account_loaded(struct account_waiter *waiter, struct loaded_account *entry,

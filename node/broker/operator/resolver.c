@@ -513,14 +513,15 @@ static void end_update(struct account_resolver *r, struct resolver_job *job)
             job->error = "out of memory";
         r->listener.changed(r->listener.arg, job->claims);
     }
-    if (job->error != NULL)
+    if (job->error != NULL) {
         snprintf(status, sizeof status, "jwt update%s resulted in error - %s", cache, job->error);
-    else if (!job->is_skipped && job->claims != NULL && job->claims->flaw != NULL)
+    } else if (!job->is_skipped && job->claims != NULL && job->claims->flaw != NULL) {
         snprintf(status, sizeof status, "jwt updated%s, but a part is unusable - %s", cache,
                  job->claims->flaw);
-    else
+    } else {
         snprintf(status, sizeof status, job->is_skipped ? "jwt update%s skipped" : "jwt updated%s",
                  cache);
+    }
     if (job->error != NULL)
         log_ratelimited(LOG_WARN, "resolver.refused", "account=\"%s\" reason=\"%s\"", job->key,
                         job->error);

@@ -142,10 +142,11 @@ static bool hand_over_leafnode(struct connection *conn)
     const struct leaf_callbacks *callbacks = &conn->worker->shard.broker->leafnodes->callbacks;
     const struct options *options = conn->worker->shard.options;
 
-    if (!client_protocol_websocket_verifies_like(options, &options->leafnode_tls))
+    if (!client_protocol_websocket_verifies_like(options, &options->leafnode_tls)) {
         return fail_handshake(
             conn,
             "it is a leaf node, and leafnodes.tls demands a certificate that this port does not");
+    }
     if (options->leafnode_port == 0)
         return fail_handshake(conn, "it is a leaf node, and leafnodes.port is not set");
     callbacks->adopt(callbacks->arg, conn->peer);

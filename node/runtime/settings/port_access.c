@@ -124,10 +124,11 @@ void port_access_print(const struct options *o, FILE *out)
 
     fputs("Who can enter without a password, token, key or certificate:\n", out);
     for (int kind = 0; kind < PORT_KINDS; kind++) {
-        if (port_of(o, kind).port != 0)
+        if (port_of(o, kind).port != 0) {
             print_users(out, client_protocols[kind].label,
                         needs_certificate(o, kind) ? NULL : auth_of_port(o, kind),
                         client_protocols[kind].connection_type);
+        }
     }
     if (o->leafnode_port != 0)
         print_users(out, "leafnodes", o->leafnode_tls.verify ? NULL : options_leaf_auth(o),
