@@ -74,11 +74,11 @@ void port_access_check(struct reading *r, const struct options *o)
 {
     if (o->websocket_mqtt)
         check_mqtt_path(r, o);
-    for (int strict = 0; strict < PORT_KINDS; strict++) {
+    for (enum port_kind strict = 0; strict < PORT_KINDS; strict++) {
         const struct user *user =
             needs_certificate(o, strict) ? default_user_of_port(o, strict) : NULL;
 
-        for (int other = 0; user != NULL && other < PORT_KINDS; other++) {
+        for (enum port_kind other = 0; user != NULL && other < PORT_KINDS; other++) {
             if (needs_certificate(o, other) || default_user_of_port(o, other) != user)
                 continue;
             reading_report(r, false, READING_NOWHERE,
@@ -123,7 +123,7 @@ void port_access_print(const struct options *o, FILE *out)
     bool guards_routes = o->cluster_password[0] != '\0' || options_require_route_tls(o);
 
     fputs("Who can enter without a password, token, key or certificate:\n", out);
-    for (int kind = 0; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
         if (port_of(o, kind).port != 0) {
             print_users(out, client_protocols[kind].label,
                         needs_certificate(o, kind) ? NULL : auth_of_port(o, kind),
