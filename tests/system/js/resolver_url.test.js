@@ -40,7 +40,8 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
         for (serve of [...forgeries(shop).map((token) => (response) => response.end(token)),
             (response) => response.writeHead(404).end(shop.jwt), (response) => response.destroy(),
             (response) => response.end('a'.repeat(2 << 20)), (response) => response.write(shop.jwt)])
-            await assert.rejects(login(t, node, shop.ann), /Authorization Violation|CONNECTION_REFUSED/); // or not judged
+            // A login that the node cannot judge ends without an error.
+            await assert.rejects(login(t, node, shop.ann), /Authorization Violation|CONNECTION_REFUSED/);
         serve = (response) => response.write(shop.jwt.slice(0, 9), () => response.end(shop.jwt.slice(9)));
         await until(() => isAccepted(t, node, shop.ann), 'the user is accepted');
     });
