@@ -18,7 +18,7 @@ function(natter_add_test name)
         set(arg_TIMEOUT 600)
     endif()
     if(NATTER_SANITIZE)
-        list(PREPEND arg_COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/support/run_sanitized)
+        list(PREPEND arg_COMMAND env NATTER_SANITIZED=1 ${CMAKE_SOURCE_DIR}/tests/unit/support/run_sanitized)
     endif()
     # The tests in system/commands may download.
     if(name MATCHES "^(system|interop|compare|bench|timed)/" AND NOT name MATCHES "^system/commands/")
