@@ -456,8 +456,11 @@ static void close_stalled_people(struct pressure_end *end, struct shard *shard)
         return;
     end->people_due_ns = shard->now_ns + PEOPLE_NS;
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        if (p->is_person && !p->is_closing && p->blocked_ns != 0 &&
-            p->outbox.pending * atomic_load(&client_of(p)->login.user->usage->connections) > share)
+        /* A leaf connection can be a person, and so can a login that was refused. */
+        const struct user *user = p->is_person && !p->is_closing ? login_of(p)->user : NULL;
+
+        if (user != NULL && user->usage != NULL && p->blocked_ns != 0 &&
+            p->outbox.pending * atomic_load(&user->usage->connections) > share)
             close_connection(end->pressure, p->owner);
     }
 }
